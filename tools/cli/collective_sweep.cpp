@@ -10,7 +10,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// The group on one draw of hashed ways.
+/// The fabric and the benchmark of the GPU group for one ECMP seed.
 struct Draw {
   Fabric fabric;
   CollectiveBench bench;
@@ -40,7 +40,9 @@ SweptSize swept(const CollectiveSetup& setup, std::int64_t size,
   };
   const Seconds spread = time_with(sorted[count - 1 - count / 10], HashOutcome::kHigh) -
                          time_with(sorted[count / 10], HashOutcome::kLow);
-  const double routes = time > Seconds(0) ? spread / time / (2 * 1.28) : 0;  // as in a report
+  // The relative sigma of ECMP routing, as in a step's report: the 10th and the 90th percentile of
+  // a normal distribution are 2 * 1.28 sigmas apart.
+  const double routes = time > Seconds(0) ? spread / time / (2 * 1.28) : 0;
   const double machine = sigma_of(setup.network, name_of(setup.op), Bytes(size));
   const double half = kSigmasOf90Percent * std::sqrt(machine * machine + routes * routes);
   row.low = time * std::max(0.0, 1 - half);

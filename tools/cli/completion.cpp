@@ -15,7 +15,8 @@ constexpr EmbeddedFile kCompletionScripts[] = {
 
 using Commands = std::deque<Command>;
 
-/// Prints the names of a category, one a line; `list` also writes where they come from.
+/// Returns a shell command that prints the names of a category, one per line. It strips the other
+/// text of `stepcast list`.
 std::string list_names(const std::string& category) {
   return "stepcast list " + category + " --all 2>/dev/null | sed -n 's/^  \\([^ ]*\\).*/\\1/p'";
 }
@@ -26,7 +27,8 @@ std::string joined(const std::vector<std::string>& words, const std::string& bet
   return text;
 }
 
-/// For a text in single quotes, `escaped` with a backslash before them.
+/// Returns `text` in single quotes for a shell, with a backslash before each character in
+/// `escaped`.
 std::string quoted(const std::string& text, const std::string& escaped = "") {
   std::string out = "'";
   for (const char c : text) {
@@ -36,7 +38,8 @@ std::string quoted(const std::string& text, const std::string& escaped = "") {
   return out + "'";
 }
 
-/// "words=..." or "category=...": what the option's value may be. Empty: a file.
+/// Returns the bash assignment that gives an option's possible values, "words=..." or
+/// "category=...", or "" if the value is a file.
 std::string bash_values(const Option& option) {
   if (!option.choices.empty()) return "words=" + quoted(joined(option.choices));
   return option.category.empty() ? "" : "category=" + option.category;
@@ -72,7 +75,8 @@ std::string bash(const Commands& commands) {
                       {"__LIST_NAMES__", list_names("\"$category\"")}});
 }
 
-/// ":value:(a b)", as _arguments wants it behind an option or a place.
+/// Returns the possible values of an option or a positional argument in the syntax of zsh's
+/// _arguments, such as ":value:(a b)".
 std::string zsh_values(const Option& option) {
   if (!option.choices.empty()) return ":value:(" + joined(option.choices) + ")";
   return option.category.empty() ? ":file:_files" : ":name: _stepcast_names " + option.category;

@@ -1,4 +1,5 @@
-// Completes the sketch of a node or a fabric from the library, for `stepcast import`.
+// Turns the partial description of a node or a fabric that `stepcast import` has read into a
+// topology. Missing values come from the library.
 #pragma once
 
 #include <string>

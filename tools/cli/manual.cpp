@@ -7,7 +7,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// roff takes a dash for a hyphen, and a line that begins with a dot for a request.
+/// Escapes `text` for roff, which would print a dash as a hyphen, and read a line that begins with
+/// a dot as a command.
 std::string roff(const std::string& text) {
   std::string out;
   for (const char c : text) out += c == '-' ? "\\-" : c == '\\' ? "\\e" : std::string(1, c);

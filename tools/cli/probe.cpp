@@ -1,4 +1,5 @@
-// stepcast probe: the short runs that narrow a prediction most, as scripts.
+// stepcast probe: writes scripts for the short runs whose measurements would reduce a prediction's
+// uncertainty most.
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
@@ -29,7 +30,8 @@ struct ProbeArguments {
   bool json = false;
 };
 
-/// A log counts as the run of the scenario beside it, so a folder must not mix two plans.
+/// Throws if `folder` has different files of an earlier probe. A log is attributed to the scenario
+/// next to it, so a folder must not mix two plans.
 void require_no_other_plan(const std::filesystem::path& folder, const std::vector<JobFile>& files) {
   for (const JobFile& file : files) {
     const std::string path = (folder / file.name).string();
@@ -53,8 +55,9 @@ void write_probe_files(const std::filesystem::path& folder, const std::vector<Jo
   }
 }
 
-/// The folder is copied to other machines, so it gets only the values that a record would show, and
-/// the settings of PyTorch and its libraries.
+/// Returns whether an environment variable may be written to the probe's folder, which is copied to
+/// other machines. That holds for the settings of PyTorch and its libraries, and for values that a
+/// record would not hide.
 bool is_shareable_variable(const std::string& name, const std::string& word) {
   return is_listed(name, "CUDA_* CUBLAS_* CUDNN_* NCCL_* OMP_* PYTORCH_*ALLOC_CONF TORCH_NCCL_*") ||
          shown_command({.words = {"env", word}}) == "env " + word;

@@ -1,4 +1,4 @@
-// stepcast replay: Chakra traces on the network of a cluster.
+// stepcast replay: simulates Chakra traces on the network of a cluster.
 #include "sim/interop/chakra/replay.h"
 
 #include <filesystem>

@@ -115,7 +115,8 @@ void list_commands(std::string_view only, std::deque<Command>& commands) {
   add_manuals(kAbout, commands);
 }
 
-/// Ranks that mpirun started say a mistake once, so `live` refuses by itself.
+/// Reports a usage error. `live` has its own path, so that only one of the ranks that mpirun has
+/// started prints the error.
 int refuse(const std::string& mistake, const std::vector<std::string>& words) {
   std::deque<Command> commands;
   list_commands("", commands);

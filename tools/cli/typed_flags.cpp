@@ -38,7 +38,8 @@ int run_naming_flags(int argc, char** argv) {
     std::vector<Problem> problems = error.problems();
     for (Problem& problem : problems) {
       if (problem.line != 0) continue;
-      // A capture rejects all of "training", which only one of its flags can have added.
+      // A captured scenario rejects the whole object "training". Attribute that error to a flag
+      // that sets one of its fields.
       const auto flag = flags.lower_bound(problem.path);
       if (flag != flags.end() &&
           (flag->first == problem.path ||

@@ -22,7 +22,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// Commands that start processes of their own, or that read standard input.
+/// A worker rejects these commands, which start their own processes or read standard input.
 constexpr std::array<std::string_view, 4> kApart = {"live", "profile", "serve", "worker"};
 
 /// Returns the command line of a request such as {"arguments": ["predict", "mine.json", "--json"],

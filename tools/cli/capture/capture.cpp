@@ -36,7 +36,8 @@ struct CaptureArguments : FormatArguments {
   bool closes_network = false;
 };
 
-/// `measured` is the JSON of that field, or empty.
+/// Returns the JSON of the capture's scenario. `measured` is the JSON of its field "measured", or
+/// empty.
 std::string captured_scenario(const CaptureArguments& arguments,
                               const std::filesystem::path& record, const std::string& measured) {
   JsonWriter json;
@@ -66,7 +67,8 @@ std::string captured_scenario(const CaptureArguments& arguments,
   return json.text();
 }
 
-/// A scenario in place of the script stands for the command that has captured it.
+/// Returns the recipe of the capture. If the argument is a captured scenario instead of a script,
+/// the command of its earlier capture is used.
 CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& library) {
   const std::vector<std::string> words =
       arguments.command.empty() ? std::vector{arguments.script} : arguments.command;
@@ -111,7 +113,7 @@ void require_other_output(const std::string& output, const std::vector<std::stri
       "-o " + output + " would overwrite a file that the command reads; choose another name");
 }
 
-/// Replaces both files or neither, as far as a full disk or an interrupt is concerned.
+/// Writes the record and the scenario. A full disk or an interrupt replaces both files or neither.
 void write_capture(const CaptureArguments& arguments, const std::filesystem::path& record,
                    const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
@@ -150,7 +152,7 @@ int capture_command(CaptureArguments arguments) {
     write_output(arguments.output, captured_scenario(arguments, record, measured));
   }
   abort_if_interrupted();
-  const InputGuard reading;  // The outputs are the inputs from here on.
+  const InputGuard reading;  // The files that were just written are now read as inputs.
   const Scenario scenario = load_scenario(arguments.output, library);
   const Prediction prediction = [&] {
     Activity activity("simulating");

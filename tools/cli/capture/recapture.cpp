@@ -24,7 +24,8 @@ std::string plain_name(std::string_view word) {
   return name;
 }
 
-/// A record of today's script must not be compared with one of an earlier script.
+/// Throws Abort if the script's inputs have changed since `file` was captured, since a new record
+/// would not be comparable with it.
 void require_unchanged(const std::string& file, const CaptureRecipe& recipe) {
   if (const auto changed = recipe.inputs ? changed_input(*recipe.inputs) : std::nullopt)
     throw Abort(ErrorKind::kInput, *changed + " has changed since " + file +
@@ -37,7 +38,8 @@ bool is_reusable(const std::string& file) {
   return recipe && recipe->inputs && !changed_input(*recipe->inputs);
 }
 
-/// A search reports an Error as the fault of one candidate, which a full disk is not.
+/// Saves a record and its recipe. A write failure throws Abort, since a search would blame an Error
+/// on one candidate and continue.
 void store(const std::string& file, const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
   const fs::path folder = fs::path(file).parent_path();
@@ -96,7 +98,8 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
     recipe.command = with_argument(std::move(recipe.command), name, value);
     shown += " " + name + "=" + value;
   }
-  // Other commands and scripts get other files, since a saved scenario may name this one.
+  // The file name has a hash of the command and the original record, so that another capture never
+  // overwrites a file that a saved scenario names.
   const std::uint64_t identity = fingerprint(recipe_json(recipe), fingerprint_of_record(file));
   const fs::path folder = fs::path(file).replace_extension().replace_extension(".captures");
   std::string again = folder / printed("%s-%d-%08x.capture.gz", topology.device.generation.c_str(),

@@ -19,9 +19,10 @@ using ScriptArguments = std::vector<std::pair<std::string, std::string>>;
 /// has it, or else as --name=value. The values "on" and "off" add and remove a switch.
 UserCommand with_argument(UserCommand command, const std::string& name, const std::string& value);
 
-/// Returns the file of a record like `file`, whose recipe is `original`, on other GPUs or with
-/// other `arguments`. It is in a folder beside `file`, and is captured unless an earlier command
-/// has done that with the same inputs. Throws Abort if the inputs of `file` have changed.
+/// Captures the script of the record `file`, whose recipe is `original`, on other GPUs or with
+/// other `arguments`. Returns the path of the new record, in a folder next to `file`. A record that
+/// an earlier command has captured from the same inputs is reused. Throws Abort if the inputs of
+/// `file` have changed.
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
                            const ScriptArguments& arguments, const Library& library);

@@ -20,8 +20,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Two commands may give equal records, so a recipe is filed under the record's path too. The other
-/// file serves a record that was moved or copied.
+/// The two cache files of a recipe. `of_this_file` is keyed by the record's contents and path,
+/// since two commands may give equal records. `of_any_copy` is keyed by the contents alone, for a
+/// record that was moved or copied.
 struct RecipeFiles {
   fs::path of_this_file, of_any_copy;
 };
@@ -64,7 +65,7 @@ std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
 
 /// Makes the command independent of this process's folder and search paths.
 void make_repeatable(UserCommand& command) {
-  if (!command.folder.empty()) return;  // It comes from a recipe.
+  if (!command.folder.empty()) return;  // A stored recipe's command is already repeatable.
   command.folder = fs::current_path();
   for (const char* name : {"PYTHONPATH", "PATH"})
     if (const char* const value = std::getenv(name))

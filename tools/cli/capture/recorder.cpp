@@ -22,7 +22,7 @@ struct Run {
   CaptureRecipe& recipe;
   const Topology& topology;
   std::int64_t gpus = 0, measured_steps = 0;
-  std::string record = {};  ///< of the script that is measured
+  std::string record = {};  ///< for --measure, the file of the script's capture
 };
 
 void require_capturable(const Topology& topology, std::int64_t gpus) {

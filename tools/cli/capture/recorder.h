@@ -18,13 +18,14 @@ struct CaptureRecipe {
   std::vector<std::string> stand_ins = {};
   std::int64_t max_steps = 6;
   bool force = false;
-  /// These two are known after the capture. Recipes of d5d8a3f8 have no inputs.
-  std::string python = {};  ///< the interpreter that trained
+  /// The capture sets the next two members. Recipes that release d5d8a3f8 has stored have no
+  /// `inputs`.
+  std::string python = {};  ///< the Python interpreter that ran the script
   std::optional<ScriptInputs> inputs = {};
 };
 
 struct Recording {
-  std::string record;  ///< the bytes of its file
+  std::string record;  ///< the contents of the record file
   std::int64_t gpus = 0;
   std::vector<std::string> files_read;
 };
@@ -34,8 +35,8 @@ struct Recording {
 Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
                         const Library& library);
 
-/// Really trains on this machine, and returns the scenario field `measured` for `steps` steps.
-/// `record` is the file of the script's capture.
+/// Runs `steps` real training steps on this machine, and returns their figures as the JSON of the
+/// scenario field `measured`. `record` is the file of the script's capture.
 std::string measure_script(CaptureRecipe recipe, const std::string& record,
                            const Topology& topology, std::int64_t gpus, std::int64_t steps,
                            const Library& library);

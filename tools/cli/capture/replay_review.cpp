@@ -36,7 +36,8 @@ Seconds time_of_kernels(const std::vector<Kernel>& kernels, const CostModel& cos
   return time;
 }
 
-/// Removes the impossible times, and returns the others beside their models.
+/// Removes the physically impossible times from `review`. Returns the other times, each with the
+/// cost model's time.
 TimesByName reject_impossible(const Record& record, const Scenario& scenario,
                               const CostModel& costs, ReplayReview& review) {
   const Device& device = scenario.topology.device;
@@ -68,7 +69,8 @@ TimesByName reject_impossible(const Record& record, const Scenario& scenario,
   return accepted;
 }
 
-/// Such a time is kept, since the model may be what is wrong.
+/// Warns of measured times that differ greatly from the cost model's. They are kept, since the
+/// model may be wrong.
 void warn_of_surprising_times(const TimesByName& times, ReplayReview& review) {
   constexpr double kSurprisingFactor = 3, kNoticeableShare = 0.05;
   const double noticeable = kNoticeableShare * sum_of_operators(times).replayed.value();
@@ -84,8 +86,9 @@ void warn_of_surprising_times(const TimesByName& times, ReplayReview& review) {
   }
 }
 
-/// Returns the kernels of the first rank beside those of its traced step, which has no copies to
-/// the host, and one name for all compiled kernels. A call that was not timed has its model.
+/// Pairs the replayed kernel times of the first rank with those of its traced real step. The trace
+/// has no copies to the host, and one name for all compiled kernels. A call that was not timed gets
+/// the cost model's time.
 TimesByName beside_traced_step(const RankRecord& rank, const TimedOperators& timed,
                                const Published& measured, const CostModel& costs) {
   TimesByName times;
@@ -125,7 +128,8 @@ ReplayReview review_replay(TimedOperators timed, const Record& record, const Sce
   const Device& device = scenario.topology.device;
   ReplayReview review{.timed = std::move(timed)};
   const TimesByName accepted = reject_impossible(record, scenario, costs, review);
-  // The models of a CPU core describe stepcast's kernels on another machine.
+  // A CPU's cost model describes stepcast's own kernels on another machine, so it is no reference
+  // for these times.
   if (device.generation != "cpu") warn_of_surprising_times(accepted, review);
   if (scenario.published.operator_times.empty())
     review.check = "not checked against a real step; run `stepcast capture --measure` first";

@@ -14,7 +14,7 @@ namespace stepcast::cli {
 
 struct ReplayReview {
   TimedOperators timed;                              ///< the accepted times, with `replay_ratio`
-  std::map<std::string, std::string> left_out = {};  ///< the reason, by the name of an operator
+  std::map<std::string, std::string> left_out = {};  ///< why each rejected operator was rejected
   std::vector<Note> warnings = {};
   double replay_ratio = 0;  ///< 0 if the scenario has no traced step
   std::string check = {};   ///< a sentence on the comparison with that step

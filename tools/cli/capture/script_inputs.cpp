@@ -18,8 +18,9 @@ constexpr off_t kMaxTextBytes = 1 << 20;
 constexpr std::string_view kSystemFiles =
     "/dev/* /proc/* /sys/* /run/* /etc/* /lib/* /usr/lib/* /usr/share/* /usr/include/*";
 
-/// Returns "" for a file that is no input. A script imports thousands of installed modules, so
-/// their size and time stand for their contents.
+/// Returns a text that changes when the file does, or "" if the file is not an input. A script
+/// imports thousands of installed modules, so their size and modification time replace a hash of
+/// their contents.
 std::string signature_of(const std::string& path) {
   struct stat facts {};
   if (stat(path.c_str(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";

@@ -9,7 +9,7 @@
 
 namespace stepcast::cli {
 
-/// By absolute path: a text that changes when the file does.
+/// Maps the absolute path of each input to a signature that changes when the file does.
 using ScriptInputs = std::map<std::string, std::string>;
 
 /// Returns the inputs among the `files` that a command has read since `start`. These are the

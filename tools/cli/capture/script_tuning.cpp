@@ -49,7 +49,8 @@ class ScriptVariants {
   }
 
   struct Variant {
-    std::vector<std::string> changes;  ///< those of the values, and of the record that they need
+    std::vector<std::string>
+        changes;  ///< the overrides that set the values and select their record
     Scenario scenario;
   };
 
@@ -184,7 +185,7 @@ void require_whole_range(const TunedField& field, const std::vector<TunedField>&
                                        "such as batch-size=1..256; list the values of the others");
 }
 
-/// A script that ignores an argument would seem to be indifferent to it.
+/// Warns if all values give the same step, since the script may be ignoring the argument.
 void warn_of_equal_steps(Tuning& tuning) {
   const auto is_like_first = [&](const TunedPrediction& tuned) {
     const std::optional<Report>& first = tuning.predictions.front().report;

@@ -27,8 +27,9 @@ constexpr std::string_view kHarmlessWords =
     "full_shard zero1 zero2 zero3 tp pp cp ep adam adamw adamw_torch adamw_torch_fused adafactor "
     "sgd lion muon constant linear cosine eager sdpa flash_attention_2 inductor max-autotune "
     "reduce-overhead selective lora qlora sft dpo epoch steps";
-/// After a name that has one of the first words, or ends with one of the second, even a number is
-/// hidden. So --api-key has a secret, and --num-key-value-heads has none.
+/// An option's value is hidden, even if it is a number, if the option's name contains a word of
+/// kWordsOfSecrets or ends with one of kEndsOfSecrets. So --api-key has a secret, and
+/// --num-key-value-heads has none.
 constexpr std::string_view kWordsOfSecrets =
     "*secret* passw* passphrase passcode credential* account";
 constexpr std::string_view kEndsOfSecrets =
@@ -42,7 +43,8 @@ bool has_only(std::string_view text, std::initializer_list<std::string_view> alp
   });
 }
 
-/// Accepts 8, -1, 3e-4, 10_000, 8k and lists such as [0.9,0.95]. More digits may be an account.
+/// Accepts 8, -1, 3e-4, 10_000, 8k and lists such as [0.9,0.95]. A number with more than kMaxDigits
+/// digits is rejected, since it may be an account ID.
 bool is_numeric(std::string_view text) {
   constexpr std::size_t kMaxDigits = 12;
   const auto is_number = [](std::string number) {
@@ -71,7 +73,8 @@ bool is_name(std::string_view text) {
   return !parts.empty() && std::ranges::all_of(parts, is_part);
 }
 
-/// A single dash may be followed by a value, as in -psecret.
+/// Returns whether `word` is only an option's name. After a single dash, that is one letter, since
+/// more may be a value, as in -psecret.
 bool is_switch(std::string_view word) {
   return word.starts_with("--") ? is_name(word)
                                 : word.size() == 2 && word[0] == '-' && is_name(word);
@@ -89,7 +92,8 @@ bool is_plain_path(std::string_view word) {
   return has_only(word, {kLowerCase, kUpperCase, kDigits, "-_./"});
 }
 
-/// The name of a script or a configuration is harmless, since that file exists.
+/// Returns whether `word` names an existing script or configuration file, and is therefore no
+/// secret.
 bool is_source_file(const std::string& word, const UserCommand& command) {
   std::error_code ignored;
   return is_plain_path(word) && is_listed(word, "*.py *.sh *.yaml *.yml *.json *.toml") &&

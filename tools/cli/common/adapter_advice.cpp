@@ -7,7 +7,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// "9.2 GiB, 3.1 s per step, 16 h 9 min, 6.46 USD"
+/// Summarizes a prediction, as in "9.2 GiB, 3.1 s per step, 16 h 9 min, 6.46 USD".
 std::string figures_of(const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
   std::string text = to_text(fullest.reserved) + ", ";

@@ -12,7 +12,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// An option and its value are one entry, so that no line breaks between them.
+/// Returns `stepcast COMMAND` with the typed options that `keeps` selects. An option and its value
+/// are one entry, so that no line breaks between them.
 std::vector<std::string> command_with(const std::string& command, const Options& options,
                                       const std::function<bool(const Option&)>& keeps) {
   std::vector<std::string> words = {"stepcast " + command};

@@ -19,7 +19,8 @@ std::string pasteable(const std::string& text);
 std::vector<std::string> typed_command(const std::string& command, const Options& options,
                                        const std::vector<std::string_view>& without);
 
-/// Returns the same with only the arguments that state the job, and with its plan if `has_plan`.
+/// Like typed_command(), but keeps only the arguments that describe the job, and those of its plan
+/// if `has_plan` is set.
 std::vector<std::string> job_command(const std::string& command, const Options& options,
                                      bool has_plan);
 
@@ -30,8 +31,8 @@ std::string unused_file_name(const std::string& stem, const std::string& extensi
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,
                       const std::string& more);
 
-/// Returns the text of `document`. Unless that is verbose, it fits the lines of a screen that
-/// `notes`, or `used_lines` others, have left.
+/// Returns the text of `document`. Unless it is verbose, it is shortened to fit on one screen below
+/// the lines that are already printed: `notes`, or a count of `used_lines`.
 std::string answer_text(const Document& document, const Notes& notes);
 std::string answer_text(const Document& document, std::size_t used_lines);
 

@@ -40,7 +40,8 @@ class TypedWords {
     return std::nullopt;
   }
 
-  /// Returns the same value as a word that can be replaced, or null. Splits "--flag=value".
+  /// Like text_of(), but returns a pointer through which the value can be replaced, or null. It
+  /// splits "--flag=value" into two words.
   std::string* value_of(std::string_view flags) {
     for (auto word = words_.begin() + 2; word != end(); ++word) {
       const std::size_t equals = word->find('=');
@@ -118,7 +119,8 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
     *name = cluster;
     typed.add("--gpus", count);
   } else {
-    // Beside a number of nodes or of more GPUs, the count is that of a node.
+    // With --nodes, or with a larger --gpus, the count in a name such as "4x3090" means GPUs per
+    // node.
     const std::string server = machine_for(*name, std::max<std::int64_t>(count, 2), library);
     *name = server == *name ? cluster : server;
     if (count <= kUsualNodeGpus && (has_nodes || gpus > count)) typed.add("--gpus-per-node", count);

@@ -10,8 +10,9 @@
 
 namespace stepcast::cli {
 
-/// Replaces a counted name among the arguments of `command` by its machine and --gpus, and a card
-/// by the machine that has the GPUs of --gpus. `words` begins with the program and the command.
+/// Rewrites the cluster's name in the command line `words`, which begins with the program and the
+/// command. A name with a count, such as "4x3090", becomes a topology and --gpus. The name of a
+/// card becomes a topology that is large enough for --gpus.
 void spell_out_cluster(std::vector<std::string>& words, const Command& command);
 
 /// Returns `topology` as JSON text with nodes of `gpus_per_node` GPUs, and prints what that

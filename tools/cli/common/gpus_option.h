@@ -1,4 +1,4 @@
-// --gpus of commands that take the first GPUs of a topology.
+// Checks --gpus for the commands that use the first N GPUs of a topology.
 #pragma once
 
 #include "sim/base/plain_text.h"
@@ -6,7 +6,7 @@
 
 namespace stepcast::cli {
 
-/// Returns how to get a topology with `gpus` GPUs, which is more than it has.
+/// Returns the advice for an error message: how to enlarge `topology` to `gpus` GPUs.
 inline std::string larger_topology_fix(std::int64_t gpus, const Topology& topology) {
   const std::int64_t nodes = (gpus - 1) / topology.node.gpus + 1;
   if (!topology.data_centers.empty()) return "use fewer, or add nodes to its data_centers";
@@ -18,7 +18,8 @@ inline std::string larger_topology_fix(std::int64_t gpus, const Topology& topolo
   return "use fewer, or add --set topology.num_nodes=" + std::to_string(nodes);
 }
 
-/// `gpus`, or all for 0. Throws Error(kInfeasible) when the topology has fewer.
+/// Returns `gpus`, or the topology's GPU count if `gpus` is 0. Throws Error(kInfeasible) if the
+/// topology has fewer GPUs.
 inline std::int64_t gpus_of_option(std::int64_t gpus, const Topology& topology) {
   const std::int64_t there = topology.num_gpus();
   if (gpus <= there) return gpus == 0 ? there : gpus;

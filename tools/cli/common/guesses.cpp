@@ -11,9 +11,9 @@
 namespace stepcast::cli {
 namespace {
 
-/// Advice on options that do not resemble the right ones.
+/// Advice for a wrong option whose correct name is too different for a spelling suggestion.
 struct WrongOption {
-  std::string_view guesses;  ///< as for is_listed()
+  std::string_view guesses;  ///< the wrong names, separated by spaces
   std::string_view needs;    ///< The advice applies to the commands with this option.
   std::string_view advice;
 };

@@ -1,4 +1,4 @@
-// Accepts what new users guess on the command line, or points to what they meant.
+// Accepts common misspellings of commands and options, and suggests the right name for others.
 #pragma once
 
 #include <string>

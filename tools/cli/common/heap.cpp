@@ -16,7 +16,8 @@ void prepare_heap() {
   cache_small_blocks();
   mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the most that glibc takes
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
-  // One untouched block grows the heap. The advice outlasts the block.
+  // Allocating one untouched block grows the heap. The madvise() request for huge pages stays in
+  // effect after the block is freed.
   constexpr std::size_t kSize = 120 << 20, kHugePage = 2 << 20;
   constexpr int kDefaultMappings = 65536;
   mallopt(M_MMAP_MAX, 0);

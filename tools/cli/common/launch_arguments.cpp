@@ -12,8 +12,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// A script may run in another folder. Names on the Hub and paths of other machines stay as they
-/// are.
+/// Makes the path of an existing file absolute, since the script may run in another folder. Names
+/// on the Hugging Face Hub and paths of other machines stay as they are.
 std::string absolute_if_local(const std::string& name) {
   std::error_code error;
   const bool exists = !name.empty() && std::filesystem::exists(name, error);
@@ -73,7 +73,8 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);
   if (framework != Framework::kAccelerate) {
-    // The other frameworks take only constants from that file, which mock runs do not need.
+    // The other frameworks read only constants from the model's file, which a run on mock data does
+    // not need.
     if (options.dataset.empty() && options.checkpoint.empty()) return options;
     LaunchOptions of_model;
     use_model_file(source, library, of_model);

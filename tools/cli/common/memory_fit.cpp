@@ -58,7 +58,8 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
                ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
                  "shorter sequences"
                : "It fits, but cannot be simulated, with" + remedies.untimed;
-  // A remedy can be far slower than adapters, which matters to those who fine-tune anyway.
+  // A remedy can be far slower than LoRA, so a fine-tuning job gets the advice on adapters even if
+  // a remedy exists.
   const bool is_fine_tuning = scenario.training.adapters || scenario.run.samples > 0;
   if (arguments == nullptr || (!remedies.found.empty() && !is_fine_tuning)) return text;
   return text + adapter_advice(*arguments, scenario, [&](const ScenarioArguments& changed) {
@@ -66,7 +67,8 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
          });
 }
 
-/// A limit on the length is often far above the samples, which then need far less memory.
+/// Returns a hint if the prediction assumes that every sample has the maximum length, or "". Real
+/// samples are often far shorter, and need far less memory.
 std::string assumed_lengths_text(const Scenario& scenario) {
   const Training& training = scenario.training;
   const SequenceLengths* const lengths = training.lengths.get();

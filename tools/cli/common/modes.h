@@ -14,11 +14,11 @@ using FlagLists = std::array<std::string_view, 7>;
 /// Stands for --set, --measured and the flags that set a scenario's fields.
 inline constexpr std::string_view kScenarioFlags = "SCENARIO";
 
-/// A flag that a mode neither reads nor ignores is rejected.
+/// A mode of a command, with its flags. A flag that it neither reads nor ignores is rejected.
 struct Mode {
   std::string_view name;  ///< completes "--top has no effect on ..."
   FlagLists reads;
-  /// A release has accepted these without reading them, so they get only a warning.
+  /// Flags without an effect that an earlier release accepted, so they cause only a warning.
   FlagLists ignores = {};
   std::string_view advice = {};  ///< follows the rejection of a flag
   ErrorKind rejection = ErrorKind::kUsage;

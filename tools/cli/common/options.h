@@ -89,7 +89,7 @@ class Option {
   Output output = Output::kNone;
 
   bool given = false;  ///< whether the option was on the command line; set by the parser
-  std::vector<std::string> typed;  ///< its values there
+  std::vector<std::string> typed;  ///< the option's values as the user typed them
 };
 
 /// The options and positional arguments of a command, in the order in which --help lists them.

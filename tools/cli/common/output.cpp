@@ -13,8 +13,8 @@ namespace {
 
 PrintedText* kept = nullptr;
 
-/// The reader of standard output went away, as `head` does when it has seen enough: exit code 5,
-/// and nothing to say, since nobody asks for the rest.
+/// Standard output is a pipe that its reader has closed, as `head` does. The command ends with exit
+/// code 5 and without a message.
 class ReaderGone : public Error {
  public:
   ReaderGone() : Error(ErrorKind::kIo, "") {}

@@ -20,7 +20,8 @@ void write_trace(const Prediction& prediction, const std::string& file, bool all
   write_trace_file(prediction.job, prediction.simulation.trace, memory, file, all_ops);
 }
 
-/// A point at the first step, beside the curves of live runs.
+/// Writes the prediction as TensorBoard scalars at step 1, so that it appears next to the curves of
+/// live runs.
 void write_events(const Prediction& prediction, const std::string& folder) {
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
   EventFile file(folder);

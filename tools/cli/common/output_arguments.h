@@ -36,7 +36,7 @@ struct OutputArguments : FormatArguments {
 
   /// Prints the result. It goes to standard error if a script or a scenario takes standard output.
   void print_result(const std::string& text) const;
-  /// Saves and launches `job`, as far as the command asks for that.
+  /// Writes the scenario of `job` if -o is given, and prints its launch script if --launch is.
   void save(const Workload& job, const LaunchOptions& launch_options) const;
   /// Writes the trace, the TensorBoard events and the snapshot of a prediction of `job`.
   void write_step(const Workload& job, const Prediction& prediction) const;

@@ -22,7 +22,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// CLI11's own range lets "nan" through and writes its limits with all of their digits.
+/// Returns a validator for a range of real numbers. CLI11's own accepts "nan", and prints its
+/// limits with all of their digits.
 CLI::Validator number_in(double least, double most) {
   const std::string range = printed("%g to %g", least, most);
   return {[=](const std::string& text) -> std::string {
@@ -77,7 +78,7 @@ CLI::Option* declare(CLI::App& app, Option& option) {
   return declared;
 }
 
-/// By our option, which is known to others by its address.
+/// Maps each of stepcast's options to the CLI11 option that was declared for it.
 using Declared = std::map<const Option*, CLI::Option*>;
 
 /// Returns whether `words` may give the option. A word with one dash may bundle any short options.
@@ -91,7 +92,8 @@ bool may_give(std::span<char*> words, const Option& option) {
   });
 }
 
-/// Declares the options that matter for `words`. CLI11 compares each new option with all others.
+/// Declares only the options that `words` may use. Declaring all would be slow, since CLI11
+/// compares each new option with all others.
 Declared declare(CLI::App& app, Options& options, std::span<char*> words) {
   std::set<const Option*> wanted;
   for (const Option& option : options.all())

@@ -15,7 +15,8 @@ constexpr auto kPatience = std::chrono::seconds(1);
 constexpr auto kBetweenBars = std::chrono::milliseconds(100);
 constexpr auto kBetweenLines = std::chrono::seconds(10);
 
-/// `stepcast serve` sets the variable for its commands, and shows their last line in the browser.
+/// Returns whether progress is one line that is redrawn. That holds in a terminal, and for the
+/// commands of `stepcast serve`, which shows the latest line in the browser.
 bool redraws_progress() {
   return ::isatty(STDERR_FILENO) == 1 || std::getenv("STEPCAST_REDRAW_PROGRESS") != nullptr;
 }
@@ -96,7 +97,8 @@ void Activity::tell(const std::stop_token& stop, Start first) {
        pause = kBetweenBars) {
     const Clock::time_point now = Clock::now();
     const std::optional<double> left = seconds_left();
-    // A log gets the first estimate of a long wait at once.
+    // Outside a terminal, lines are infrequent, but the first estimate of a long wait is printed at
+    // once.
     const bool is_news = left && !has_estimated && *left >= kBetweenLines.count();
     if (!terminal && !is_news && now - last < kBetweenLines) continue;
     last = now;

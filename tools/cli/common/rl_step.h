@@ -1,4 +1,4 @@
-// What `predict` and `memory` share for an RL step.
+// Helpers for RL steps that the commands `predict` and `memory` share.
 #pragma once
 
 #include "sim/rl/rl_prediction.h"

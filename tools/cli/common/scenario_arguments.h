@@ -26,7 +26,7 @@ inline constexpr const char* kPlanGroup = "Parallel plan";
 /// scenario flags. Its values are stored in `changes`.
 void declare_set(Options& options, std::vector<std::string>& changes);
 
-/// Declares --measured for such a command.
+/// Declares --measured for a command that has no other scenario flags.
 void declare_measured(Options& options, std::vector<std::string>& paths);
 
 /// Returns the path of the scenario field that the flag `name` sets, or "".
@@ -57,7 +57,8 @@ class ScenarioArguments {
   void declare(Options& options, const std::string& help = "a shipped name or a file");
   /// Declares the command-line flag --gpus and the flags that set the parallelism plan.
   void declare_plan(Options& options);
-  /// Declares the same flags but --gpus for a search, in which they fix fields of the plan.
+  /// Declares the plan flags, without --gpus, for a search. There, each flag fixes a field of the
+  /// plan.
   void declare_fixed_plan(Options& options);
   /// Declares --measured, whose runs source() adds to the scenario's stack.
   void declare_measured(Options& options) { cli::declare_measured(options, question_.measured); }
@@ -70,7 +71,8 @@ class ScenarioArguments {
   Workload workload(const Library& library, std::int64_t num_gpus = 0) const {
     return {source(library, num_gpus), library};
   }
-  /// Returns the kind of that workload, without reading more than the scenario's file.
+  /// Returns whether the workload is described, captured or RL. It reads only the scenario's own
+  /// file.
   WorkloadKind kind(const Library& library) const;
   Scenario load(const Library& library) const { return source(library).load(library); }
 
@@ -104,17 +106,19 @@ class ScenarioArguments {
   const std::optional<double>& tokens() const { return tokens_; }
   /// Removes the flag `name`, such as "--price", and returns its text, which is empty if not given.
   std::string take_flag(const std::string& name);
-  /// Keeps --measured from attributing anything to the first of several compared clusters.
+  /// Declares that several clusters are compared, so that --measured does not assume that a run
+  /// used the first of them.
   void compare_several_clusters() { question_.has_several_clusters = true; }
   /// Makes the default batch independent of the GPU count.
   void leave_size_open(OpenSize size) { question_.open_size = size; }
 
   /// Returns whether a flag or --set gives the field `path`.
   bool sets(const std::string& path) const;
-  const Changes& set_values() const { return question_.sets; }  ///< those of --set
+  const Changes& set_values() const { return question_.sets; }  ///< the values of --set
   /// Returns whether no scenario, flag or --set gives the field `path`.
   bool leaves_open(const std::string& path) const;
-  /// Returns the economies that a search may adopt, since their fields are left open.
+  /// Returns the memory-saving settings that a search may adopt, since the user has not set their
+  /// fields.
   std::vector<Economy> open_economies() const;
   const std::string& name() const { return question_.scenario; }
   /// Returns whether a flag, --set or --measured says something about the cluster or its price.
@@ -140,9 +144,9 @@ class ScenarioArguments {
   std::string topology_for(const std::string& flag, const Library& library) const;
   ScenarioSource resolved(const Library& library, std::int64_t num_gpus) const;
 
-  /// Copies share the data sets, which live as long as the command's arguments.
+  /// Copies of this object share one cache of data sets, which lives as long as any of them.
   Question question_{.needs_plan = false, .data_sets = new_data_set_cache()};
-  std::deque<FlagValue> flags_;  ///< The options point into it.
+  std::deque<FlagValue> flags_;  ///< a deque, since the options keep pointers to its elements
   std::optional<double> tokens_;
   std::string batch_size_, network_;
   std::int64_t nodes_ = 0, gpus_per_node_ = 0;

@@ -8,8 +8,9 @@
 namespace stepcast::cli {
 namespace {
 
-/// The traits of the file that was fitted. Of one that is like another, what makes it so: costs by
-/// generation of GPU give way to the fitted ones.
+/// Copies the traits of the stack that was fitted. A stack with "like" or "on" is referenced by its
+/// shipped name, or else copied without its costs, since the fitted costs also replace those for
+/// each GPU generation.
 void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& original) {
   if (!original.member("like") && !original.member("on")) {
     json.key("traits");

@@ -25,7 +25,8 @@ DirectCalls::DirectCalls(const std::vector<std::string>& variables) {
 
 pid_t DirectCalls::start_child(const std::function<void()>& start) {
   pid_t child = -1;
-  // A filter applies to one thread and to its children.
+  // A seccomp filter applies to one thread and its children, so a separate thread keeps the
+  // supervisor unfiltered.
   std::thread([&] {
     if (trap_ != nullptr) listener_ = trap_();
     child = fork();

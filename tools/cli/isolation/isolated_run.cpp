@@ -45,7 +45,7 @@ std::vector<std::string> paths_in(const std::filesystem::path& list) {
   return {paths.begin(), paths.end()};
 }
 
-/// Returns what `file` has now, which is nothing at its end.
+/// Reads the bytes that are available from `file`. Returns "" at the end of the file.
 std::string read_some(const Descriptor& file) {
   std::string bytes(1 << 16, '\0');
   bytes.resize(
@@ -61,7 +61,8 @@ std::string own_preloads(const UserCommand& command) {
   return preloads;
 }
 
-/// env sets the variables, and searches the PATH that they may name.
+/// Replaces this process by the command. It runs through `env`, which sets the variables and then
+/// searches the PATH that they may have changed.
 [[noreturn]] void become(const UserCommand& command, const std::vector<std::string>& variables) {
   std::vector<std::string> words = {"env"};
   for (const auto* list : {&command.variables, &variables, &command.words})
@@ -138,7 +139,7 @@ class Attempt {
 
   bool is_disk_full() const { return is_disk_full_; }
 
-  /// Returns whether the command's last words have the system's text for the error `number`.
+  /// Returns whether the end of the command's output contains strerror(number).
   bool has_reported(int number) const {
     return (last_output_ + outcome_).find(std::strerror(number)) != std::string::npos;
   }

@@ -23,10 +23,11 @@ struct Ending {
   std::string outcome = {};  ///< the line that it has written to the pipe `outcome`, if any
   /// A sentence that explains a failure which the isolation may have caused, or empty.
   std::string advice = {};
-  bool has_run_out_of_space = false;  ///< Its last output says so.
+  bool has_run_out_of_space = false;  ///< The command's last output reports a full disk.
 };
 
-/// Interrupts are deferred while it exists, so that no process and no scratch folder is left.
+/// One isolated run. Interrupts are deferred while this object exists, so that it can always end
+/// its processes and remove its scratch folders.
 class IsolatedRun {
  public:
   /// Returns the folder in which the command leaves its results. Its pipe `outcome` takes one line,

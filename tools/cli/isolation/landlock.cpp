@@ -14,7 +14,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// Debian 12's headers lack the second.
+/// LANDLOCK_ACCESS_FS_REFER and LANDLOCK_ACCESS_FS_TRUNCATE. Debian 12's headers lack the second.
 constexpr std::uint64_t kMove = 1U << 13, kTruncate = 1U << 14;
 constexpr std::uint64_t kFirstWrites =
     LANDLOCK_ACCESS_FS_WRITE_FILE | LANDLOCK_ACCESS_FS_REMOVE_DIR | LANDLOCK_ACCESS_FS_REMOVE_FILE |

@@ -62,10 +62,12 @@ std::string protection_text(Mechanism mechanism) {
 }
 
 void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
-  // sudo would run a program without the library, and Landlock requires this too.
+  // Forbid new privileges: sudo would run a program without the preloaded library. Landlock also
+  // requires this setting.
   checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
   const bool has_mounts = mechanism == Mechanism::kOverlay || mechanism == Mechanism::kReadOnly;
-  // Beside the mounts, Landlock covers later mounts and the paths through other processes in /proc.
+  // Landlock is added to read-only mounts, since it also covers later mounts and the paths through
+  // other processes in /proc.
   const bool has_landlock =
       mechanism == Mechanism::kLandlock || (has_mounts && landlock_version() >= kLandlockWithMoves);
   std::vector<std::filesystem::path> writable;

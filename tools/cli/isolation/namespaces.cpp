@@ -25,7 +25,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// By mount point: the flags that a user namespace has to keep when it mounts it again.
+/// Maps each mount point to the flags that a remount in a user namespace must preserve.
 using Mounts = std::map<fs::path, unsigned long>;
 
 bool is_inside(const fs::path& path, const fs::path& folder) {
@@ -55,7 +55,7 @@ void enter_mount_namespace() {
   write_to_proc("/proc/self/gid_map", to_itself(group));
 }
 
-/// The kernel writes a space in a mount point as \040.
+/// Decodes the octal escapes with which the kernel lists mount points, such as \040 for a space.
 std::string unescaped(const std::string& text) {
   std::string plain;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -89,7 +89,7 @@ void make_read_only(const Mounts& mounts, const std::vector<fs::path>& writable)
         mount(nullptr, point.c_str(), nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY | flags, nullptr) !=
             0)
       failures[point] = errno;
-  // A mount that another one hides, or that the user cannot reach, does no harm.
+  // A failed remount is harmless if another mount hides that one, or if the user cannot reach it.
   for (const auto& [point, number] : failures)
     if (struct statvfs facts{};
         statvfs(point.c_str(), &facts) == 0 && (facts.f_flag & ST_RDONLY) == 0)
@@ -97,8 +97,9 @@ void make_read_only(const Mounts& mounts, const std::vector<fs::path>& writable)
                               "cannot make " + point.string() + " read-only");
 }
 
-/// Returns the top of the overlay for `folder`, or an empty path if it cannot have one. An overlay
-/// would hide the mounts below it, and in a user namespace it copies only the user's own folders.
+/// Returns the mount point of the overlay that covers `folder`, or an empty path if it cannot have
+/// one. An overlay would hide the mounts below it, and in a user namespace it can copy up only the
+/// user's own folders.
 fs::path overlay_top(const fs::path& folder, const Mounts& mounts) {
   const auto has_mounts_below = [&](const fs::path& top) {
     const auto next = mounts.upper_bound(top);
@@ -115,7 +116,7 @@ fs::path overlay_top(const fs::path& folder, const Mounts& mounts) {
   return top;
 }
 
-/// Returns the tops in the order of mounting, which has outer folders first.
+/// Returns the mount points of all overlays in the order of mounting, outer folders first.
 std::set<fs::path> overlay_tops(const Scratch& scratch, const Mounts& mounts) {
   if (overlay_top(".", mounts).empty())
     throw std::system_error(EBUSY, std::generic_category(), "a mount is below the working folder");
@@ -182,7 +183,8 @@ void bind_folder(const std::string& from, const fs::path& to) {
 std::vector<fs::path> enter_read_only_mounts(const Scratch& scratch, bool has_overlays,
                                              bool follows_new_mounts) {
   const fs::path working_folder = fs::current_path();
-  // In a user namespace, the folders of other users would seem to be those of the user nobody.
+  // Choose the overlays first: inside a user namespace, other users' folders appear to belong to
+  // the user "nobody".
   const std::set<fs::path> wanted =
       has_overlays ? overlay_tops(scratch, read_mounts()) : std::set<fs::path>();
   enter_mount_namespace();

@@ -77,7 +77,8 @@ class Supervisor {
     }
   }
 
-  /// A process may fork between the search and its death, so this repeats until none is left.
+  /// Kills all descendants. A process may fork before the signal arrives, so this repeats until
+  /// none is left.
   int kill_all() {
     constexpr useconds_t kMicrosecondsToDie = 5'000;
     for (; reap(); usleep(kMicrosecondsToDie))
@@ -111,7 +112,8 @@ class Supervisor {
     start();
   });
   if (first <= 0) _exit(126);
-  // The command's pipes end when the command has closed them.
+  // Close the inherited pipes, so that their readers see the end of file once the command closes
+  // them.
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd"))
     if (const int number = std::stoi(entry.path().filename());
         number != lifeline && entry.is_fifo())

@@ -14,14 +14,15 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Returns an empty path and sets errno if it fails. The name is hidden, since job scripts run
-/// `rm -rf $TMPDIR/*`.
+/// Creates a unique folder in `parent`. On failure, returns an empty path and sets errno. The name
+/// begins with a dot, since job scripts run `rm -rf $TMPDIR/*`.
 fs::path new_folder_in(const fs::path& parent) {
   std::string path = parent / (std::string(preload::kHiddenPrefix) + "XXXXXX");
   return mkdtemp(path.data()) == nullptr ? fs::path() : fs::canonical(path);
 }
 
-/// Overlays and scripts leave folders that their owner may not enter or change.
+/// Empties `folder`. It restores the owner's permissions first, since overlays and scripts leave
+/// folders without them.
 void remove_contents(const fs::path& folder) {
   std::error_code ignored;
   fs::permissions(folder, fs::perms::owner_all, ignored);

@@ -18,11 +18,11 @@ class Scratch {
 
   /// All of these paths are absolute and have no symbolic links.
   const std::filesystem::path& folder() const { return folder_; }
-  /// Takes the changes to /dev/shm, which GPUs can map only if they stay in memory. It is empty if
-  /// the user cannot write there.
+  /// Returns the folder for the command's writes to /dev/shm, which GPUs can map only if they stay
+  /// in memory. The path is empty if the user cannot write to /dev/shm.
   const std::filesystem::path& shared_memory() const { return shared_memory_; }
-  /// Keeps what stepcast's own code in the command has downloaded or compiled. Unlike the others,
-  /// it outlasts the command, if the user has a cache.
+  /// Returns the folder for the files that stepcast's own code in the command downloads or
+  /// compiles. If the user has a cache, this folder is kept after the command.
   const std::filesystem::path& cache() const { return cache_; }
 
   /// Removes all that is in the scratch folders.

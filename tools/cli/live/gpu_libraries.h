@@ -10,9 +10,10 @@ namespace stepcast::cli {
 /// has no kernels for them.
 void require_convolutions(const GpuModule& module, const Job& job);
 
-/// Returns whether ranks communicate through host memory even with a GPU each: by the user's
-/// choice, or for lack of NCCL, which is printed if `speaks`. Throws Error(kUnsupported) instead if
-/// the run is compared, since the result would pass for a measurement of NCCL.
+/// Returns whether ranks communicate through host memory even if each has its own GPU. That is the
+/// user's choice, or NCCL is missing, which prints a warning if `speaks` is set. With --compare, a
+/// missing NCCL throws Error(kUnsupported) instead, since the result would be mistaken for a
+/// measurement of NCCL.
 bool communicates_through_host(const GpuModule& module, const DeviceChoice& choice,
                                const GpuPlacement& placement, bool speaks);
 

@@ -1,4 +1,4 @@
-// stepcast live: the programs that predict simulates, executed.
+// stepcast live: executes the programs that `predict` simulates.
 #include <algorithm>
 #include <array>
 #include <cstdio>
@@ -31,7 +31,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Ranks per core; beyond it a run measures the system's scheduler.
+/// The most ranks per CPU core. With more, a run would mainly measure the operating system's
+/// scheduler.
 constexpr std::size_t kMaxSharing = 8;
 
 struct LiveArguments {
@@ -43,11 +44,11 @@ struct LiveArguments {
   double stand_still_s = 10;
   std::string device = "auto", text, images, trace, loss_csv, tensorboard, page;
   TrainingOptions training;
-  const Option* seed_option = nullptr;  ///< says whether it was given
+  const Option* seed_option = nullptr;  ///< tells whether --seed was given
   bool reference = false, through_host = false, json = false, compare = false, local = false;
 };
 
-/// What ranks are to have in common beside LiveOptions.
+/// Returns, as text, the settings outside LiveOptions on which all ranks must agree.
 std::string choices_of(const LiveArguments& arguments, const TrainingConfig& config,
                        const BatchSource& batches, const LiveRanks& ranks) {
   std::string text = "device " + arguments.device + training_config_text(config);
@@ -70,7 +71,7 @@ void check_cores(const Job& job) {
                     std::to_string(kMaxSharing * cores) + " are supported");
 }
 
-/// When each op of the last step ran, from the step's begin.
+/// Returns the trace of the last step, with times relative to its start.
 Trace last_step(const LiveOutcome& outcome) {
   double begin = 0;
   for (const RankRecords& rank : outcome.ranks)
@@ -102,8 +103,8 @@ std::vector<const RankRecords*> pointers_to(const std::vector<RankRecords>& rank
   return pointers;
 }
 
-/// Results and files: each is tried, whatever became of those before it. Returns what went wrong
-/// first; empty: nothing did.
+/// Prints the results and writes the output files. Every output is attempted, even if an earlier
+/// one fails. Returns the first error, if any.
 std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run) {
   std::optional<Error> first;
   const auto attempt = [&](const auto& output) {
@@ -128,7 +129,8 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
   return first;
 }
 
-/// To be called after everything else: what a run measured until it went wrong is not lost.
+/// Throws if a rank has failed, or if its memory differs from the prediction. Call it after writing
+/// the outputs, so that the measurements of a failed run are kept.
 void raise_failures(const LiveRun& run) {
   if (!run.outcome.failure.empty()) throw Error(ErrorKind::kLiveRank, run.outcome.failure);
   for (const ComparedMemory& rank : run.memory)
@@ -143,7 +145,7 @@ void check_ranks(const LiveRanks& ranks, const Job& job) {
   if (ranks.on_this_machine()) check_cores(job);
 }
 
-/// All but the platform.
+/// Returns the options of the run, except for the platform, which the caller sets.
 LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario, std::uint64_t seed,
                        const BatchSource& batches) {
   return {.batches = &batches,
@@ -156,7 +158,7 @@ LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario,
           .stand_still_s = arguments.stand_still_s};
 }
 
-/// `course` outlives the run.
+/// Connects `options` to the training configuration. `config` must outlive the run.
 void follow(TrainingConfig& config, LiveOptions& options) {
   config.rate.rate = options.adam.learning_rate;
   config.batches = options.batches;
@@ -164,7 +166,8 @@ void follow(TrainingConfig& config, LiveOptions& options) {
   options.num_status_records = num_status_records(config, options.steps);
 }
 
-/// Of who speaks. Returns what went wrong: the others wait for a word before they end.
+/// Compares the run with its prediction, on the rank that prints. An exception is returned and not
+/// thrown, since the other ranks still wait for this rank's verdict.
 std::exception_ptr try_to_compare(const LiveRanks& ranks, LiveRun& run) {
   try {
     if (ranks.speaks()) run.comparison = compare(run.scenario, run.job, run.outcome);
@@ -174,8 +177,9 @@ std::exception_ptr try_to_compare(const LiveRanks& ranks, LiveRun& run) {
   return nullptr;
 }
 
-/// Runs the ranks and compares, and once more when other programs were in the way. Returns whether
-/// the comparison was measurable, on every rank.
+/// Runs the ranks and compares the result with the prediction. It tries a second time if other
+/// processes disturbed the measurement. Returns, on every rank, whether the comparison was
+/// measurable.
 bool run_and_compare(LiveRanks& ranks, const LiveOptions& options, LiveRun& run) {
   for (bool is_first = true;; is_first = false) {
     run.outcome = ranks.run(run.job, options);
@@ -207,7 +211,8 @@ void run_comparison(LiveRanks& ranks, LiveOptions options, LiveRun& run) {
   if (comparisons.size() == kinds.size()) run.comparison = mean_over_period(kinds, comparisons);
 }
 
-/// Null where nobody asked for them, or another rank writes them.
+/// Returns the TensorBoard writer, or null without --tensorboard or if another rank writes the
+/// events.
 std::unique_ptr<RunEvents> events_of(const LiveArguments& arguments, const LiveRanks& ranks,
                                      const LiveRun& run) {
   if (arguments.tensorboard.empty() || !ranks.speaks()) return nullptr;
@@ -215,7 +220,8 @@ std::unique_ptr<RunEvents> events_of(const LiveArguments& arguments, const LiveR
                                      step_tokens(run.scenario.model, run.scenario.training));
 }
 
-/// While ranks run. What can't be written is no matter here: the end of the run says it.
+/// Writes TensorBoard events during the run. Write errors are ignored here, and reported when the
+/// run ends.
 void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks) {
   try {
     events.update(ranks);
@@ -223,7 +229,7 @@ void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks)
   }
 }
 
-/// Prints and writes the outcome, whatever it is, and throws what went wrong.
+/// Prints and writes the results, even those of a failed run, and then throws any failure.
 void conclude(const LiveArguments& arguments, LiveRun& run) {
   run.memory = compare_memory(run.job, run.outcome);
   // The losses of a repeated step are not those of the scenario's training.
@@ -237,15 +243,16 @@ void conclude(const LiveArguments& arguments, LiveRun& run) {
   if (not_put_out) throw *not_put_out;
 }
 
-/// On this machine's GPUs, their free memory decides instead of the topology's device.
+/// Throws if the job does not fit in the memory of the topology's device. On this machine's GPUs,
+/// only host memory is checked here, since their actual free memory decides.
 void check_fit(const LocalScenario& local, const Job& job) {
   const Report memory = predict_memory(local.scenario, job);
   if (!local.has_local_gpus || !std::ranges::all_of(memory.memory, &StageMemory::fits_on_host))
     require_fit(local.scenario, memory);
 }
 
-/// An hour of training is not to end at a folder that is not there. (Under mpirun the folder may be
-/// on another machine.)
+/// Checks the output paths before training, so that a long run does not fail at its end for a
+/// missing folder. Under mpirun, the folder may be on another machine.
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
   if (is_same_file(arguments.training.resume, arguments.training.save))
     allow_update(arguments.training.save);
@@ -381,7 +388,7 @@ void add_live(Options& options, std::function<int()>& run) {
   Option& compare = options.add("--compare", arguments->compare,
                                 "alternate between timing kernels and steps, predict the step time "
                                 "from the kernels, and print both");
-  compare.excludes(steps).excludes(tensorboard);  // it has rounds
+  compare.excludes(steps).excludes(tensorboard);  // A comparison runs its own rounds of steps.
   options
       .add("--rounds", arguments->rounds,
            "with --compare: number of rounds, each timing the kernels and 4 steps (default: 8)")

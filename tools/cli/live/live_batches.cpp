@@ -18,7 +18,8 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
       throw Error(ErrorKind::kUnsupported, "--text is for models that read text, but " +
                                                scenario.model.name + " reads " +
                                                composition.samples + "; remove the option");
-    constexpr std::int64_t kPatterns = 10;  // of stripes, where the model has no classes
+    constexpr std::int64_t kPatterns =
+        10;  // the number of stripe patterns for a model without classes
     return std::make_unique<StripesTask>(composition.sample.height, composition.sample.width,
                                          composition.classes > 0 ? composition.classes : kPatterns,
                                          seed);

@@ -1,5 +1,5 @@
-// stepcast methods: one small model trained by several methods, beside the time of their steps on a
-// cluster.
+// stepcast methods: trains one small model with several methods, and predicts each method's step
+// time on a cluster.
 #include <memory>
 
 #include "kernels/runtime/live/batch_source.h"
@@ -25,7 +25,7 @@ struct MethodsArguments {
   bool json = false;
 };
 
-/// All train on the same sequences in the same steps.
+/// Throws unless all methods train on the same sequences in each step.
 void check_alike(const MethodComparison& comparison) {
   const Method& first = comparison.methods.front();
   for (const Method& method : comparison.methods) {
@@ -40,7 +40,7 @@ void check_alike(const MethodComparison& comparison) {
   }
 }
 
-/// Adds losses and bytes.
+/// Trains with `method`, and stores its losses and the bytes that it sends in `curve`.
 void train(const Method& method, const MethodsArguments& arguments, const Library& library,
            MethodCurve& curve, std::string& device) {
   const Scenario& scenario = method.trained;

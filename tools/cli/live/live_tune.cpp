@@ -16,7 +16,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// A rank that stopped since its loss is no number: what a learning rate that is too high does.
+/// Returns whether a rank's last loss is NaN or infinite, as happens if the learning rate is too
+/// high.
 bool diverged(const LiveOutcome& outcome) {
   return std::ranges::any_of(outcome.ranks, [](const RankRecords& rank) {
     return !rank.steps.empty() && !std::isfinite(rank.steps.back().loss);

@@ -24,7 +24,8 @@ Changes device_changes(const LocalGpu& gpu, const Topology& topology) {
   return changes;
 }
 
-/// The network between PCIe servers, if a job needs several. Any card's slot can fill this NIC.
+/// The assumed network between PCIe servers, if a job needs several. The PCIe slot of any card can
+/// saturate this NIC.
 constexpr const char* kAssumedNic = "topology.node.nic_bandwidth=100Gb/s";
 constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
                                            "topology.fabric.kind=single_switch"};
@@ -36,12 +37,13 @@ struct Hosts {
   bool is_card = true;   ///< whether the GPU has only a PCIe slot
 };
 
-/// Returns the hosts of the GPU's own device, or else those of a shipped device with its chip and
-/// form factor. An unknown GPU is a card, unless the driver's name has a word of NVLink modules.
+/// Returns the machines that have the GPU's own device, or else a shipped device with its chip and
+/// form factor. An unknown GPU is taken for a PCIe card, unless its name in the driver marks it as
+/// an NVLink module.
 Hosts hosts_of(const std::string& name, const std::string& device, const Library& library) {
   const auto has = [&](const char* word) { return name.find(word) != std::string::npos; };
   std::vector<std::string> devices = {device};
-  const bool is_partition = has(" MIG ");  // It cannot use its GPU's NVLinks.
+  const bool is_partition = has(" MIG ");  // A MIG instance cannot use NVLink.
   for (const Device& other : shipped_devices(library))
     if (!is_partition &&
         may_be({.name = name, .bus_id = "", .num_sms = static_cast<int>(other.num_sms)}, other))

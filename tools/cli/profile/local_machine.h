@@ -17,7 +17,8 @@ struct LocalGpu {
 
 struct MovedScenario {
   Scenario scenario;
-  Changes changes = {};         ///< that give `scenario`; empty if it already had the GPU's device
+  /// The overrides that produce `scenario`; empty if the original already had this GPU.
+  Changes changes = {};
   std::string assumption = {};  ///< names the GPU and the topology that was taken for it, or is ""
 };
 

@@ -139,7 +139,8 @@ void check_lost_operators(const ProfileArguments& arguments, const DeviceProfile
   std::fprintf(stderr, "%s, which --again drops\n", holds.c_str());
 }
 
-/// A launch that blocks adds the host's time to its kernel's, which no profile may store.
+/// Throws if CUDA_LAUNCH_BLOCKING is set. Blocking launches would add host time to the measured
+/// kernel times.
 void require_queued_launches() {
   const char* const blocks = std::getenv("CUDA_LAUNCH_BLOCKING");
   if (blocks != nullptr && std::string_view(blocks) == "1")
@@ -149,7 +150,8 @@ void require_queued_launches() {
         "-o to look for a failing kernel");
 }
 
-/// By --device; without one, what the scenario runs on, or a GPU where there is one to use.
+/// Returns the target that --device names. The default is the scenario's kind of device, or without
+/// a scenario a GPU if one is usable.
 std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
                                          const Library& library) {
   std::optional<Scenario> scenario;
@@ -198,7 +200,8 @@ std::string today() {
   return text;
 }
 
-/// What was timed until a device stopped working is kept; that it did is an error all the same.
+/// Throws if the device has failed during the run. The times that were measured before the failure
+/// are kept.
 void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   if (run.broken.empty()) return;
   const std::string kept = arguments.output.empty()
@@ -228,7 +231,7 @@ int measure(const ProfileArguments& arguments) {
                                                      ? profile_to_update(arguments, *target)
                                                      : profile_to_extend(arguments, *target);
   if (earlier) check_lost_operators(arguments, *earlier, target->base());
-  const StopOnSignal guard;  // It also covers fitting and saving.
+  const StopOnSignal guard;  // Signals are also deferred during fitting and saving.
   ProfileRun run;
   {
     Progress progress("kernels");
@@ -298,7 +301,8 @@ std::vector<MeasuredKernel> read_anchors(const std::string& file) {
   return anchors.all();
 }
 
-/// What a core reaches says nothing of a GPU.
+/// Throws if only one of the devices is a CPU, since efficiencies do not transfer between CPUs and
+/// GPUs.
 void require_of_a_kind(const Device& from, const Device& to) {
   if ((from.generation == "cpu") == (to.generation == "cpu")) return;
   const auto kind = [](const Device& device) {
@@ -364,7 +368,7 @@ Option& add_overlap(Options& options, ProfileArguments& arguments, const Option&
   return overlap;
 }
 
-/// What is said of GPUs would change nothing on a core.
+/// Rejects the GPU options `of_gpus` with --device cpu, where they would have no effect.
 void require_gpu_for_its_options(const ProfileArguments& arguments,
                                  std::initializer_list<const Option*> of_gpus) {
   if (arguments.on != "cpu") return;
@@ -412,7 +416,7 @@ void add_profile(Options& options, std::function<int()>& run) {
       .one_of({"sustained", "burst"})
       .with_default_shown()
       .needs(anchors);
-  // What is said of a measurement would be ignored in a transfer.
+  // The options of a measurement exclude the transfer of a profile, which would ignore them.
   options
       .add("--device", arguments->on,
            "cpu: one CPU core; cuda: a GPU; auto: the device of the --for scenario, otherwise a "

@@ -19,7 +19,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// Of a scenario's kernels, and of the full grid.
+/// The default time budgets in seconds, for a scenario's kernels and for the full grid of shapes.
 constexpr double kScenarioBudget = 60, kGridBudget = 3600;
 
 /// The scenario in the command that shows how to use the profile of a grid. It fits in 10 GB.
@@ -28,7 +28,7 @@ constexpr const char* kExampleScenario = "live-gpu-125m-recompute";
 /// The key in a profile's provenance for the scaling recipe of its FP8 GEMMs.
 constexpr const char* kFp8ScalingKey = "fp8_scaling";
 
-/// What is timed on the GPU, and the profile that the times are laid over.
+/// The kernels to time on the GPU, and the base profile to which their times are added.
 struct GpuWork {
   std::vector<BenchCase> cases;
   std::vector<Kernel> kernels{};  ///< those of `cases` that are timed as live mode runs them
@@ -36,7 +36,7 @@ struct GpuWork {
   DeviceProfile base{};
   double budget = 0;
   std::vector<std::string> notes{};
-  ProfileUse use{};  ///< without the profile's file in its command
+  ProfileUse use{};  ///< how to use the profile; the command still lacks the profile's file
 };
 
 /// Returns `file` as a value that is read as a path, and not as a shipped name.
@@ -46,7 +46,8 @@ bool is_fused_attention(const Kernel& kernel) {
   return info(kernel.kind).family == KernelFamily::kAttention;
 }
 
-/// Delayed and current scaling run the same GEMM.
+/// Returns the recipe's name for a profile's provenance. Delayed and current scaling run the same
+/// GEMM, so both are "per tensor".
 std::string fp8_scaling_name(ScaleRecipe recipe) {
   const ScaledFormat& format = format_of(recipe);
   return format.is_in_blocks() ? std::string(format.name) : "per tensor";
@@ -124,7 +125,7 @@ class GpuTarget final : public ProfileTarget {
   std::vector<std::string> notes_;
 };
 
-/// In the types that the device computes in.
+/// Returns the grid of kernel shapes, in every dtype that the device supports.
 GpuWork grid_work(const Device& device, bool quick, const Library& library) {
   std::vector<Dtype> dtypes;
   for (const Dtype dtype :
@@ -142,7 +143,8 @@ GpuWork grid_work(const Device& device, bool quick, const Library& library) {
   return work;
 }
 
-/// Says which kernels of a framework keep their models although kernels of that kind are timed.
+/// Returns a note on the framework's kernels that are still predicted by the cost model, although
+/// kernels of the same kind are timed.
 std::string framework_note(const StackProfile& stack, const GpuWork& work) {
   const std::vector<Kernel>& attention = work.scope.cudnn_attention;
   const bool other_attention =
@@ -217,11 +219,13 @@ LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& librar
   return local;
 }
 
-/// Returns the command that predicts the scenario `name` as it was moved, but for its profile.
+/// Returns the command that predicts the scenario `name` with the overrides `changes`. The caller
+/// adds the measured profile.
 std::vector<std::string> predict_command(const std::string& name, const Changes& changes) {
   std::vector<std::string> words = {"stepcast", "predict", name};
   for (const std::string& change : changes) {
-    if (change.ends_with("device_profile=null")) continue;  // The measured profile replaces both.
+    // The measured profile replaces those of both the scenario and the topology.
+    if (change.ends_with("device_profile=null")) continue;
     if (change.starts_with("topology="))
       words.insert(words.end(), {"--topology", change.substr(change.find('=') + 1)});
     else

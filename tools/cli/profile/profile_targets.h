@@ -1,4 +1,4 @@
-// What `stepcast profile` can measure: a core of this machine, or a GPU.
+// The devices that `stepcast profile` can measure: a CPU core of this machine, or a GPU.
 #pragma once
 
 #include <memory>
@@ -17,21 +17,24 @@ class ProfileTarget {
  public:
   virtual ~ProfileTarget() = default;
 
-  /// As the machine names it, for DeviceProfile::provenance: earlier profiles must be of the same.
+  /// Returns the hardware's own name, for DeviceProfile::provenance. An earlier profile can be
+  /// extended only if it has the same name.
   virtual std::string machine() const = 0;
   virtual const Device& device() const = 0;
-  /// Why an earlier profile of that name is of another machine all the same; empty: it is not.
+  /// Returns why `earlier` is incompatible although its machine has the same name, or "" if it is
+  /// compatible.
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
   /// Removes the points that unlike() objects to. Returns false if no point of `earlier` is valid.
   virtual bool drop_unlike(DeviceProfile& /*earlier*/) const { return false; }
-  /// Seconds, where the user gives none.
+  /// Returns the default time budget in seconds.
   virtual double budget() const = 0;
-  /// The profile that the timings are laid over; null if they make a profile by themselves.
+  /// Returns the profile to which the timings are added, or null if they form a complete profile.
   virtual const DeviceProfile* base() const { return nullptr; }
-  /// Times what the target was made for.
+  /// Times the kernels that were selected when the target was created.
   virtual ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) = 0;
-  /// After run(): for DeviceProfile::provenance, the machine among it; and lines for the user.
-  /// `earlier` is the profile whose points are kept, or null.
+  /// After run(), facts() returns the entries of DeviceProfile::provenance, including the machine,
+  /// and notes() returns lines for the user. `earlier` is the profile whose points are kept, or
+  /// null.
   virtual std::vector<std::pair<std::string, std::string>> facts(
       const DeviceProfile* earlier) const = 0;
   virtual std::vector<std::string> notes() const { return {}; }
@@ -39,15 +42,15 @@ class ProfileTarget {
   virtual ProfileUse use(const std::string& /*file*/) const { return {}; }
 };
 
-/// The kernels of `scenario`, or a grid of shapes where there is none. Throws Error(kUnsupported)
-/// when the scenario is not on CPU ranks.
+/// Returns the target that times the kernels of `scenario` on a CPU core, or a grid of shapes
+/// without a scenario. Throws Error(kUnsupported) if the scenario's ranks are not CPUs.
 std::unique_ptr<ProfileTarget> cpu_target(const std::optional<Scenario>& scenario,
                                           const Library& library);
 
 struct GpuChoice {
   int number = 0;
-  std::string as;      ///< a device's name or file; empty: by what the driver calls the GPU
-  bool quick = false;  ///< the smaller grid, where no scenario says what is timed
+  std::string as;      ///< a device's name or file; empty: found from the driver's GPU name
+  bool quick = false;  ///< Without a scenario, a smaller grid of shapes is timed.
   /// The file for the estimated datasheet of a GPU that is not shipped; empty: it is not saved.
   std::string estimate_file{};
 };
@@ -59,9 +62,9 @@ std::unique_ptr<ProfileTarget> gpu_target(const std::string& scenario, const Gpu
                                           const Library& library);
 
 struct ProfiledScenario {
-  Scenario scenario;  ///< for RL, that of its update
+  Scenario scenario;  ///< for RL, the scenario of the policy update
   bool is_rl = false;
-  std::vector<Kernel> further_kernels = {};  ///< those of RL's generation
+  std::vector<Kernel> further_kernels = {};  ///< for RL, the kernels of generation
 };
 
 /// Loads the scenario of --for with the overrides `changes`.
@@ -71,10 +74,10 @@ ProfiledScenario load_profiled(const std::string& scenario, const std::vector<st
 /// Throws Error(kUnsupported) if the scenario's GPUs are known not to run CUDA, as AMD's are.
 void require_cuda_gpus(const Scenario& scenario);
 
-/// Why no GPU can be profiled here; empty when one can.
+/// Returns why GPU `number` cannot be profiled, or "" if it can.
 std::string why_no_gpu(int number);
 
-/// The devices that are shipped.
+/// Returns all devices of the library.
 std::vector<Device> shipped_devices(const Library& library);
 
 }  // namespace stepcast::cli

@@ -15,22 +15,23 @@ struct LiveRun {
   Job job;
   LiveOutcome outcome;
   std::vector<ComparedMemory> memory;
-  std::string device = {};  ///< what it ran on
-  LivePeak peak = {};       ///< of that
+  std::string device = {};  ///< the device on which the ranks ran
+  LivePeak peak = {};       ///< the total peak FLOP/s of the ranks' devices
   std::optional<LiveComparison> comparison = {};
-  RunEvents* events = nullptr;  ///< its curves, where they are wanted
-  /// Why a first attempt at a comparison could not be measured; empty: there was only one.
+  RunEvents* events = nullptr;  ///< the TensorBoard writer; null without --tensorboard
+  /// The reason why the first attempt at a comparison was not measurable; empty if the run was not
+  /// repeated.
   std::string first_attempt = {};
-  std::string exchange = {};  ///< between several ranks on GPUs: "nccl" or "host"
+  std::string exchange = {};  ///< how ranks on GPUs communicate: "nccl" or "host"
   /// Sentences on how this machine differs from the scenario's, and what was assumed about it.
   std::vector<std::string> assumptions = {};
 };
 
-/// 1, unless the training was resumed.
+/// Returns the number of the run's first step, which is 1 unless training was resumed.
 std::int64_t first_step(const LiveRun& run);
 
 std::string live_table(const LiveRun& run);
-/// Keys end in their unit; tools/manual/live-training.md lists them.
+/// Returns the run as JSON. Keys end in their unit; tools/manual/live-training.md lists them.
 std::string live_json(const LiveRun& run);
 
 }  // namespace stepcast

@@ -16,7 +16,7 @@ std::int64_t length_of(const MethodCurve& curve) {
   return static_cast<std::int64_t>(curve.losses.size());
 }
 
-/// As a cell of CSV.
+/// Returns `text` as a quoted CSV cell.
 std::string quoted(const std::string& text) {
   std::string out = "\"";
   for (const char c : text) out += c == '"' ? std::string("\"\"") : std::string(1, c);

@@ -19,7 +19,8 @@ namespace stepcast {
 namespace {
 
 constexpr const char* kRate = "learning_rate";
-/// Of the scenario's own size: losses of single batches jump about.
+/// The number of validation batches, at the scenario's own batch size. The loss of a single batch
+/// is too noisy.
 constexpr std::int64_t kHeldOutBatches = 4;
 
 std::int64_t tokens_of_step(const Scenario& scenario) {
@@ -57,7 +58,7 @@ std::string loss_text(double loss) {
   return std::isfinite(loss) ? printed("%.4f", loss) : "diverged";
 }
 
-/// The longest first, by loss.
+/// Returns the trials that trained longest first, and among those the lowest loss first.
 std::vector<const LiveTrial*> in_order(const std::vector<LiveTrial>& trials) {
   std::vector<const LiveTrial*> order;
   for (const LiveTrial& trial : trials) order.push_back(&trial);

@@ -253,7 +253,7 @@ void SearchArguments::print_answer(Document document, std::optional<std::size_t>
     const bool is_saved = !output.empty() && output != "-";
     std::vector<std::string> words =
         typed_command("search", *declared, {kOutputGroup, kLaunchGroup});
-    // These flags decide the rows.
+    // The suggested command repeats the flags that determine the numbering of the rows.
     if (declared->is_given("--top")) words.push_back("--top " + std::to_string(top));
     if (variants) words.emplace_back("--variants");
     if (row > 0) words.push_back("--row " + std::to_string(row));

@@ -1,4 +1,4 @@
-// The arguments of `stepcast search`, and what its modes make of them.
+// The arguments of `stepcast search`, and the entry points of its modes.
 #pragma once
 
 #include <chrono>
@@ -22,15 +22,16 @@ struct SearchArguments : OutputArguments {
   std::int64_t top = 10, row = 0;
   std::optional<double> time_limit, value_per_day;
   bool exhaustive = false, variants = false;
-  /// These choose among clusters: the files of --offers, and clusters at their own prices.
+  /// The arguments of a comparison of clusters. `offers` are files with quotes, and `topologies`
+  /// are clusters at their list prices.
   std::vector<std::string> offers, topologies;
   std::string deadline, today, vendor, setup_time, min_rental;
   std::optional<double> budget, confidence;
-  /// These design a network. `more_jobs` share it with the scenario.
+  /// The arguments of --design-network. `more_jobs` are further scenarios that use the network.
   bool designs_network = false;
   std::vector<std::string> more_jobs, shares;
   DesignLimits design_limits;
-  /// These belong to a study.
+  /// The arguments of a study, which is a sweep of many plan searches.
   std::string store, shard;
   bool merge = false;
   int workers = 0;
@@ -46,7 +47,7 @@ struct SearchArguments : OutputArguments {
 
   SearchOptions search_options(const Scenario& question) const;
   WorkloadOptions workload_options() const;
-  /// The result keeps a reference to these arguments.
+  /// Returns the query for a comparison of clusters. It keeps a reference to these arguments.
   OfferQuestion offer_question() const;
 
   /// Returns the index of the row that --row selects among `rows`, or else `recommended`. Throws

@@ -76,7 +76,8 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
   return FittingRun{set_options(result.economies[best.question]), *best.report};
 }
 
-/// Says on how many GPUs a plan fits, if the cluster has them, and whether adapters would.
+/// Throws the error for a search in which no plan fits. It names a GPU count that would fit, if the
+/// cluster is large enough, and says whether LoRA would.
 [[noreturn]] void refuse_all(const SearchArguments& arguments, const SearchResult& result,
                              SearchOptions options) {
   if (options.time_limit) *options.time_limit -= result.seconds;
@@ -165,7 +166,7 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
   if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
   const FoundPlan& selected = *rows[row].plan;
-  // The user's own plan was predicted without the economies.
+  // The user's own plan was predicted without the search's memory-saving settings.
   const Changes economies = rows[row].is_own ? Changes() : result.economies[selected.question];
   arguments.write_selected(workload.with(changes_to_plan(selected.plan)).with(economies), launch);
   return 0;

@@ -14,7 +14,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// Puts the answers of all parts into the store of the whole.
+/// Copies the results from the stores of all shards next to `path` into `store`.
 void merge_stores(const std::string& path, AnswerStore& store) {
   const std::vector<std::string> parts = stores_of_shards(path);
   if (parts.empty())

@@ -18,7 +18,7 @@ struct LocalPages {
 struct LocalServerLimits {
   std::uint32_t header_bytes = 8 << 10;
   std::uint32_t body_bytes = 64 << 10;
-  std::size_t connections = 64;  ///< One more closes the oldest.
+  std::size_t connections = 64;  ///< A further connection closes the oldest one.
   int seconds_per_connection = 10;
 };
 

@@ -36,7 +36,7 @@ bool is_library_name(const std::string& value) {
          std::ranges::none_of(names, is_path);
 }
 
-/// Any other name of a schedule is the path of a file.
+/// Returns whether `name` is a built-in schedule. A command would read any other name as a file.
 bool is_shipped_schedule(const std::string& name) {
   return std::ranges::any_of(schedule_table(),
                              [&](const Schedule& schedule) { return schedule.name == name; });

@@ -35,7 +35,7 @@ struct TopologyView {
 
   /// Returns the number of GPUs of each device, in rank order.
   std::vector<std::pair<std::string, std::int64_t>> devices() const;
-  /// Returns what every GPU of the smaller half can send to the other half while all of them do.
+  /// Returns the bisection bandwidth, divided by the number of GPUs in the smaller half.
   BytesPerSec bisection_per_gpu() const;
 
   NetworkSurvey survey;

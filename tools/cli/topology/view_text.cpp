@@ -37,7 +37,7 @@ std::string counts_text(const TopologyView& view, std::int64_t sharing) {
 
 std::string rate_or_dash(BytesPerSec rate) { return rate > BytesPerSec{} ? to_text(rate) : "-"; }
 
-/// "450 GB/s", or "25 GB/s to 50 GB/s".
+/// Returns the bandwidth of a kind of link: "450 GB/s", or "25 GB/s to 50 GB/s".
 std::string range_text(const LinkCount& row) {
   const std::string slowest = to_text(row.slowest);
   return row.slowest == row.fastest ? slowest : slowest + " to " + to_text(row.fastest);

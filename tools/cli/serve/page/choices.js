@@ -19,6 +19,7 @@ function openedRow(rows, number) {
            verdict: !isFirst ? "" : row.meets_limits === false ? "Closest" : "Recommended" };
 }
 
+// Returns whether two rows have the same rental terms, so that one can reuse the saved scenario of the other.
 // A saved scenario has the setup time and the billing of its row, which depend on the cluster and its size.
 function isRentedAlike(a, b) {
   const paysAsUsed = (row) => row.paid_gpus === row.num_gpus && 3600 * row.paid_hours < 1.001 * row.run_time_s;
