@@ -11,6 +11,7 @@
 #include "sim/calibration/prepared_row_model.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/validation/tables/step_columns.h"
+#include "sim/validation/tables/step_notes.h"
 #include "sim/validation/tables/step_scenario.h"
 #include "sim/validation/validate.h"
 
@@ -63,6 +64,7 @@ struct FitRows {
   std::vector<StepRow> published;
   std::vector<std::pair<std::string, std::string>> skipped;
   std::vector<std::string> notes;
+  PhraseWarnings phrases;
 };
 
 void add_row(const StepRow& row, Scenario scenario, FitRows& rows) {
@@ -111,10 +113,12 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   for (const CsvRecord& record : table.records) {
     const StepRow row = read_step_row(table, record);
     const std::string stack = files.stack_name(row);
-    if (takes_part(row, stack, options))
+    if (takes_part(row, stack, options)) {
       take_row(row, files, own, rows);
-    else if (takes_part(row, row.framework, options))
+      rows.phrases.add(row);
+    } else if (takes_part(row, row.framework, options)) {
       ++of_later_releases[stack];
+    }
   }
   for (const auto& [stack, count] : of_later_releases)
     rows.notes.push_back("left out for their release: " + counted(count, "row") + " of stack \"" +
@@ -303,6 +307,7 @@ StackFit fit_rows(FitRows rows, const FitOptions& options) {
   sum_up(fit);
   fit.skipped = std::move(rows.skipped);
   fit.notes = std::move(rows.notes);
+  fit.warnings = rows.phrases.notes();
   return fit;
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/worker_pool.h"
 #include "sim/calibration/log_fit.h"
@@ -76,6 +77,7 @@ struct StackFit {
   std::vector<FittedRow> rows;
   std::vector<std::pair<std::string, std::string>> skipped;  ///< id, reason
   std::vector<std::string> notes{};                          ///< columns that do not count
+  std::vector<Note> warnings{};                              ///< as Validation::warnings
   ErrorSummary before, fitted, left_out;
   RankingSummary ranking{};  ///< of rank_left_out()
   StackProfile stack;        ///< as fitted, with relative_sigma of sigma_after_fit

@@ -2,6 +2,7 @@
 #include <map>
 
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/base/printed.h"
 #include "sim/calibration/fit.h"
 #include "sim/validation/statistics_json.h"
@@ -107,6 +108,7 @@ std::string to_json(const StackFit& fit) {
   json.member("stack", fit.stack.name);
   json.member("rows", fit.rows.size());
   json.member("relative_sigma", fit.stack.relative_sigma);
+  write_coded_notes(json, "coded_notes", fit.warnings);
   write_parameters(json, fit);
   member(json, "before", fit.before);
   member(json, "fitted", fit.fitted);

@@ -8,9 +8,14 @@
 #include "sim/base/words.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/resolve.h"
+#include "sim/validation/tables/note_phrases.h"
 
 namespace stepcast {
 namespace {
+
+// These phrases of `notes` are part of the table format.
+constexpr std::string_view kLongestResponseMark = "longest response ";
+constexpr std::string_view kLogProbMicrobatchMark = "log-probability microbatch ";
 
 constexpr std::string_view kRlColumns[] = {"model", "topology", "prompts", "samples_per_prompt",
                                            "response_mean"};
@@ -52,8 +57,8 @@ constexpr std::pair<const char*, const char*> kColumnSwitches[] = {
     {"reference_pass", "rl.reference"}};
 /// Words in the notes, and the fields that the number after them gives.
 constexpr std::pair<std::string_view, const char*> kNotedFields[] = {
-    {"longest response ", "rl.response_lengths.longest"},
-    {"log-probability microbatch ", "rl.log_prob_micro_batch_size"}};
+    {kLongestResponseMark, "rl.response_lengths.longest"},
+    {kLogProbMicrobatchMark, "rl.log_prob_micro_batch_size"}};
 
 using Overrides = std::vector<std::string>;
 
@@ -85,8 +90,8 @@ RlScenario scenario_of_row(const CsvCells& cells, const Library& library) {
       changes.push_back(path + std::string(*flag ? "=true" : "=false"));
   const std::string notes = cells.text("notes");
   for (const auto& [words, path] : kNotedFields)
-    if (const std::size_t at = notes.find(words); at != std::string::npos) {
-      const std::string rest = notes.substr(at + words.size());
+    if (const auto after = text_after_phrase(notes, words)) {
+      const std::string rest(*after);
       changes.push_back(path + ("=" + rest.substr(0, rest.find_first_not_of("0123456789"))));
     }
   add_trainer(cells, library, changes);

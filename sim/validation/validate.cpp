@@ -11,6 +11,7 @@
 #include "sim/validation/table_runs.h"
 #include "sim/validation/tables/finetune_row.h"
 #include "sim/validation/tables/step_columns.h"
+#include "sim/validation/tables/step_notes.h"
 #include "sim/validation/tables/step_row.h"
 #include "sim/validation/tables/throughput_row.h"
 
@@ -127,6 +128,19 @@ std::vector<RowAnswer> answer(LedgerKind kind, const CsvTable& table, const Libr
   throw InternalError("unhandled kind of ledger");
 }
 
+std::vector<Note> phrase_warnings(LedgerKind kind, const CsvTable& table) {
+  PhraseWarnings warnings;
+  for (const CsvRecord& record : table.records) {
+    try {
+      if (kind == LedgerKind::kStepTimes) warnings.add(read_step_row(table, record));
+      if (kind == LedgerKind::kFinetuning) warnings.add(read_finetune_row(table, record).step);
+    } catch (const Error&) {
+      continue;  // The row's answer reports the error.
+    }
+  }
+  return warnings.notes();
+}
+
 }  // namespace
 
 std::string_view name_of(LedgerKind kind) {
@@ -178,6 +192,7 @@ Validation validate(const std::string& file, const Library& library,
   Validation validation =
       sum_up(std::string(name_of(kind)), answer(kind, table, library, options), options.by);
   if (kind == LedgerKind::kStepTimes) validation.notes = columns_without_effect(table);
+  validation.warnings = phrase_warnings(kind, table);
   return validation;
 }
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "sim/base/grade.h"
+#include "sim/base/note.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/validation/ranking.h"
 
@@ -94,6 +95,7 @@ struct Validation {
   /// "cell" per kind of workload, in which the mean signed error of each cell counts as one row.
   std::vector<GroupSummary> groups;
   std::vector<std::string> notes{};  ///< of the table: columns that do not count
+  std::vector<Note> warnings{};      ///< about the settings that were read from the column `notes`
 };
 
 /// Sums up answers; `by` names labels to group by. Figures of nothing are 0.

@@ -1,4 +1,5 @@
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/validation/statistics_json.h"
 #include "sim/validation/validation_text.h"
 
@@ -96,6 +97,7 @@ std::string to_json(const Validation& v) {
   json.key("skipped");
   write_skipped(json, v);
   write_notes(json, v.notes);
+  write_coded_notes(json, "coded_notes", v.warnings);
   json.key("error");
   write(json, v.error);
   write_expected_error(json, v.expected_error);

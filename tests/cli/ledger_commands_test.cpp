@@ -52,6 +52,31 @@ TEST_F(LedgerCommand, ValidateAnswersEachRow) {
                 1e-9);
 }
 
+TEST_F(LedgerCommand, ValidateWarnsOnceOfAPhraseAndIgnoresADeniedOne) {
+  std::string table =
+      "id,framework,cluster,n_gpus,tp,pp,global_batch_size,seq_len,precision,model,step_time_s,"
+      "notes\n";
+  char id = 'a';
+  for (const char* notes : {"", "AdamW baseline (not Muon)", "twice as fast as unfused attention",
+                            "unfused attention", "with unfused attention"})
+    table += std::string(1, id++) + ",megatron-core,dgx-h100,8,8,1,1,2048,bf16,llama3-8b,1," +
+             notes + "\n";
+  const ProgramRun ran = run({"validate", folder_.write("notes.csv", table), "--json"});
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  const JsonValue root = parse_json(ran.out, "stdout").root();
+  const auto predicted = [&](std::size_t row) {
+    return number(root.member("results")->elements().at(row), "predicted_s");
+  };
+  EXPECT_EQ(predicted(1), predicted(0));
+  EXPECT_EQ(predicted(2), predicted(0));
+  EXPECT_GT(predicted(3), predicted(0));
+  const auto warnings = root.member("coded_notes")->elements();
+  ASSERT_EQ(warnings.size(), 1u);
+  EXPECT_EQ(warnings[0].member("code")->as_string(), "setting_from_notes");
+  EXPECT_NE(ran.err.find("sets attention in 2 rows, first to unfused on line 5"), std::string::npos)
+      << ran.err;
+}
+
 TEST_F(LedgerCommand, ValidateDoesNotDependOnTheNumberOfWorkers) {
   EXPECT_EQ(run({"validate", ledger_, "--json", "--workers", "1"}).out,
             run({"validate", ledger_, "--json", "--workers", "3"}).out);

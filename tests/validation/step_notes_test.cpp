@@ -15,9 +15,28 @@ TEST(StepNotes, PhrasesFillTheirColumnsAndAreListed) {
   const StepRow row = with_notes("core 0.6; FlashAttention 2; sends whole tensors between stages");
   EXPECT_EQ(row.attention, "flash2");
   EXPECT_EQ(row.scatter_gather_p2p, false);
-  EXPECT_EQ(row.from_notes, (std::vector<std::string>{"attention flash2", "scatter_gather_p2p 0"}));
+  EXPECT_EQ(row.from_notes,
+            (std::vector<NotedCell>{{"FlashAttention 2", "attention", "flash2"},
+                                    {"whole tensors between stages", "scatter_gather_p2p", "0"}}));
   EXPECT_EQ(with_notes("CP all-to-all").cp_exchange, "ulysses");
   EXPECT_EQ(with_notes("w/o MTP").mtp_num_layers, 0);
+}
+
+TEST(StepNotes, ANegatedOrComparedPhraseIsIgnored) {
+  for (const char* notes :
+       {"AdamW baseline (not Muon)", "twice as fast as unfused attention", "No Muon",
+        "non-Muon run", "doesn't use Muon", "AdamW instead of Muon", "AdamW vs. Muon",
+        "slower than with Muon", "without Lion or Muon", "Muon was not used", "Muon=False",
+        "Muon (disabled)", "compared to NeMo 24.07", "not power limited to 300 W"})
+    EXPECT_TRUE(with_notes(notes).from_notes.empty()) << notes;
+}
+
+TEST(StepNotes, ANegationOfSomethingElseLeavesThePhrase) {
+  for (const char* notes :
+       {"Muon, not AdamW", "Muon (not AdamW)", "no dropout with Muon", "tuned or not; Muon",
+        "Muon instead of AdamW", "Muon not tuned", "row 1 has no Muon, but this has Muon"})
+    EXPECT_EQ(with_notes(notes).optimizer, "muon") << notes;
+  EXPECT_EQ(with_notes("cuDNN attention rather than FlashAttention 2").attention, "cudnn");
 }
 
 TEST(StepNotes, AColumnTakesPrecedence) {

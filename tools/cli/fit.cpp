@@ -44,7 +44,7 @@ std::string source_of(const FitArguments& arguments, const StackFit& fit) {
   std::string files;
   for (const std::string& input : arguments.inputs)
     files += (files.empty() ? "" : ", ") + std::filesystem::path(input).filename().string();
-  return "stepcast fit to " + counted(std::ssize(fit.rows), "row") + " of " + files;
+  return kFittedCostsMark + counted(std::ssize(fit.rows), "row") + " of " + files;
 }
 
 /// A stack file with the traits of the one that was fitted, and the fitted costs. It lists the runs
@@ -259,6 +259,9 @@ int fit_command(FitArguments& arguments) {
     fit = has_scenarios ? fit_stack_to_scenarios(arguments.inputs, library, arguments.options)
                         : fit_stack(arguments.inputs.front(), library, arguments.options);
   }
+  for (const Note& warning : fit.warnings)
+    std::fprintf(stderr, "%s: warning: %s\n", arguments.inputs.front().c_str(),
+                 warning.text.c_str());
   for (const std::string& note : fit.notes)
     std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.c_str());
   print(arguments.json ? to_json(fit) : to_table(fit));

@@ -90,6 +90,8 @@ int validate_command(ValidateArguments& arguments) {
     validation = validate_any(arguments);
   }
   if (arguments.by_given) warn_of_empty_labels(validation, arguments.options.by);
+  for (const Note& warning : validation.warnings)
+    std::fprintf(stderr, "%s: warning: %s\n", arguments.ledger.c_str(), warning.text.c_str());
   for (const std::string& note : validation.notes)
     std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.c_str());
   warn_of_mistakes(validation, arguments.ledger);

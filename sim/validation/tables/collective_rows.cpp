@@ -7,9 +7,19 @@
 #include "sim/base/text_encoding.h"
 #include "sim/topology/shapes/node_shape.h"
 #include "sim/validation/tables/data_tables.h"
+#include "sim/validation/tables/note_phrases.h"
 
 namespace stepcast {
 namespace {
+
+// These phrases of `notes` are part of the table format.
+constexpr std::string_view kRingMark = "Ring forced";
+constexpr std::string_view kTreeMark = " Tree forced";
+constexpr std::string_view kNvlsMark = "NVLS forced";
+constexpr std::string_view kNvlsTreeMark = "NVLSTree forced";
+constexpr std::string_view kSharpMark = "SHARP forced";
+constexpr std::string_view kOneProcessMark = "one process";
+constexpr std::string_view kTorchBenchMark = "torch bench";
 
 /// NICs of a host, of text such as "IB 4xHDR200/node" or "Slingshot 2x200/node"; 0: it doesn't say.
 std::int64_t nics_of(const std::string& network) {
@@ -103,16 +113,16 @@ BytesPerSec nic_rate(const Topology& topology, double gbps) {
 
 /// "peak table, Ring forced" and the like.
 void read_notes(const std::string& notes, TimedCollective& row) {
-  const auto says = [&](std::string_view words) { return notes.find(words) != std::string::npos; };
+  const auto says = [&](std::string_view words) { return states_phrase(notes, words); };
   row.settings.launch = launch_of(notes);
-  if (says("Ring forced")) row.settings.choice.algorithms = {Algorithm::kRing};
-  if (says(" Tree forced")) row.settings.choice.algorithms = {Algorithm::kTree};
-  if (says("NVLS forced")) row.settings.choice.algorithms = {Algorithm::kNvls};
-  if (says("NVLSTree forced")) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
-  if (says("SHARP forced")) row.settings.choice.algorithms = {Algorithm::kSharp};
+  if (says(kRingMark)) row.settings.choice.algorithms = {Algorithm::kRing};
+  if (says(kTreeMark)) row.settings.choice.algorithms = {Algorithm::kTree};
+  if (says(kNvlsMark)) row.settings.choice.algorithms = {Algorithm::kNvls};
+  if (says(kNvlsTreeMark)) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
+  if (says(kSharpMark)) row.settings.choice.algorithms = {Algorithm::kSharp};
   // Over several nodes NCCL's NVLS is joined by SHARP, or by trees where that is off. The published
   // rows halve from two nodes to four, as only trees do.
-  if (says("NVLS forced") && row.nodes > 1) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
+  if (says(kNvlsMark) && row.nodes > 1) row.settings.choice.algorithms = {Algorithm::kNvlsTree};
 }
 
 /// Hosts -> NVLink domains.
@@ -183,8 +193,8 @@ TimedCollective read_collective_row(const CsvCells& cells, const CollectiveSyste
 }
 
 BenchLaunch launch_of(const std::string& notes) {
-  if (notes.find("one process") != std::string::npos) return BenchLaunch::kSingleProcess;
-  if (notes.find("torch bench") != std::string::npos) return BenchLaunch::kPython;
+  if (states_phrase(notes, kOneProcessMark)) return BenchLaunch::kSingleProcess;
+  if (states_phrase(notes, kTorchBenchMark)) return BenchLaunch::kPython;
   return BenchLaunch::kProcessPerGpu;
 }
 

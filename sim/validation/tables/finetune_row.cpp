@@ -2,6 +2,8 @@
 
 #include <sstream>
 
+#include "sim/validation/tables/note_phrases.h"
+
 namespace stepcast {
 namespace {
 
@@ -34,6 +36,9 @@ FinetuneRow read_finetune_row(const CsvTable& table, const CsvRecord& record) {
                   .optimizer = cells.keyword("optimizer"),
                   .optimizer_state = cells.keyword("optimizer_state")};
   row.step.gated_mlp = cells.flag("gated_mlp").value_or(true);
+  constexpr const char* kUpcastMark = "weights to fp32";  // part of the table format
+  row.upcasts_frozen = row.has_adapters() && states_phrase(row.step.notes, kUpcastMark);
+  if (row.upcasts_frozen) row.step.from_notes.push_back({kUpcastMark, "upcast_frozen", "1"});
   return row;
 }
 

@@ -24,6 +24,7 @@ struct FinetuneRow {
   std::string batching;
   std::optional<std::int64_t> accumulation;
   std::string offload, loss, optimizer, optimizer_state;
+  bool upcasts_frozen = false;  ///< The notes state that frozen weights are cast to fp32.
 
   bool has_adapters() const { return method != "full" && method != "dpo"; }
 };

@@ -145,8 +145,7 @@ class FinetuneChanges {
     if (row_.lora_dropout) set("training.adapters.dropout", number_text(*row_.lora_dropout));
     if (!row_.also_trained.empty())
       set("training.adapters.also_trained", json_list(row_.also_trained, true));
-    if (row_.step.notes.find("weights to fp32") != std::string::npos)
-      set("training.adapters.upcast_frozen", "true");
+    if (row_.upcasts_frozen) set("training.adapters.upcast_frozen", "true");
     const std::string& format = row_.base_quantization;
     if (format == "bnb_4bit" || (format.empty() && row_.method == "qlora"))
       set("training.base_weights", assume("base_quantization", "nf4_double"));

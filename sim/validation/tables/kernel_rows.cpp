@@ -8,9 +8,17 @@
 #include "sim/compute/dims.h"
 #include "sim/compute/mixer_work.h"
 #include "sim/compute/scaled_numbers.h"
+#include "sim/validation/tables/note_phrases.h"
 
 namespace stepcast {
 namespace {
+
+// These phrases of `notes` are part of the table format.
+constexpr std::string_view kLongRunMark = "long run";
+constexpr std::string_view kProjectionMark = "_proj";
+constexpr std::string_view kDeterministicMark = "deterministic";
+constexpr std::string_view kLinearPathMark = "linear path";
+constexpr std::string_view kIncludesCastMark = "includes cast";
 
 using enum KernelKind;
 
@@ -111,13 +119,14 @@ std::optional<Dtype> dtype_of_cell(const std::string& name) {
 
 bool measured_as_in_training(const CsvCells& cells) {
   const std::string notes = cells.text("notes");
-  return notes.find("long run") != std::string::npos || notes.find("_proj") != std::string::npos;
+  return states_phrase(notes, kLongRunMark) || states_phrase(notes, kProjectionMark);
 }
 
 std::string attention_implementation(const CsvCells& cells) {
   const std::string notes = cells.text("notes"), impl = cells.text("impl");
-  const bool deterministic = notes.find("deterministic") != std::string::npos;
-  return deterministic ? impl + ", deterministic" : impl;
+  const bool deterministic = states_phrase(notes, kDeterministicMark);
+  constexpr const char* kVariantMark = ", deterministic";  // as device profiles name that model
+  return deterministic ? impl + kVariantMark : impl;
 }
 
 std::vector<std::int64_t> leading_shape(const std::string& text) {
@@ -150,8 +159,8 @@ TimedKernels gemm_kernels(const CsvCells& cells) {
       .skipped = {}};
   // Timed as a whole layer: with the cast of its input.
   const std::string notes = cells.text("notes");
-  if (size_of(*dtype) == 1 && (notes.find("linear path") != std::string::npos ||
-                               notes.find("includes cast") != std::string::npos))
+  if (size_of(*dtype) == 1 &&
+      (states_phrase(notes, kLinearPathMark) || states_phrase(notes, kIncludesCastMark)))
     timed.kernels.push_back(cast_kernel(*m * *k, Bytes(*m * *k / (*dtype == Dtype::kFp4 ? 2 : 1))));
   return timed;
 }

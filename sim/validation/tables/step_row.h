@@ -13,6 +13,12 @@
 
 namespace stepcast {
 
+/// A cell that a phrase in `notes` has filled in (step_notes.h).
+struct NotedCell {
+  std::string phrase, column, value;  ///< "FlashAttention 2", "attention" and "flash2"
+  bool operator==(const NotedCell&) const = default;
+};
+
 struct StepRow {
   int line = 0;  ///< of the file
   std::string id, kind, quality, framework, cluster, source, notes;
@@ -49,8 +55,7 @@ struct StepRow {
   MemoryKind memory_kind = MemoryKind::kUnstated;
   bool out_of_memory = false;  ///< the run did not fit, and says nothing of time
 
-  /// The cells that were filled in from phrases in `notes` (step_notes.h): "attention flash2".
-  std::vector<std::string> from_notes;
+  std::vector<NotedCell> from_notes;
 };
 
 /// Returns the cell, or else `rule`; then `what` is appended to the assumptions.

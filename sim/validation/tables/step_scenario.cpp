@@ -267,7 +267,8 @@ RowOutcome to_scenario(const StepRow& cells, RowLibrary& library, const std::str
     return SkipReason{std::move(text)};
   const Cluster* const cluster = library.cluster(row.cluster);
   if (!cluster) return unknown_cluster(row.cluster);
-  for (const std::string& cell : row.from_notes) assumptions.push_back(cell + " (notes)");
+  for (const NotedCell& cell : row.from_notes)
+    assumptions.push_back(cell.column + " " + cell.value + " (notes)");
   if (model_name != row.model) assumptions.push_back("model " + model_name);
   const auto software =
       stack_of(row, stack_name, cluster->topology.device.generation, library, assumptions);
