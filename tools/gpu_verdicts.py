@@ -28,6 +28,8 @@ MOST_ERROR_ALONE, MOST_ERROR_SEVERAL, MOST_ERROR_OF_PROFILE = 0.05, 0.10, 0.10
 # The relative difference of the losses in the first steps, by precision. Later steps amplify rounding errors.
 # On CPUs, plans of a small BF16 model differ by 3e-5, and five steps without any update by 9e-3.
 MOST_LOSS_DIFFERENCE, COMPARED_STEPS = {"fp32": 1e-4, "bf16": 1e-3}, 5
+# These marks are part of the stored results: kRefusalMark of graph_cudnn.cpp, and kCpuDeviceMark of live_device.cpp.
+CUDNN_REFUSAL_MARK, CPU_DEVICE_MARK = "cuDNN refused", "cores"
 
 
 class Row(typing.NamedTuple):
@@ -150,7 +152,7 @@ def at_least(results, counter, bar):
 
 def beside_cudnn(results):
     found, failed = ratios(results, "of_cudnn")
-    if ours := [text for text in failed if "cuDNN refused" not in text]:
+    if ours := [text for text in failed if CUDNN_REFUSAL_MARK not in text]:
         raise Missing(f"rates: {len(ours)} benchmarks failed: {'; '.join(ours)}")
     return ", ".join([f"{name} {percent(value)}" for value, name in found] + failed), STATED
 
@@ -194,7 +196,7 @@ def measured_run(results, name):
     comparison = document["comparison"]
     if document["complete"] is not True:
         raise Missing(f"{name}: {document.get('failure', 'it ended early')}")
-    if document["device"].startswith("cores"):
+    if document["device"].startswith(CPU_DEVICE_MARK):
         raise Missing(f"{name}: it ran on {document['device']}, not on a GPU")
     if comparison["measurable"] is not True:
         raise Missing(f"{name}: not measurable: {comparison.get('reason')}")

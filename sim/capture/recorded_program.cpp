@@ -66,8 +66,8 @@ class RecordedProgramWriter {
     for (const ChannelRow& row : program_.channels)
       program_.streams.push_back({row.name, row.kind == ChannelKind::kGroup ? row.report_line
                                             : row.kind == ChannelKind::kSend
-                                                ? "send to " + row.name
-                                                : "receive from " + row.name});
+                                                ? kSendTrackMark + row.name
+                                                : kReceiveTrackMark + row.name});
     host_stream_ = program_.streams.size();
     program_.streams.push_back({"host", "waits of the CPU"});
     streams_[busiest_stream(rank_)] = 0;

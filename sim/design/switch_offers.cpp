@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/error.h"
+#include "sim/topology/network_kinds.h"
 #include "sim/topology/parts/catalog.h"
 #include "sim/topology/parts/sizing.h"
 
@@ -27,7 +28,7 @@ SwitchOffer catalog_offer(const Topology& topology, const NetworkKind& kind,
                           const NetworkPart& part) {
   // RCCL has one profile, so only the routing tells its networks apart.
   const bool keeps_profile =
-      !topology.network_profile.starts_with("nccl") ||
+      !has_nccl_profile(topology) ||
       (&kind == &network_kind_of(topology) && has_catalog_switches(topology.network_profile));
   return {.kind = &kind,
           .part = part.name,

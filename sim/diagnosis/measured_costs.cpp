@@ -70,7 +70,7 @@ class StackOverrides {
     set(key, number_text(time.value() * 1e6, 4) + " us");
   }
 
-  std::vector<std::string> changes = {"stack.source=measured by stepcast diagnose",
+  std::vector<std::string> changes = {std::string("stack.source=") + kDiagnosedCostsMark,
                                       "stack.collective_sms=0", "stack.collective_memory_share=0"};
 
  private:

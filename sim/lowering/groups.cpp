@@ -67,7 +67,7 @@ std::vector<GroupRow> table() {
        .differs_in = {Axis::kContext},
        .report_key = "context",
        .report_line = "context-parallel communication",
-       .track = "context-parallel",
+       .track = std::string("context") + kParallelTrackMark,
        .exists = [](const Model&, const Plan& plan) { return plan.cp > 1; }},
       // Ranks that hold the same part of the weights, each in a group of its own.
       {.name = "shards",
@@ -136,7 +136,7 @@ std::vector<GroupRow> table() {
        .differs_in = ranks_of_stage(),
        .report_key = "experts",
        .report_line = "expert-parallel communication",
-       .track = "expert-parallel",
+       .track = std::string("expert") + kParallelTrackMark,
        .exists =
            [](const Model& model, const Plan& plan) {
              return has_expert_grid(model, plan) && ExpertGrid(plan).ranks > 1;

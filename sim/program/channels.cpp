@@ -8,13 +8,13 @@ namespace stepcast {
 
 std::vector<StreamRow> first_streams() {
   return {{"compute", "compute"},
-          {"tensor", "tensor-parallel"},
-          {"data", "data-parallel"},
+          {"tensor", std::string("tensor") + kParallelTrackMark},
+          {"data", std::string("data") + kParallelTrackMark},
           {"embedding", "embedding gradients"},
-          {"send_next", "send to next"},
-          {"recv_previous", "receive from previous"},
-          {"send_previous", "send to previous"},
-          {"recv_next", "receive from next"}};
+          {"send_next", kSendTrackMark + std::string("next")},
+          {"recv_previous", kReceiveTrackMark + std::string("previous")},
+          {"send_previous", kSendTrackMark + std::string("previous")},
+          {"recv_next", kReceiveTrackMark + std::string("next")}};
 }
 
 std::vector<ChannelRow> first_channels() {

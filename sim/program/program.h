@@ -47,6 +47,12 @@ enum class Stream : std::uint8_t {
 };
 inline constexpr int kMaxStreams = 32;
 
+/// Part of the trace format: the name of a track starts with one of the first two marks if its
+/// stream carries point-to-point messages, and ends with the third for a kind of parallelism.
+inline constexpr const char* kSendTrackMark = "send to ";
+inline constexpr const char* kReceiveTrackMark = "receive from ";
+inline constexpr const char* kParallelTrackMark = "-parallel";
+
 struct StreamRow {
   std::string name;   ///< "send_next"
   std::string track;  ///< as traces call it: "send to next"

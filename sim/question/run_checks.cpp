@@ -7,7 +7,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/calibration/link_shortfall.h"
-#include "sim/scenario/measured_json.h"
 
 namespace stepcast {
 namespace {
@@ -21,10 +20,6 @@ constexpr double kOutlierFactor = 1.4, kAgreementFactor = 1.2;
 
 bool is_beyond(double ratio, double factor) {
   return ratio > factor || (ratio > 0 && ratio < 1 / factor);
-}
-
-bool has_mark(const RunScenario& run, std::string_view mark) {
-  return run.scenario.published.source.find(mark) != std::string::npos;
 }
 
 std::string time_ratio_text(const Observation& observation) {
@@ -64,7 +59,7 @@ std::string implausible_time(const RunScenario& run, const Report& report,
            run.import_command + "`, and pass run.json" + slow_network_text(observation);
   const bool may_be_slow =
       run.is_probe || observation.regime.network_load > 0 || observation.regime.dispatch > 0;
-  if (run.scenario.published.source != kTypedSource && !may_be_slow &&
+  if (!run.scenario.published.is_typed && !may_be_slow &&
       is_beyond(observation.time_ratio, kUnexplainedFactor))
     return time_ratio_text(observation) +
            "; check the GPU, the lengths and the quantization, or run stepcast diagnose. If the "
@@ -153,11 +148,8 @@ std::string outlier_text(const CheckedRun& run, const std::vector<CheckedRun>& r
 
 std::string implausibility(const RunScenario& run, const Report& report,
                            const Observation& observation) {
-  const std::string& source = run.scenario.published.source;
-  if (const std::size_t mark = source.find(kGuessedMark); mark != std::string::npos) {
-    const std::size_t begin = mark + kGuessedMark.size();
-    return "its import has guessed settings that decide the step; add " +
-           source.substr(begin, source.find(')', begin) - begin) + " to " +
+  if (const auto& options = run.scenario.published.guessed) {
+    return "its import has guessed settings that decide the step; add " + *options + " to " +
            (run.import_command.empty() ? "the import"
                                        : "`" + run.import_command + "`, and pass run.json");
   }
@@ -185,9 +177,9 @@ std::string surprise_text(const Observation& observation) {
 }
 
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes) {
-  const bool is_first_step = has_mark(run, kFirstStepMemoryMark);
-  if (observation.memory_ratio == 0 || !(is_first_step || has_mark(run, kUnknownLongestMark)))
-    return;
+  const Published& measured = run.scenario.published;
+  const bool is_first_step = measured.partial_memory == PartialMemory::kFirstStep;
+  if (observation.memory_ratio == 0 || !measured.memory_is_partial()) return;
   observation.memory_ratio = 0;
   notes.leave_out(
       "partial_peak_memory",

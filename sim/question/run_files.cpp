@@ -45,7 +45,7 @@ void sort_json_file(SortedFile& file) {
       return;
     file.kind = RunFileKind::kMeasuredScenario;
     const auto source = figures->member("source");
-    file.source = source ? source->as_string().value_or("") : std::string(kTypedSource);
+    file.source = source ? source->as_string().value_or("") : std::string(kTypedSourceMark);
   } catch (const Error&) {
     file.kind = RunFileKind::kMeasuredScenario;  // The scenario's reader reports the error.
   }
@@ -112,8 +112,8 @@ std::vector<RunFiles> runs_among(const std::vector<SortedFile>& files) {
     if (file.kind != RunFileKind::kLog) continue;
     const std::string name = std::filesystem::path(file.path).filename();
     const bool is_imported = std::ranges::any_of(files, [&](const SortedFile& other) {
-      return !other.source.empty() && (other.stem == file.stem || other.source == name ||
-                                       other.source.starts_with(name + " ("));
+      return !other.source.empty() &&
+             (other.stem == file.stem || source_names_log(other.source, name));
     });
     const SortedFile* const namesake = namesake_of(file, files);
     if (!is_imported) runs.push_back(run_of_log(file, namesake ? namesake : only));

@@ -10,6 +10,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/gpu_names.h"
 #include "sim/scenario/references.h"
+#include "sim/topology/network_kinds.h"
 
 namespace stepcast {
 namespace {
@@ -168,8 +169,7 @@ ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Lib
   resized.changes.insert(resized.changes.end(), {"topology.num_nodes=64", "topology.node.nics=1",
                                                  "topology.node.nic_bandwidth=10 Gb/s",
                                                  "topology.fabric={\"kind\": \"single_switch\"}"});
-  if (topology.network_profile.starts_with("nccl"))
-    resized.changes.emplace_back("topology.network_profile=nccl-tcp");
+  if (has_nccl_profile(topology)) resized.changes.emplace_back("topology.network_profile=nccl-tcp");
   resized.assumption = "assumed: 10 Gb/s Ethernet between nodes, because " + topology.name +
                        " has no network; topology.node.nic_bandwidth changes that";
   return resized;

@@ -16,6 +16,9 @@ std::string text_member(const JsonValue& root, std::string_view key) {
   return value ? value->as_string().value_or("") : "";
 }
 
+/// Part of the model format: lists hide a model whose `source` starts with these words.
+constexpr std::string_view kLiveModelMark = "made for live runs";
+
 void describe_model(CatalogEntry& entry, const Library& library) {
   const Model model = load_model(entry.file, library);
   entry.description = model.name + ": " +
@@ -26,7 +29,7 @@ void describe_model(CatalogEntry& entry, const Library& library) {
         ", MoE with " + count_text(static_cast<double>(active_parameters(model))) + " active";
   if (model.vision) entry.description += ", plus a vision tower";
   entry.hidden =
-      text_member(read_json_file(entry.file).root(), "source").starts_with("made for live runs");
+      text_member(read_json_file(entry.file).root(), "source").starts_with(kLiveModelMark);
 }
 
 void describe_topology(CatalogEntry& entry, const Library& library) {

@@ -5,6 +5,25 @@
 namespace stepcast {
 namespace {
 
+// These marks in `source` are part of the scenario format (tools/manual/scenario.md).
+constexpr std::string_view kRemarkMark = " (";
+constexpr std::string_view kGuessedMark = " (guessed without ";  // The options and ")" follow.
+constexpr std::string_view kFirstStepMemoryMark = " (memory of the first step)";
+constexpr std::string_view kUnknownLongestMark = " (longest sample unknown)";
+
+void read_source_marks(Published& figures) {
+  const std::string& source = figures.source;
+  figures.is_typed = source == kTypedSourceMark;
+  if (const std::size_t mark = source.find(kGuessedMark); mark != std::string::npos) {
+    const std::size_t begin = mark + kGuessedMark.size();
+    figures.guessed = source.substr(begin, source.find(')', begin) - begin);
+  }
+  if (source.find(kFirstStepMemoryMark) != std::string::npos)
+    figures.partial_memory = PartialMemory::kFirstStep;
+  else if (source.find(kUnknownLongestMark) != std::string::npos)
+    figures.partial_memory = PartialMemory::kUnknownLongestSample;
+}
+
 Published read_figures(const JsonValue& value, bool is_own, std::int64_t num_gpus,
                        Problems& problems) {
   Fields fields(value, problems);
@@ -33,12 +52,33 @@ Published read_figures(const JsonValue& value, bool is_own, std::int64_t num_gpu
   }
   figures.family = fields.text("family", "");
   figures.source =
-      is_own ? fields.text("source", std::string(kTypedSource)) : fields.text("source");
+      is_own ? fields.text("source", std::string(kTypedSourceMark)) : fields.text("source");
+  read_source_marks(figures);
   fields.finish();
   return figures;
 }
 
 }  // namespace
+
+void add_source_remark(Published& figures, std::string_view remark) {
+  figures.source += std::string(kRemarkMark) + std::string(remark) + ")";
+}
+
+void mark_as_guessed(Published& figures, const std::string& options) {
+  figures.guessed = options;
+  figures.source += std::string(kGuessedMark) + options + ")";
+}
+
+void mark_memory_as_partial(Published& figures, PartialMemory reason) {
+  // If both reasons apply, the first step is the one that is reported.
+  if (figures.partial_memory != PartialMemory::kFirstStep) figures.partial_memory = reason;
+  if (reason == PartialMemory::kFirstStep) figures.source += kFirstStepMemoryMark;
+  if (reason == PartialMemory::kUnknownLongestSample) figures.source += kUnknownLongestMark;
+}
+
+bool source_names_log(const std::string& source, const std::string& log) {
+  return source == log || source.starts_with(log + std::string(kRemarkMark));
+}
 
 Published read_measurements(Fields& scenario, std::int64_t num_gpus, Problems& problems) {
   const auto measured = scenario.child("measured"), published = scenario.child("published");

@@ -9,12 +9,16 @@
 namespace stepcast {
 
 /// The `source` of figures that the user has written into a scenario without one.
-inline constexpr std::string_view kTypedSource = "the scenario";
-/// An import appends these marks to the `source` of figures that cannot correct a prediction. The
-/// first one is followed by the options that would replace the import's guesses, and by ")".
-inline constexpr std::string_view kGuessedMark = " (guessed without ",
-                                  kFirstStepMemoryMark = " (memory of the first step)",
-                                  kUnknownLongestMark = " (longest sample unknown)";
+inline constexpr std::string_view kTypedSourceMark = "the scenario";
+
+/// Appends a remark for people to the `source` of figures from a log: "run.log (remark)".
+void add_source_remark(Published& figures, std::string_view remark);
+/// These set a member of `figures`, and append the mark that stores it to their `source`.
+void mark_as_guessed(Published& figures, const std::string& options);
+void mark_memory_as_partial(Published& figures, PartialMemory reason);
+
+/// Returns whether `source` is the file name `log`, with or without remarks and marks.
+bool source_names_log(const std::string& source, const std::string& log);
 
 /// Reads `measured` or `published` from the fields of a scenario that has `num_gpus` ranks. Returns
 /// empty figures if it has neither.

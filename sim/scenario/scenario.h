@@ -3,6 +3,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -33,6 +34,9 @@ enum class MemoryKind : std::uint8_t {
 inline constexpr std::string_view kMemoryKindNames[] = {"unstated", "static", "allocated",
                                                         "reserved", "device"};
 
+/// The reason why a measured peak memory cannot be compared with the predicted one.
+enum class PartialMemory : std::uint8_t { kNo, kFirstStep, kUnknownLongestSample };
+
 /// What was measured for this configuration: the scenario's `published` or `measured`. Reports
 /// print it beside the prediction, and `validate` and `fit` score the prediction against it.
 struct Published {
@@ -49,6 +53,14 @@ struct Published {
   std::int64_t memory_rank = -1;  ///< the rank whose memory was measured; -1: the most loaded one
   /// The kernel time in a traced step of a captured script, by the name of the operator.
   std::vector<std::pair<std::string, Seconds>> operator_times{};
+
+  // A file stores the following as marks in `source` (sim/scenario/measured_json.h).
+  /// If the import guessed settings that decide the step, these are the options that state them.
+  std::optional<std::string> guessed{};
+  PartialMemory partial_memory = PartialMemory::kNo;
+  bool is_typed = false;  ///< The user wrote the figures into the scenario, without a source.
+
+  bool memory_is_partial() const { return partial_memory != PartialMemory::kNo; }
 };
 
 /// A device, and how long things take on it and between several of its kind.

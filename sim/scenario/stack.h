@@ -86,6 +86,11 @@ struct Software {
   bool is_calibrated = false;
 };
 
+/// Part of the stack format: `costs.source` starts with the first mark, or equals the second, if
+/// the costs come from the user's own measurements. The reader then sets Software::is_calibrated.
+inline constexpr const char* kFittedCostsMark = "stepcast fit to ";
+inline constexpr const char* kDiagnosedCostsMark = "measured by stepcast diagnose";
+
 struct Stack {
   Traits traits;
   StackProfile profile;

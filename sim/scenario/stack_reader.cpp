@@ -74,11 +74,15 @@ bool is_about_figures(const std::string& key) {
          std::ranges::find(kAbout, key) != kAbout.end();
 }
 
+/// The name of a stack ends with this mark, once, if its settings differ from the fitted ones.
+/// Stored stacks may have it in `costs.name`.
+constexpr std::string_view kChangedMark = " (changed)";
+
 /// Returns whether `stepcast fit` or `stepcast diagnose` wrote these costs for a user.
 bool are_users_costs(const JsonValue& costs) {
   const auto source = costs.member("source");
   const std::string text = source ? source->as_string().value_or("") : "";
-  return text.starts_with("stepcast fit to ") || text == "measured by stepcast diagnose";
+  return text.starts_with(kFittedCostsMark) || text == kDiagnosedCostsMark;
 }
 
 std::string plain_text(const JsonValue& value) {
@@ -174,8 +178,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   if (timed != chosen.traits || !same_figures(stack.profile, chosen.profile))
     note_change(stack, "custom traits or costs", kOwnFiguresSigma);
   if (stack.profile.changes.size() > known && stack.profile.name == before.profile.name &&
-      !stack.profile.name.ends_with(" (changed)"))
-    stack.profile.name += " (changed)";
+      !stack.profile.name.ends_with(kChangedMark))
+    stack.profile.name += kChangedMark;
 }
 
 void StackReader::read_generations(const JsonValue& on, Stack& stack) {

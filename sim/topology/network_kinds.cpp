@@ -21,6 +21,13 @@ constexpr NetworkKind kNetworkKinds[] = {
     {"efa", "EFA", "nccl-efa", 0, "infiniband"},
     {"tcp", "Ethernet (TCP)", "nccl-tcp", 0, "ethernet"}};
 
+// The name of a network profile tells which library and interconnect it describes. These marks are
+// part of the topology format (tools/manual/network-profiles.md).
+constexpr std::string_view kNcclMark = "nccl";
+constexpr std::string_view kRoceMark = "roce";
+constexpr std::string_view kOtherSwitchesMark =
+    "nccl-efa nccl-slingshot nccl-omnipath nccl-tcp nccl-tcpx";
+
 }  // namespace
 
 std::span<const NetworkKind> network_kinds() { return kNetworkKinds; }
@@ -48,11 +55,15 @@ const NetworkKind& network_kind_of(const Topology& topology) {
 const NetworkKind& network_kind_of(const std::string& network_profile, bool is_hashed) {
   if (network_profile == "nccl-tcp") return *find_network_kind("tcp");
   if (is_hashed) return kNetworkKinds[1];
-  return kNetworkKinds[network_profile.find("roce") != std::string::npos ? 2 : 0];
+  return kNetworkKinds[network_profile.find(kRoceMark) != std::string::npos ? 2 : 0];
+}
+
+bool has_nccl_profile(const Topology& topology) {
+  return topology.network_profile.starts_with(kNcclMark);
 }
 
 bool has_catalog_switches(const std::string& network_profile) {
-  return !is_listed(network_profile, "nccl-efa nccl-slingshot nccl-omnipath nccl-tcp nccl-tcpx");
+  return !is_listed(network_profile, kOtherSwitchesMark);
 }
 
 std::vector<std::string> network_changes(const NetworkKind& kind, const Topology& topology) {
@@ -76,7 +87,7 @@ std::vector<std::string> network_changes(const NetworkKind& kind, const Topology
         part != nullptr && (part->network == "infiniband") != (kind.switches == "infiniband"))
       changes.push_back("topology.network_hardware." + std::string(key) + "=null");
   // RCCL has one profile, so only the routing tells its networks apart.
-  if (topology.network_profile.starts_with("nccl"))
+  if (has_nccl_profile(topology))
     changes.push_back("topology.network_profile=" + std::string(kind.profile));
   else if (kind.profile != "nccl-ib" && kind.queue_pairs == 0)
     throw Error(ErrorKind::kUnsupported,

@@ -31,6 +31,9 @@ const NetworkKind& network_kind_named(const std::string& word, const std::string
 const NetworkKind& network_kind_of(const Topology& topology);
 const NetworkKind& network_kind_of(const std::string& network_profile, bool is_hashed);
 
+/// Returns whether the collectives are NCCL's, which has a profile for each kind of network.
+bool has_nccl_profile(const Topology& topology);
+
 /// Returns false for the profiles of interconnects whose switches the catalog lacks: EFA,
 /// Slingshot, Omni-Path and TCP.
 bool has_catalog_switches(const std::string& network_profile);

@@ -66,6 +66,8 @@ void read_price_facts(Fields& fields, Topology& topology) {
     fields.reject("price_valid_on",
                   "= \"" + facts.valid_on + R"(" must be a date such as "2026-06-01")");
   facts.source = read_price_source(fields, "price_source");
+  constexpr std::string_view kAssumedMark = "assumed";  // part of the topology format
+  facts.is_rent_assumed = facts.source.starts_with(kAssumedMark);
   facts.node_purchase = fields.quantity<Dollars>("node_purchase_price", Dollars{});
   facts.purchase_source = read_price_source(fields, "node_purchase_source");
   read_server(fields, topology);
@@ -115,7 +117,7 @@ DollarsPerHour mean_rent(const Topology& topology, std::int64_t num_gpus) {
 std::string rent_summary(const Topology& topology) {
   const PriceFacts& facts = topology.price_facts;
   std::string text = printed("%.2f USD per GPU hour", topology.price_per_gpu_hour.value());
-  if (facts.source.starts_with("assumed")) text += " assumed";
+  if (facts.is_rent_assumed) text += " assumed";
   if (!facts.valid_on.empty()) text += " on " + facts.valid_on;
   if (facts.high > DollarsPerHour{})
     text += printed(", market %.2f to %.2f", facts.low.value(), facts.high.value());

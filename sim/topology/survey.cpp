@@ -16,9 +16,13 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
   for (const std::int64_t count : parts.switches_by_level())
     levels.push_back({.name = "", .switches = count, .graph = {}});
   // The switches inside a switch that lacks ports are listed after those that name their level.
-  for (const SwitchTier& tier : parts.switches)
-    if (std::string& name = levels[static_cast<std::size_t>(tier.level - 1)].name; name.empty())
-      name = tier.name;
+  for (const SwitchTier& tier : parts.switches) {
+    PhysicalLevel& level = levels[static_cast<std::size_t>(tier.level - 1)];
+    if (level.number > 0) continue;
+    level.name = tier.name;
+    level.number = tier.level;
+    level.is_dragonfly = tier.is_dragonfly;
+  }
   const auto level_of = [&](const CableEnds& ends) {
     return ends.switches ? static_cast<std::size_t>(parts.switches[*ends.switches].level) : 0;
   };
@@ -87,10 +91,10 @@ std::vector<GraphArc> NetworkSurvey::direct_route(std::int64_t from, std::int64_
 }
 
 std::string level_count_text(const PhysicalLevel& level) {
-  if (level.name == "leaf" && level.switches != 1)
+  if (level.number == 1 && !level.is_dragonfly && level.switches != 1)
     return std::to_string(level.switches) + " leaves";
-  return counted(level.switches,
-                 is_listed(level.name, "leaf spine router") ? level.name : level.name + " switch");
+  // The names of the two lowest levels are nouns: leaf or router, and spine.
+  return counted(level.switches, level.number <= 2 ? level.name : level.name + " switch");
 }
 
 }  // namespace stepcast

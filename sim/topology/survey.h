@@ -16,6 +16,8 @@ struct PhysicalLevel {
   /// The bandwidths are the graph's where it has these links, and else those of the listed cables.
   /// `graph.switches` is 0 for a level that is inside a non-blocking switch of the level below.
   SwitchLevel graph;
+  int number = 0;  ///< as SwitchTier::level
+  bool is_dragonfly = false;
 };
 
 /// Describes the first `num_gpus` GPUs of a topology, in whole nodes. Its time and memory are

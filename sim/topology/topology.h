@@ -215,7 +215,8 @@ struct PriceFacts {
   /// The most GPUs that providers rent out together at this price; 0 if they do not rent out this
   /// cluster, and unset if the topology does not say.
   std::optional<std::int64_t> rented_up_to{};
-  std::int64_t rented_in = 1;  ///< GPUs are billed in multiples of this, such as a tray of four.
+  std::int64_t rented_in = 1;    ///< GPUs are billed in multiples of this, such as a tray of four.
+  bool is_rent_assumed = false;  ///< The rent has no public source.
   bool operator==(const PriceFacts&) const = default;
 };
 

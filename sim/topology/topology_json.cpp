@@ -297,6 +297,7 @@ void read_prices(Fields& fields, Topology& topology) {
     PriceFacts& facts = topology.price_facts;
     facts.low = facts.high = {};
     facts.valid_on = facts.source = "";
+    facts.is_rent_assumed = false;
     for (NodeGroup& group : topology.node_groups) group.price_per_gpu_hour.reset();
   }
   topology.price_per_gpu_hour =

@@ -17,12 +17,10 @@ constexpr std::size_t kWorst = 8;
 
 constexpr std::string_view kCpu = "the CPU", kPipeline = "pipeline and its bubble";
 
-/// The line of reports for waiting on a stream, from the name of its track: those of one kind of
-/// parallelism are called after it, and messages are the pipeline's.
-std::string wait_on(const std::string& track) {
-  if (track.starts_with("send to ") || track.starts_with("receive from "))
-    return std::string(kPipeline);
-  return track.ends_with("-parallel") ? track + " communication" : track;
+/// Returns the line of reports for waiting on a track. Messages count as the pipeline's.
+std::string wait_on(const TraceTrack& track) {
+  if (track.kind == TraceTrack::Kind::kMessages) return std::string(kPipeline);
+  return track.kind == TraceTrack::Kind::kParallelism ? track.name + " communication" : track.name;
 }
 
 /// Sums by name, in order of first mention.
@@ -76,11 +74,9 @@ Streams by_stream(const TracedRank& rank) {
 /// over the model's group, is part of what replicas do together.
 std::string wait_on_compute(const TraceLabel& label) {
   if (label.category == "p2p") return std::string(kPipeline);
-  constexpr std::string_view kOver = "over ";
-  const std::string group =
-      label.detail.substr(kOver.size(), label.detail.find(',') - kOver.size());
-  if (group == "embedding") return "embedding gradients";
-  return wait_on((group == "model" ? "data" : group) + "-parallel");
+  if (label.group == "embedding") return "embedding gradients";
+  const std::string group = label.group == "model" ? "data" : label.group;
+  return wait_on({group + kParallelTrackMark, TraceTrack::Kind::kParallelism});
 }
 
 class Comparer {

@@ -41,7 +41,7 @@ class PairWriter {
     for (const TraceSlice& slice : rank.slices) streams.insert(slice.stream);
     for (const std::size_t stream : streams)
       event("\"ph\":\"M\",\"name\":\"thread_name\"" + pid + ",\"tid\":" + std::to_string(stream) +
-            ",\"args\":{\"name\":" + json_quoted(rank.tracks[stream]) + "}");
+            ",\"args\":{\"name\":" + json_quoted(rank.tracks[stream].name) + "}");
   }
 
   void slice(const TraceLabel& label, const TraceSlice& slice, std::int64_t process,

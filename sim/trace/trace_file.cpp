@@ -21,6 +21,13 @@ namespace {
 constexpr std::int64_t kMostRanks = 1 << 20;
 constexpr double kMostMicros = 1e15;
 
+TraceTrack track_named(const std::string& name) {
+  using Kind = TraceTrack::Kind;
+  if (name.starts_with(kSendTrackMark) || name.starts_with(kReceiveTrackMark))
+    return {name, Kind::kMessages};
+  return {name, name.ends_with(kParallelTrackMark) ? Kind::kParallelism : Kind::kOther};
+}
+
 class Reader {
  public:
   /// `next_line` as ByteStream::read_line().
@@ -110,7 +117,7 @@ class Reader {
     if (of == "process_name")
       rank.name = text(*arguments, "name");
     else
-      rank.tracks[stream_of(event)] = text(*arguments, "name");
+      rank.tracks[stream_of(event)] = track_named(text(*arguments, "name"));
   }
 
   std::size_t stream_of(const JsonValue& event) const {
@@ -123,7 +130,7 @@ class Reader {
     if (!arguments) refuse("a slice has no \"args\"");
     TraceSlice slice;
     slice.stream = stream_of(event);
-    if (ranks_[rank].tracks[slice.stream].empty())
+    if (ranks_[rank].tracks[slice.stream].name.empty())
       refuse("an event's \"tid\" = " + std::to_string(slice.stream) +
              " is a stream without a \"thread_name\"");
     slice.begin = nanoseconds(event, "ts");
@@ -144,8 +151,10 @@ class Reader {
       label.detail = text(arguments, "kernel");
     } else {
       label.detail = std::to_string(integer(arguments, "bytes", std::int64_t{1} << 60)) + " B";
-      if (arguments.member("group"))
-        label.detail = "over " + text(arguments, "group") + ", " + label.detail;
+      if (arguments.member("group")) {
+        label.group = text(arguments, "group");
+        label.detail = "over " + label.group + ", " + label.detail;
+      }
     }
     return labels_.try_emplace(std::move(label), static_cast<std::uint32_t>(labels_.size()))
         .first->second;
@@ -160,9 +169,9 @@ class Reader {
 
 }  // namespace
 
-std::vector<std::string> first_tracks() {
-  std::vector<std::string> tracks;
-  for (const StreamRow& stream : first_streams()) tracks.push_back(stream.track);
+std::vector<TraceTrack> first_tracks() {
+  std::vector<TraceTrack> tracks;
+  for (const StreamRow& stream : first_streams()) tracks.push_back(track_named(stream.track));
   tracks.resize(kMaxStreams);
   return tracks;
 }

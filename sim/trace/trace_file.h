@@ -13,10 +13,11 @@ namespace stepcast {
 
 /// What a slice shows, but for its microbatch and layer.
 struct TraceLabel {
-  std::string name;      ///< "gemm_forward", "all_reduce", "send"
-  std::string category;  ///< "kernel", "collective", "p2p"
-  std::string phase;     ///< "backward"
-  std::string detail;    ///< the kernel with its dimensions, or group and bytes
+  std::string name;        ///< "gemm_forward", "all_reduce", "send"
+  std::string category;    ///< "kernel", "collective", "p2p"
+  std::string phase;       ///< "backward"
+  std::string detail;      ///< the kernel with its dimensions, or group and bytes
+  std::string group = {};  ///< the communicator of a collective: "tensor"
 
   auto operator<=>(const TraceLabel&) const = default;
 };
@@ -29,13 +30,20 @@ struct TraceSlice {
   std::size_t stream = 0;  ///< index into TracedRank::tracks
 };
 
-/// Names by stream: of those that every program has, and empty ones for all others.
-std::vector<std::string> first_tracks();
+struct TraceTrack {
+  /// The marks in the name tell the kind (kSendTrackMark and the others).
+  enum class Kind : std::uint8_t { kOther, kMessages, kParallelism };
+  std::string name;
+  Kind kind = Kind::kOther;
+};
+
+/// Tracks by stream: of those that every program has, and empty ones for all others.
+std::vector<TraceTrack> first_tracks();
 
 struct TracedRank {
   std::int64_t rank = 0;
   std::string name;  ///< "rank 0, stage 0 of 2"
-  std::vector<std::string> tracks = first_tracks();
+  std::vector<TraceTrack> tracks = first_tracks();
   std::vector<TraceSlice> slices;  ///< of each stream in order of begin
 };
 

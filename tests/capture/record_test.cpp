@@ -98,6 +98,18 @@ TEST(Record, AnUnknownKernelIsAWarning) {
             std::string::npos);
 }
 
+TEST(Record, AWarningsWordsCountOnlyWithoutStoredCodes) {
+  const auto header_with = [](const std::string& members) {
+    std::string text = record_of("");
+    text.insert(text.find('{') + 1, R"("warnings": ["a.py:3: each step keeps 9 MiB"], )" + members);
+    return parse_record(text, "run.capture").ranks[0].header;
+  };
+  EXPECT_TRUE(header_with("").has_warning(kMemoryGrowthCode));
+  const RankHeader coded = header_with(R"("warning_codes": ["cuda_graphs_not_captured"], )");
+  EXPECT_TRUE(coded.has_warning(kCudaGraphsCode));
+  EXPECT_FALSE(coded.has_warning(kMemoryGrowthCode));
+}
+
 TEST(Record, OperatorsWaitsAndCollectivesHaveTheirSources) {
   std::string text = record_of("text a.py:1\ntext a.py:2\nop 1 0 forward 0 > source=3\nsync 0\n" +
                                kAllReduce + "join 0 1\nempty_cache\n");

@@ -116,6 +116,14 @@ class Networks(unittest.TestCase):
         self.assertAlmostEqual(self.answer(*question, "--measured", "run.json")["expected_step_time_s"] /
                                calibrated["step_time_s"], 1, delta=0.02)
 
+    def test_the_note_of_a_profile_is_shown_once(self) -> None:
+        for note, is_in_short_answer in ("timed on Mondays", False), ("links are 3.0 times slower", True):
+            question = ["predict", "job.json", "--gpus", "16", "--set", f"topology.network_profile.note={note}"]
+            self.assertEqual(note in self.run_command(*question), is_in_short_answer)
+            self.assertEqual(self.run_command(*question, "--verbose").count(note), 1)
+            self.assertEqual(self.answer(*question, "--report", "page.html")["network_profile_note"], note)
+            self.assertIn(note, (self.folder / "page.html").read_text())
+
     def test_a_tree_between_racks_fills_the_nics(self) -> None:
         for per_rack, measured in (4, 234.4), (8, 485.7):  # NCCL issue 1801
             predicted = self.bus_bandwidth("all_reduce", "gb200-nvl72", "--gpus", str(3 * per_rack),

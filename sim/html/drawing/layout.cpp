@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <iterator>
-#include <sstream>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -150,9 +148,12 @@ class LayoutMaker {
   /// has a name of the user's goes by it, cut to the width of its box.
   std::string short_name(std::uint32_t number) const {
     const Vertex& vertex = graph_.vertices[number];
-    const std::string name = fabric_.name_of(vertex);
-    for (const std::string_view kind : {"switch ", "gateway of "})
-      if (name.starts_with(kind)) return cut(name.substr(kind.size()));
+    const Topology& topology = survey_.topology;
+    if (vertex.kind == VertexKind::kGateway && !topology.data_centers.empty())
+      return cut(topology.data_centers[static_cast<std::size_t>(vertex.group)].name);
+    if (vertex.kind > VertexKind::kNic && topology.data_centers.empty() &&
+        topology.fabric.kind == FabricKind::kGraph)
+      return cut(topology.fabric.switches[static_cast<std::size_t>(vertex.index)]);
     // One vertex stands for all spines of a pod or a rail, or for the one non-blocking switch.
     const auto level = static_cast<std::size_t>(std::max(survey_.level_of_vertex[number], 0));
     if (vertex.kind == VertexKind::kCore && level == 1) return "switch";
@@ -163,11 +164,16 @@ class LayoutMaker {
     if (vertex.kind == VertexKind::kSpine) return "spines " + std::to_string(vertex.group);
     if (vertex.kind == VertexKind::kLeaf && survey_.topology.fabric.kind == FabricKind::kDragonfly)
       return "rtr " + std::to_string(vertex.group) + "." + std::to_string(vertex.index);
-    std::istringstream words(name_of(vertex));
-    const std::vector<std::string> word{std::istream_iterator<std::string>(words), {}};
-    if (word.size() != 4) return name_of(vertex);
-    if (vertex.kind == VertexKind::kNodeSwitch) return "sw " + word[3];
-    return word[2] + " " + (word[0] == "node" ? "" : word[1] + ".") + word[3];
+    const std::string index = std::to_string(vertex.index);
+    if (vertex.kind == VertexKind::kGpu) return "gpu " + index;
+    if (vertex.kind == VertexKind::kNodeSwitch) return "sw " + index;
+    if (vertex.kind == VertexKind::kCpu) return "cpu " + index;
+    if (vertex.kind == VertexKind::kNic) return "nic " + index;
+    if (vertex.kind == VertexKind::kSlot && vertex.index % 2 == 0)
+      return "slot " + std::to_string(vertex.index / 2);
+    if (vertex.kind == VertexKind::kLeaf)
+      return "leaf " + std::to_string(vertex.group) + "." + index;
+    return name_of(vertex);
   }
 
   /// To ten bytes, and not in the middle of a letter of several bytes.

@@ -294,9 +294,9 @@ void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
   Published& figures = measurement.figures;
   if (figures.source.empty()) return;
   if (run.has_only_mean_length && figures.peak_memory > Bytes(0))
-    figures.source += kUnknownLongestMark;
+    mark_memory_as_partial(figures, PartialMemory::kUnknownLongestSample);
   if (run.guessed.empty()) return;
-  figures.source += std::string(kGuessedMark) + joined_options(run.guessed) + ")";
+  mark_as_guessed(figures, joined_options(run.guessed));
   measurement.notes.push_back(warning_note(
       "guessed_settings",
       "--measured learns from this run only if it is imported with " + joined_options(run.guessed),

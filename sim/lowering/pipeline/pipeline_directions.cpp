@@ -25,7 +25,7 @@ PipelineDirection declare_reverse_direction(ProgramBuilder& program) {
                          .joins_stages = true}),
         program.stream(
             {.name = (sends ? "send_" : "recv_") + name + "_back",
-             .track = (sends ? "send to " : "receive from ") + name + " on the way back"})};
+             .track = (sends ? kSendTrackMark : kReceiveTrackMark) + name + " on the way back"})};
   };
   PipelineDirection way;
   way.send_activation = side("previous", ChannelKind::kSend, 1);

@@ -71,8 +71,10 @@ class Gossip {
                       std::to_string(step_.plan.sites) + " sites " + std::to_string(peers.size()) +
                       " different neighbors each, but at most " + std::to_string(free / 2) +
                       " are supported; use fewer sites, or \"one_peer_exponential\"");
-    send_ = program_.stream({.name = "sites_send", .track = "send to other sites"});
-    receive_ = program_.stream({.name = "sites_receive", .track = "receive from other sites"});
+    send_ = program_.stream(
+        {.name = "sites_send", .track = kSendTrackMark + std::string("other sites")});
+    receive_ = program_.stream(
+        {.name = "sites_receive", .track = kReceiveTrackMark + std::string("other sites")});
     for (const GossipPeer& peer : peers) {
       const auto next = static_cast<std::uint8_t>(program_.facts().channels.size());
       const std::string name =

@@ -134,7 +134,8 @@ NetworkPart choose_cable_end(const NetworkHardware& hardware, Medium medium, dou
       twin.price >= single.price * 2.0)
     return single;
   NetworkPart half = twin;
-  half.name = half_of(twin.name);
+  half.name = "half-" + twin.name;
+  half.half_of = twin.name;
   half.description = "One port of " + twin.name;
   half.bandwidth = speed;
   half.ports = 1;

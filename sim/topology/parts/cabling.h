@@ -25,9 +25,6 @@ Cabling choose_cable(const NetworkHardware& hardware, CableRun run, BytesPerSec 
 NetworkPart choose_transceiver(const NetworkHardware& hardware, Medium medium, double length_m,
                                BytesPerSec speed, std::int64_t links);
 
-/// Returns the name of half of a twin-port transceiver.
-inline std::string half_of(const std::string& name) { return "half-" + name; }
-
 /// Returns the optics for one end of a cable at a switch whose cages are not known: a transceiver,
 /// or half of a twin-port one if that is cheaper.
 NetworkPart choose_cable_end(const NetworkHardware& hardware, Medium medium, double length_m,

@@ -287,7 +287,12 @@ class FabricParts {
     bool is_fullest = true;
     for (const auto& [links, copies] : routers_with) {
       const std::int64_t built = counter_.add_logical_switch(
-          {.level = 1, .name = "router", .part = &switches_.leaf, .copies = copies}, switches_.leaf,
+          {.level = 1,
+           .name = "router",
+           .part = &switches_.leaf,
+           .copies = copies,
+           .is_dragonfly = true},
+          switches_.leaf,
           {{nic_tier_, links.first}, {local_tier, local.count}, {far_tier, links.second}}, true);
       if (built > 1 && std::exchange(is_fullest, false))
         warn({.what = "A router",

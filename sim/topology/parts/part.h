@@ -48,6 +48,7 @@ struct NetworkPart {
   Dollars price{};
   PriceOrigin origin = PriceOrigin::kAssumed;
   std::string price_valid_on{}, price_source{};
+  std::string half_of{};  ///< the twin-port transceiver of which this part is one port, or empty
   bool operator==(const NetworkPart&) const = default;
 };
 

@@ -84,7 +84,10 @@ std::size_t PartsCounter::switch_tier(const SwitchPlace& place) {
     if (const SwitchTier& tier = list_.switches[i];
         tier.level == place.level && tier.name == place.name && tier.part.name == place.part->name)
       return i;
-  list_.switches.push_back({.level = place.level, .name = place.name, .part = *place.part});
+  list_.switches.push_back({.level = place.level,
+                            .name = place.name,
+                            .part = *place.part,
+                            .is_dragonfly = place.is_dragonfly});
   return list_.switches.size() - 1;
 }
 

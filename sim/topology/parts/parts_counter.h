@@ -21,6 +21,7 @@ struct SwitchPlace {
   std::string name;
   const NetworkPart* part = nullptr;
   std::int64_t copies = 1;  ///< identical sets, such as planes or pods
+  bool is_dragonfly = false;
 };
 
 /// Returns the name of a level of a Clos network: "leaf" for 1, then "spine" and "core".

@@ -27,7 +27,7 @@ std::vector<NodeGroup> take_nodes(std::vector<NodeGroup>& groups, std::int64_t c
 
 void check_switch_networks(const FabricSite& site, PartsCounter& counter) {
   const NetworkKind& kind = network_kind_of(site.topology.network_profile, site.fabric.hashed);
-  if (!site.topology.network_profile.starts_with("nccl")) return;
+  if (!has_nccl_profile(site.topology)) return;
   for (const NetworkPart* part : {&site.switches.leaf, &site.switches.spine})
     if ((part->network == "infiniband") != (kind.switches == "infiniband"))
       counter.warn(
@@ -78,7 +78,7 @@ void note_unused_parts(const NetworkHardware& hardware, PartsList& list) {
   std::string names;
   for (const NetworkPart& part : hardware.parts) {
     const auto is_it = [&](const PartsLine& line) {
-      return line.part.name == part.name || line.part.name == half_of(part.name);
+      return line.part.name == part.name || line.part.half_of == part.name;
     };
     if (std::ranges::none_of(list.lines, is_it) && std::ranges::none_of(list.node_lines, is_it))
       names += (names.empty() ? "" : " or ") + part.name;

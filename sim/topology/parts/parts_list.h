@@ -17,8 +17,9 @@ struct SwitchTier {
   std::string name;  ///< "leaf", "spine", "core", "router", "inside leaf"
   NetworkPart part;
   std::int64_t count = 0;
-  std::int64_t links = 0;  ///< the cables that end at these switches
-  double fullest = 0;      ///< the used fraction of the most loaded switch, which is at most 1
+  std::int64_t links = 0;     ///< the cables that end at these switches
+  double fullest = 0;         ///< the used fraction of the most loaded switch, which is at most 1
+  bool is_dragonfly = false;  ///< The switches on level 1 are then called routers.
 };
 
 /// The ends that the cables of a tier have at the NICs or at one tier of switches.

@@ -24,6 +24,9 @@
 namespace stepcast::cli {
 namespace {
 
+/// The `device` of a stored result starts with this mark if it ran on CPUs (tools/gpu_verdicts.py).
+constexpr const char* kCpuDeviceMark = "cores";
+
 bool has_gpus(const Scenario& scenario) { return scenario.topology.device.generation != "cpu"; }
 
 bool wants_gpus(const DeviceChoice& choice, const Scenario& scenario) {
@@ -206,7 +209,7 @@ ChosenDevice on_cores(LiveRanks& ranks, const DeviceChoice& choice, const Scenar
   if (!choice.reference) cpu::check_products();
   return {.platform = std::make_unique<CpuPlatform>(choice.reference ? reference_launchers()
                                                                      : cpu_launchers()),
-          .name = choice.reference ? "cores, plain loops" : "cores",
+          .name = kCpuDeviceMark + std::string(choice.reference ? ", plain loops" : ""),
           .peak = peak_of_cores(scenario.training.precision, job.ranks.size(), cores)};
 }
 

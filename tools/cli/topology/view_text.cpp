@@ -53,10 +53,12 @@ std::string links_text(const FabricReport& fabric) {
 std::string levels_text(const std::vector<PhysicalLevel>& levels) {
   Table table{{text_column("switches"), "number", "from below", "to peers", "to above",
                text_column("oversubscription")}};
-  for (const auto& [name, switches, level] : levels)
-    table.add({name, std::to_string(switches), rate_or_dash(level.from_below),
-               rate_or_dash(level.to_peers), rate_or_dash(level.to_above),
-               level.oversubscription > 0 ? number_text(level.oversubscription, 3) + " : 1" : "-"});
+  for (const PhysicalLevel& level : levels)
+    table.add({level.name, std::to_string(level.switches), rate_or_dash(level.graph.from_below),
+               rate_or_dash(level.graph.to_peers), rate_or_dash(level.graph.to_above),
+               level.graph.oversubscription > 0
+                   ? number_text(level.graph.oversubscription, 3) + " : 1"
+                   : "-"});
   return table.rows.empty() ? "" : "\n" + to_text(table);
 }
 

@@ -156,10 +156,10 @@ class Batches:
         main = max(calls, key=lambda call: (self._is_text(call), call.trained), default=None)
         return [call for call in calls if main and call.model == main.model]
 
-    def _of_model(self, calls: list[ModelCall]) -> Batch:
+    def _of_model(self, calls: list[ModelCall], unit: str = "samples") -> Batch:
         if not all(map(self._is_text, calls)):
             return Batch(sum(call.shape[0] for call in calls),
-                         source=_times(calls, [str(call.shape[0]) for call in calls], "samples"))
+                         source=_times(calls, [str(call.shape[0]) for call in calls], unit))
         sizes = [(f"{len(call.texts())} inputs like " if len(call.texts()) > 1 else "") +
                  " x ".join(map(str, call.shape)) for call in calls]
         return Batch(sum(call.shape[0] if len(call.shape) == 2 else 1 for call in calls),
@@ -189,7 +189,7 @@ class Batches:
             return batch
         # The model may get each sample several times, packed, as nodes of a graph, or with its positions first.
         is_explained = batch.samples > samples or is_packed or shape[1:2] == (size,)
-        source = f"{samples} samples of the data loader, as {batch.source.replace(' samples at ', ' rows at ')}"
+        source = f"{samples} samples of the data loader, as {self._of_model(calls, 'rows').source}"
         return Batch(samples, batch.tokens, batch.tokens // samples if shape[1:2] == (size,) else batch.seq_len, source,
                      "" if is_explained else "the data loader draws more samples than the model gets")
 

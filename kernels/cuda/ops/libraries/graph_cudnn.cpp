@@ -10,13 +10,16 @@ namespace {
 
 /// Heuristics that are asked; engines that cannot be built are passed over.
 constexpr std::int64_t kAsked = 8;
+/// Stored benchmark results keep only an error's text. By this mark, tools/gpu_verdicts.py tells a
+/// shape that cuDNN rejects from a failure of our own kernels.
+constexpr const char* kRefusalMark = "cuDNN refused: ";
 
 void check(cudnnStatus_t status, const std::string& what) {
   if (status == CUDNN_STATUS_SUCCESS) return;
   std::array<char, 1024> words{};
   cudnnGetLastErrorString(words.data(), words.size());
   throw Error(ErrorKind::kUnsupported,
-              "cuDNN refused: " + what + ": " + cudnnGetErrorString(status) + ": " + words.data());
+              kRefusalMark + what + ": " + cudnnGetErrorString(status) + ": " + words.data());
 }
 
 CudnnGraph::Four row_major(const CudnnGraph::Four& n) {
@@ -219,8 +222,9 @@ std::int64_t CudnnGraph::choose(CudnnDescriptor device) {
         "results of the choice of an engine");
   if (found == 0)
     throw Error(ErrorKind::kUnsupported,
-                "cuDNN refused: it names no engine for this graph (CUDNN_LOGLEVEL_DBG=2 "
-                "CUDNN_LOGDEST_DBG=stderr say why)");
+                std::string(kRefusalMark) +
+                    "it names no engine for this graph (CUDNN_LOGLEVEL_DBG=2 "
+                    "CUDNN_LOGDEST_DBG=stderr say why)");
   engines_.resize(static_cast<std::size_t>(found));
   return found;
 }

@@ -175,7 +175,7 @@ void measure_time(const TrainingLog& log, const Scenario& scenario, LogMeasureme
     figures.step_time_p10 = rounded_time(scale * steps->p10);
     figures.step_time_p90 = rounded_time(scale * steps->p90);
     figures.steps = steps->steps;
-    if (steps->has_pauses) figures.source += " (with pauses or skipped updates)";
+    if (steps->has_pauses) add_source_remark(figures, "with pauses or skipped updates");
     result.notes.push_back(source_note(
         "measured_step_time",
         "a step takes " + to_text(figures.step_time) + ", the median of " +
@@ -186,7 +186,7 @@ void measure_time(const TrainingLog& log, const Scenario& scenario, LogMeasureme
         {{"step_time", to_text(figures.step_time)}, {"steps", std::to_string(figures.steps)}}));
   } else if (log.whole_run_seconds_per_step > 0) {
     figures.step_time = rounded_time(log.whole_run_seconds_per_step);
-    figures.source += " (mean of the whole run)";
+    add_source_remark(figures, "mean of the whole run");
     result.notes.push_back(
         source_note("step_time_of_whole_run",
                     "a step takes " + to_text(figures.step_time) +
@@ -235,7 +235,7 @@ void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasure
                                      : "; it is taken for that of the most loaded stage";
   }
   if (memory.is_of_first_step) {
-    figures.source += kFirstStepMemoryMark;
+    mark_memory_as_partial(figures, PartialMemory::kFirstStep);
     note += "; later steps need more, because the first one runs without the optimizer's state";
   }
   result.notes.push_back(
