@@ -52,8 +52,10 @@ bool has_equal_steps(const FabricComparison& comparison) {
 /// Returns "a", "a and b" or "a, b and c".
 std::string joined_with_and(const std::vector<std::string>& items) {
   std::string text;
-  for (std::size_t i = 0; i < items.size(); ++i)
-    text += (i == 0 ? "" : i + 1 == items.size() ? " and " : ", ") + items[i];
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    if (i > 0) text += i + 1 == items.size() ? " and " : ", ";
+    text += items[i];
+  }
   return text;
 }
 

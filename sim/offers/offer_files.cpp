@@ -39,15 +39,19 @@ bool is_table(const std::string& path) {
   return has_extension(path, ".csv") || has_extension(path, ".tsv") || has_extension(path, ".txt");
 }
 
-/// A price in a column of prices may do without its unit.
+/// Returns the unit of plain numbers in a price column, or "" for any other column.
+std::string_view default_unit_of(std::string_view column) {
+  if (column == "capital" || column == "upfront_per_gpu") return " USD";
+  if (column == "storage_price") return " USD/GB/month";
+  if (column == "egress_price") return " USD/GB";
+  if (column == "electricity_price") return " USD/kWh";
+  return "";
+}
+
+/// Returns the text of a cell, with the column's default unit if the cell is a plain number.
 std::string with_unit(std::string_view column, const CsvCells& cells) {
   const std::string text = cells.text(column);
-  const std::string_view unit = column == "capital"             ? " USD"
-                                : column == "upfront_per_gpu"   ? " USD"
-                                : column == "storage_price"     ? " USD/GB/month"
-                                : column == "egress_price"      ? " USD/GB"
-                                : column == "electricity_price" ? " USD/kWh"
-                                                                : "";
+  const std::string_view unit = default_unit_of(column);
   const bool is_number = parse_table_number(text, DecimalMark::kBoth).bad != BadNumber::kNoNumber;
   return unit.empty() || !is_number ? text : number_text(*cells.number(column)) + std::string(unit);
 }

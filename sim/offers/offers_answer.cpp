@@ -117,10 +117,12 @@ class OffersAnswer {
       row.cells.push_back(remarks_on(comparison_, plan, today_));
       row.colour = choice_colour(comparison_, plan);
       const bool is_new_offer = offers.insert(plan.offer).second;
-      row.need = number <= kEssentialRows || cited_.contains(&plan) ? Need::kEssential
-                 : !is_new_offer                                    ? Need::kLow
-                 : comparison_.offers[plan.offer].file.empty()      ? Need::kMedium
-                                                                    : Need::kHigh;
+      if (number <= kEssentialRows || cited_.contains(&plan))
+        row.need = Need::kEssential;
+      else if (!is_new_offer)
+        row.need = Need::kLow;
+      else
+        row.need = comparison_.offers[plan.offer].file.empty() ? Need::kMedium : Need::kHigh;
     }
     return table;
   }

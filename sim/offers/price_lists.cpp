@@ -64,9 +64,8 @@ struct SheetPrice {
 
   /// Returns the basis that the shipped price allows, or kUnstated if it allows both.
   PriceBasis plausible_basis() const {
-    const std::int64_t gpus = stated_gpus() > 0 ? stated_gpus()
-                              : gpu.is_machine  ? gpu.node_gpus
-                                                : 1;
+    std::int64_t gpus = stated_gpus();
+    if (gpus <= 0) gpus = gpu.is_machine ? gpu.node_gpus : 1;
     if (gpus == 1) return PriceBasis::kGpu;
     if (gpu.list_price == 0) return PriceBasis::kUnstated;
     const double ratio = hourly() / gpu.list_price;
@@ -398,12 +397,12 @@ class SheetReader {
     set_term(price, offer);
     const PriceBasis basis = price.cell.column ? basis_of(price) : PriceBasis::kGpu;
     const std::int64_t all_gpus = set_size(price, basis, offer);
-    if (price.cell.column)
-      set_price(price,
-                basis == PriceBasis::kGpu        ? 1
-                : basis == PriceBasis::kInstance ? node_size(price)
-                                                 : all_gpus,
-                offer);
+    if (price.cell.column) {
+      std::int64_t priced_gpus = all_gpus;
+      if (basis == PriceBasis::kGpu) priced_gpus = 1;
+      if (basis == PriceBasis::kInstance) priced_gpus = node_size(price);
+      set_price(price, priced_gpus, offer);
+    }
     offer.texts["name"] = name_of_offer(price, offer);
     offer.texts["topology"] = price.gpu.topology;
     offer.texts["network"] = network_of_row(price.row);

@@ -132,10 +132,10 @@ std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   if (point.rate == kBetweenNodes) rate = node.nic_bandwidth;
   if (point.rate == kInsideNodes) rate = node.intra_bandwidth;
   const double factor = *point.factor;
-  std::string change =
-      factor > 2 || factor < 0.5
-          ? printed("%.3g times as fast", factor)
-          : printed("%.1f %% %s", 100 * std::abs(factor - 1), factor > 1 ? "faster" : "slower");
+  const char* const direction = factor > 1 ? "faster" : "slower";
+  std::string change = factor > 2 || factor < 0.5
+                           ? printed("%.3g times as fast", factor)
+                           : printed("%.1f %% %s", 100 * std::abs(factor - 1), direction);
   if (rate == BytesPerSec{}) return change;
   return change + " (" + to_text(rate * factor) + " instead of " + to_text(rate) + ")";
 }

@@ -242,16 +242,16 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
                text_column("step in its 90 % range")}};
   for (const ExplanationRow& row : explanation_rows(explanation)) {
     const InputEffect& effect = *row.effect;
-    const char* const indent = !row.is_link ? "" : document.shows(Detail::kPage) ? "\u2003" : "  ";
+    const char* const link_indent = document.shows(Detail::kPage) ? "\u2003" : "  ";
+    const char* const indent = row.is_link ? link_indent : "";
     const bool has_effect = effect.slow - effect.fast > explanation.step_time * kLeastEffect;
     if (!has_effect && !document.shows(Detail::kVerbose) && &effect != &explanation.inputs.front())
       continue;
     Table::Row& added = table.add({indent + row.label, gain_text(effect.gain),
                                    unit.range(effect.fast.value(), effect.slow.value())});
     added.bar = widest > Seconds(0) ? std::min((effect.slow - effect.fast) / widest, 1.0) : 0;
-    added.need = &effect == &bottleneck_of(explanation) ? Need::kEssential
-                 : row.is_link                          ? Need::kLow
-                                                        : Need::kMedium;
+    added.need = row.is_link ? Need::kLow : Need::kMedium;
+    if (&effect == &bottleneck_of(explanation)) added.need = Need::kEssential;
   }
   if (std::abs(explanation.other) >= 0.01)
     table.add({"none of these", gain_text(gain_of(explanation.other)), ""});

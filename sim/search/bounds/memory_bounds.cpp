@@ -46,9 +46,13 @@ double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole
 const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uint32_t stage,
                                                       std::int64_t count) {
   const Schedule& schedule = find_schedule(plan);
-  const std::int64_t rounds = plan.pp * 4;
-  if (!schedule.forward_passes_first && count > rounds)
-    count = rounds + (count % plan.pp == 0 || schedule.copies > 1 ? 0 : 1);
+  // This many microbatches per stage take a schedule past its warm-up. The margin is a choice.
+  constexpr std::int64_t kReplayedPerStage = 4;
+  const std::int64_t replayed = plan.pp * kReplayedPerStage;
+  if (!schedule.forward_passes_first && count > replayed) {
+    const bool has_partial_round = count % plan.pp != 0 && schedule.copies <= 1;
+    count = has_partial_round ? replayed + 1 : replayed;
+  }
   const auto [at, is_new] =
       in_flight_.try_emplace({plan.schedule, plan.pp, plan.virtual_stages, stage, count});
   InFlight& most = at->second;
