@@ -28,7 +28,8 @@ struct RunLimits {
   bool is_assumed = false;  ///< The user did not state the deadline.
 
   bool any() const { return deadline || budget; }
-  /// Returns whether the budget buys speed: the least product of duration and cost wins.
+  /// Returns whether there is a budget but no stated deadline. The choice with the lowest product
+  /// of duration and cost then wins.
   bool ranks_by_time() const { return budget && (!deadline || is_assumed); }
   /// Return the probabilities at which the ranges of time and cost end. A choice meets the limits
   /// if its ranges do. Without limits, the ranges are the 90 % intervals of predictions.
@@ -45,7 +46,8 @@ struct ClusterAnswer {
   std::string refused{};                    ///< why there is no plan
   std::vector<std::string> economies = {};  ///< the settings that `best` adds to `scenario`
   std::vector<std::string> settings = {};   ///< further overrides that belong to the plan
-  /// Says where a plan comes from that stepcast has not chosen. JSON then has that plan as text.
+  /// The source of a plan that stepcast did not choose, such as a captured script's. If this is
+  /// set, the JSON output has the plan as text.
   std::vector<Fact> origin = {};
   /// PricedFabric::owned_cost and the warnings about the network, if the user has named topologies
   /// with different GPUs. The cost is 0 otherwise, or without a server price.
@@ -80,12 +82,15 @@ struct PricedPlan {
   /// The logarithm of the factor by which the cost at the upper quartile of the duration exceeds
   /// the expected cost. For a GPU with few measured runs, the upper decile counts.
   double speed_uncertainty = 0;
-  std::int64_t max_gpus = 0;  ///< that the offer allows; set for its best count in a search
+  /// The offer's largest GPU count. It is set only on the best choice of each offer.
+  std::int64_t max_gpus = 0;
   std::optional<LargerBatch> larger_batch{};  ///< set if the batch size limits this choice
   std::string refused{};                      ///< why the offer can't serve this run
-  bool on_front = false;        ///< Pareto-optimal: no other plan is faster and cheaper
-  bool tied = false;            ///< statistically tied with the first
-  bool may_be_cheaper = false;  ///< It is expected to beat the first, but not beyond its doubts.
+  bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
+  bool tied = false;      ///< statistically tied with the first
+  /// The expected cost beats the first choice's, but the ranking's margin for uncertainty reverses
+  /// that.
+  bool may_be_cheaper = false;
   /// The price per GPU hour below which this offer wins against the other prices; nullopt if
   /// it would lose even at a price of zero.
   std::optional<DollarsPerHour> even_at{};
@@ -97,7 +102,7 @@ struct PricedPlan {
     double pays_above = 0;
   };
   std::vector<AgainstRent> against_rent{};
-  /// It is a purchase, and the user has not said how busy the machines will be.
+  /// The offer is a purchase, and the user has not stated the machines' utilization (share_in_use).
   bool lacks_utilization = false;
 
   bool meets_limits() const { return refused.empty() && lateness <= 1 && overspending <= 1; }
@@ -115,9 +120,11 @@ struct LeftOut {
   std::int64_t rented_up_to = 0;
 };
 
-/// What a comparison says about its workload. The defaults suit a described model.
+/// The workload-specific texts of a comparison. The defaults are for a model and plan from a
+/// scenario, as opposed to a captured script or RL.
 struct WorkloadNotes {
-  /// What the intervals rest on, and how to time a choice, if training steps are not the evidence.
+  /// Sentences on the basis of the intervals, and on how to run a trial. They are empty if the
+  /// usual evidence from measured training steps applies.
   std::string evidence = {}, trial = {};
   std::int64_t trial_nodes = 2;  ///< the nodes that `stepcast probe` can use
   std::string how_to_time = "; --launch prints its script.";
@@ -134,10 +141,10 @@ struct OfferComparison {
   RunLimits limits = {};
   bool sizes_are_searched = false;  ///< `plans` then holds only the GPU counts that matter.
   std::vector<Note> warnings = {};  ///< about the inputs of the question
-  std::optional<FabricComparison> fabrics =
-      {};  ///< the networks among which the best GPUs can choose
+  /// The comparison of networks for the best choice's GPUs, if the offers have several.
+  std::optional<FabricComparison> fabrics = {};
 
-  std::vector<Saving> savings = {};  ///< the harmless ones first, and then by size
+  std::vector<Saving> savings = {};  ///< those without a condition first, then the largest
 
   std::vector<LeftOut> left_out = {};  ///< in the order of their reasons
 
@@ -156,8 +163,8 @@ Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
 struct OfferQuestion {
   std::string scenario;       ///< name of a shipped scenario, or a path
   std::vector<Offer> offers;  ///< those that the user has named
-  /// Without `offers`, the choice is among these clusters. Otherwise they may provide a saving. The
-  /// listings must outlive the comparison.
+  /// If `offers` is empty, the choice is among these clusters. Otherwise they are only used to
+  /// suggest a cheaper machine. The listings must outlive the comparison.
   std::span<const Listing> catalog = {};
   /// The topologies whose GPUs lack bf16, and the scenario with their defaults, such as fp16.
   std::vector<std::string> fp16_topologies = {};
@@ -195,14 +202,14 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
 /// Returns the comparison of `question` without any choice. `run` is the scenario's.
 OfferComparison empty_comparison(const OfferQuestion& question, const RunSettings& run);
 
-/// Returns what the scenario says of its run, with the question's tokens. Throws Error(kInput) if
-/// the run has no length.
+/// Returns the scenario's run settings, with `question.tokens` if that is set. Throws Error(kInput)
+/// if the run has no length.
 RunSettings run_of(const OfferQuestion& question, const Library& library);
 
-/// A larger batch or count is worth mentioning or continuing if it is this many times as fast.
+/// A larger batch or GPU count is pursued only if it is this many times as fast; a tuning choice.
 inline constexpr double kClearSpeedup = 1.15;
 
-/// Returns a plan with its prediction as a search would.
+/// Wraps a plan and its prediction in the result type of the plan search.
 FoundPlan found_plan(const Plan& plan, Report report);
 
 /// Returns an answer as a candidate for compare_fabrics().

@@ -75,7 +75,8 @@ std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
     else
       json.member(field, with_unit(name, cells));
   }
-  if (!has_dates(sheet)) json.member("valid_on", "2000-01-01");  // It is removed after reading.
+  // Read_offer() requires a date. offers_of_table() removes this placeholder again.
+  if (!has_dates(sheet)) json.member("valid_on", "2000-01-01");
   json.end_object();
   return json.text();
 }
@@ -91,8 +92,8 @@ std::vector<std::string> offer_keys() {
   return keys;
 }
 
-/// Returns a JSON document whose objects are on the lines of their rows, so that messages name
-/// these.
+/// Converts the table to JSON. Each object is on the same line as its row, so that errors report
+/// the table's line numbers.
 JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>& offers) {
   std::string text = "{\"offers\": [";
   int line = 1;
@@ -107,7 +108,7 @@ JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>
   return parse_json(text + "]}", sheet.table.file);
 }
 
-/// Throws what is wrong with a table, by line and column of the table.
+/// Throws `problems`, if any, with the table's column names in place of JSON paths.
 void raise_for_table(const Problems& problems) {
   Problems of_table;
   for (Problem problem : problems.all()) {

@@ -33,7 +33,7 @@ class OffersAnswer {
     for (const std::string& line : weak_grounds) document.subtitle(line);
     const RowNote quote = worth_a_quote(comparison_);
     cited_.insert(quote.row);
-    // A saving without a condition is worth more than any choice among the rows.
+    // A saving without a condition matters more than the choice of a row, so show it at the top.
     std::vector<std::string> savings = saving_lines(comparison_);
     if (!savings.empty() && comparison_.savings.front().condition.empty()) {
       document.subtitle(savings.front());
@@ -53,7 +53,7 @@ class OffersAnswer {
     document.paragraph(left_out_text(comparison_));
     document.optional(Need::kHigh).paragraph(quote.text);
     document.begin_group("cautions");
-    // The cautions begin with the weak grounds, which stand beside the summary.
+    // Skip the first cautions: they are the warnings that were already printed under the title.
     const std::vector<std::string> cautions = cautions_on_first(comparison_, today_);
     for (const std::string& caution : std::span(cautions).subspan(weak_grounds.size()))
       document.optional(Need::kHigh).paragraph(caution);

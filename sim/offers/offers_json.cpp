@@ -54,7 +54,8 @@ std::array<std::pair<const char*, double>, 7> range_figures(const PricedPlan& pl
            {"probability", plan.chance}}};
 }
 
-/// Returns "budget_for_usd", which has always included the days if the user gives them a value.
+/// Returns "budget_for_usd". For compatibility, it includes the cost of waiting if the user has set
+/// a value per day.
 double stated_budget(const OfferComparison& comparison, const PricedPlan& plan) {
   const bool has_days = comparison.value_per_day && !comparison.limits.ranks_by_time();
   return has_days ? cautious_objective(comparison, plan) : budget_for(plan).value();
@@ -68,7 +69,7 @@ double score_of_row(const OfferComparison& comparison, const PricedPlan& plan) {
   return cautious_objective(comparison, plan) / (comparison.limits.ranks_by_time() ? 86400 : 1);
 }
 
-/// Returns "money_and_days_usd", in which only a value that the user has given to days counts.
+/// Returns "money_and_days_usd". It includes the cost of waiting only if the user has set one.
 double money_and_days(const OfferComparison& comparison, const Bill& bill) {
   return (comparison.value_per_day ? with_days(comparison, bill.money, bill) : bill.money).value();
 }

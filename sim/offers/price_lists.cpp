@@ -17,10 +17,10 @@ namespace {
 /// Providers ask between a quarter of the shipped price and three times that price. A price for 8
 /// GPUs can therefore nearly always be told from the price for one.
 constexpr double kLowestPriceRatio = 0.25, kHighestPriceRatio = 3;
-/// No price page states how often it preempts, so this rate is assumed aloud.
+/// Price lists state no preemption rate for spot nodes. This one is assumed, and the user is told.
 constexpr double kAssumedPreemptionsPerNodeDay = 1;
 
-/// Under these headings, a price is that of one GPU, and "gpus" beside it is a fixed size.
+/// Under these headings, a price is per GPU by default, and a column "gpus" is a fixed size.
 constexpr std::string_view kPlainPriceHeadings =
     "price_per_gpu_hour price price_usd price_per_hour price_per_hour_usd price_hr price_h "
     "hourly_price usd_per_hour usd_per_gpu_hour usd_h";
@@ -31,7 +31,7 @@ struct SheetPrice {
   QuotedGpu gpu;
   QuotedSize size;
   RowTerm row_term;
-  QuoteCell cell = {};  ///< without a column for owned GPUs, which have no price
+  QuoteCell cell = {};  ///< the price's cell; its column is null for owned GPUs
   double amount = 0;
   PriceUnit unit = {};
 
@@ -44,7 +44,7 @@ struct SheetPrice {
     return gpus <= std::clamp<std::int64_t>(gpu.node_gpus, 8, kMaxInstanceGpus);
   }
 
-  /// Returns the GPUs that the price may be for if it is not for one, or 0 if the row has no count.
+  /// Returns the GPU count that the row states, which the price may cover, or 0 if it has none.
   std::int64_t stated_gpus() const {
     if (unit.gpus > 0) return unit.gpus;
     if (size.instance_gpus > 0) return size.instance_gpus;
@@ -62,7 +62,8 @@ struct SheetPrice {
     return size.instance_gpus > 0 || unit.gpus > 0 || fits_one_node(gpus) ? gpus : 0;
   }
 
-  /// Returns the basis that the shipped price allows, or kUnstated if it allows both.
+  /// Infers whether the price is for one GPU or for several, by comparing it with the shipped list
+  /// price. Returns kUnstated if both or neither are plausible.
   PriceBasis plausible_basis() const {
     std::int64_t gpus = stated_gpus();
     if (gpus <= 0) gpus = gpu.is_machine ? gpu.node_gpus : 1;
@@ -111,7 +112,7 @@ class SheetReader {
     }
   }
 
-  /// Records how the row was read. Rows with the same reading share a message.
+  /// Records an assumption about the row for the user. Rows with the same one share a message.
   void state(const QuoteRow& row, const std::string& text) {
     auto known = std::ranges::find(readings_, text, &Reading::first);
     if (known == readings_.end()) known = readings_.insert(known, {text, {}});
@@ -250,7 +251,8 @@ class SheetReader {
     return price.gpu.node_gpus;
   }
 
-  /// Sets the term and the commitment. Those of the price's own heading or cell come first.
+  /// Sets the term and the commitment. The price's heading or cell overrides the row's term
+  /// columns.
   void set_term(const SheetPrice& price, QuotedOffer& offer) {
     const QuotedTerm own = read_term(price.unit.rest);
     const QuotedTerm& of_row = price.row_term.quoted;
@@ -303,7 +305,7 @@ class SheetReader {
     const QuotedCount& count = price.size.count;
     const QuoteColumn* const column = price.size.cell.column;
     const bool is_per_instance = basis == PriceBasis::kInstance;
-    // A plain quantity counts what the row sells.
+    // A quantity without a unit counts nodes if the row sells instances, and GPUs otherwise.
     const bool counts_nodes =
         count.counts_nodes || (!count.counts_gpus && count.number > 0 &&
                                (is_per_instance || price.size.instance_gpus > 1));
@@ -360,6 +362,8 @@ class SheetReader {
                             "is a total, but the row has no size; add a column \"gpus\"");
     const double per_gpu = price.hourly() / static_cast<double>(gpus);
     offer.texts["price_per_gpu_hour"] = number_text(per_gpu) + " USD/h";
+    // Warn if the unit was guessed and the price is implausible. Spot and long-term prices may be
+    // far below the list price, so the lower limit is relaxed.
     const double ratio = price.gpu.list_price > 0 ? per_gpu / price.gpu.list_price : 1;
     const bool has_whole_unit = price.unit.basis != PriceBasis::kUnstated && price.unit.hours > 0;
     if (has_whole_unit || (ratio <= kHighestPriceRatio && ratio >= kLowestPriceRatio / 4)) return;

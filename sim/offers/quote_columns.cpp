@@ -302,8 +302,8 @@ std::string field_of_column(const QuoteColumn& column, const QuoteSheet& sheet,
   return are_dates ? "valid_on" : "";
 }
 
-/// Ignores the price columns that a better one makes unnecessary: all others beside the offer's own
-/// field, and other currencies and totals beside prices in USD.
+/// Ignores redundant price columns. "price_per_gpu_hour" takes precedence over other USD prices,
+/// and those over totals and other currencies. A USD column for a stated term is always kept.
 void ignore_secondary_prices(QuoteSheet& sheet) {
   const auto rank = [](const QuoteColumn& column) {
     if (column.role != ColumnRole::kPrice) return 0;

@@ -20,19 +20,19 @@ enum class ColumnRole : std::uint8_t {
   kProduct,  ///< another description, which may add the form factor or the memory
   kFormFactor,
   kGpuMemory,
-  kSomeMemory,  ///< of the GPU or of the host
+  kSomeMemory,  ///< a memory size that may be the GPU's or the host's
   kPrice,
   kPriceUnit,  ///< the unit or the currency of the prices in its row
   kTerm,
   kRemark,        ///< free text, which may state a commitment
-  kCount,         ///< GPUs or nodes; the row decides whether of an instance or of the offer
+  kCount,         ///< a number of GPUs or nodes, in one instance or in the whole offer
   kInstanceSize,  ///< the GPUs of one instance
   kNetwork,
 };
 
 struct QuoteColumn {
   std::string name;  ///< as in CsvTable::header
-  QuoteWords words;  ///< of the heading
+  QuoteWords words;  ///< the heading, split into words
   ColumnRole role = ColumnRole::kIgnored;
   std::string field = {};  ///< the offer's field that gets the cells unchanged, if any
 };

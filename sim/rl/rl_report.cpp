@@ -84,7 +84,8 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
           "generation: " + engine_text(scenario), "training: " + trainer_text(scenario)};
 }
 
-/// Seconds and minutes differ by 60, and no prediction is half that far off.
+/// A measured time that is off by this factor probably has the wrong unit. It is half the factor
+/// between seconds and minutes.
 constexpr double kWrongUnitFactor = 30;
 
 /// Returns the line that compares the measured step with the interval, if a step was measured.
@@ -161,7 +162,8 @@ Table phase_table(const RlScenario& scenario, const RlPrediction& prediction) {
   return table;
 }
 
-/// Phases that overlap take more than the step, so the shares are those of all phases.
+/// Returns the time of each phase. Overlapping phases add up to more than the step, so the bars
+/// show fractions of their sum.
 std::vector<Share> phase_shares(const RlEstimate& expected) {
   std::vector<Share> shares;
   for (const RlPhase phase : kRlPhases)

@@ -82,8 +82,9 @@ class ScaledStep {
     return {factor, busy, report_.expected_time_of(busy)};
   }
 
-  /// The error model is linear, but a step near a limit is not. One rate cannot be more uncertain
-  /// than the whole step, so its range ends where the step's interval does.
+  /// Moves the factor of `outer` towards 1 until its step time is inside the prediction's interval.
+  /// Near a bottleneck, the step reacts more strongly than the linear error model assumes, but one
+  /// rate should not appear more uncertain than the whole step.
   Point inside_interval(const Rate& rate, Point outer) const {
     constexpr int kBisections = 6;
     const auto is_inside = [&](const Point& point) {
@@ -101,7 +102,9 @@ class ScaledStep {
   const Scenario& scenario_;
   const Job& job_;
   const Report& report_;
-  Seconds busy_;  // Without its allocations, a job may round differently.
+  // The unscaled time of job_. It can differ from the report's by rounding, if allocations were
+  // removed.
+  Seconds busy_;
 };
 
 /// `part_of` names the input that a kind of link belongs to, and is empty for an input.
@@ -150,7 +153,8 @@ const InputEffect* close_limit_of(const Explanation& explanation) {
       *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
   for (const InputEffect& input : explanation.inputs) {
     const double loss = input.slow / explanation.step_time - 1;
-    // A gain of 10 % in the rate is 1 / 11 of the time that it affects.
+    // A 10 % higher rate saves 1 / 11 of the time that depends on it. This gives that time, and
+    // from it the loss that a linear model predicts at the slowest rate.
     const double by_slope = -input.gain * kNudge / (kNudge - 1) * (1 / input.slowest_rate - 1);
     const bool is_widest = &input == &explanation.inputs.front();
     if (&input != &bottleneck && loss - (is_widest ? 0 : by_slope) >= kWorthNaming) return &input;

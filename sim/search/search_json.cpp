@@ -1,4 +1,4 @@
-// The result of a search for programs: JSON and CSV.
+// Writes the result of a search as JSON and CSV.
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
