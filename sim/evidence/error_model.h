@@ -8,7 +8,9 @@
 // c holds the constants that all teams share, and row i of X their weights in run i, times their
 // sigmas. t is the sum of the team's own terms and of noise. K is 0 between teams, and within one
 //
-//   K[i][j] = sum over terms of sigma^2 weight(i) weight(j) correlation(i, j) + noise^2 if i = j
+//   K[i][j] = sum over terms of sigma^2 weight(i) weight(j) correlation(i, j)
+//
+// with the variance of the noise added on the diagonal.
 //
 // 1. The constructor learns c from the published runs by Bayesian linear regression. The posterior
 //    has the precision A = I + X' K^-1 X and the mean m = A^-1 X' K^-1 y. K is block-diagonal, so
