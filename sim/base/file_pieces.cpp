@@ -19,19 +19,22 @@ namespace {
   throw Error(ErrorKind::kIo, {Problem{.file = path, .message = std::move(message)}});
 }
 
-/// `number` is errno, taken before anything else can change it.
+/// Throws an I/O error for the failed operation `deed`. `number` is the value of errno, which the
+/// caller must read before another call can change it.
 [[noreturn]] void fail(const std::string& path, const std::string& deed, int number) {
   fail(path, deed + ": " + std::generic_category().message(number));
 }
 
-/// A disk takes a second for it, say. All of a large file at the end would take minutes.
+/// A file is synced whenever this many bytes have been written, which takes a disk roughly a
+/// second. Syncing a large file only at the end could block for minutes.
 constexpr std::uint64_t kSyncedAtOnce = std::uint64_t{128} << 20;
 
 /// Gives a temporary file, which `mkostemp` makes private, the mode and group of the file that it
 /// replaces, or the mode of any new file. Returns false on failure, with errno set.
 bool set_permissions(const Descriptor& file, const std::string& target) {
   if (struct stat old{}; ::stat(target.c_str(), &old) == 0) {
-    // Only a member of the group can assign it. Another group gets no more than all other users.
+    // Only a member of the old file's group may assign that group. If that fails, the new file's
+    // group gets no more permissions than all other users had.
     const bool keeps_group = ::fchown(file.number(), static_cast<uid_t>(-1), old.st_gid) == 0;
     const mode_t allowed = keeps_group ? 0777 : 0707 | (old.st_mode & 07) << 3;
     return ::fchmod(file.number(), old.st_mode & allowed) == 0;
@@ -41,8 +44,8 @@ bool set_permissions(const Descriptor& file, const std::string& target) {
   return ::fchmod(file.number(), 0666 & ~mask) == 0;
 }
 
-/// A rename is durable once its folder is synced; where a folder can't be synced, it is done
-/// anyway.
+/// Syncs the folder that contains `path`, which makes a rename durable. A failure is ignored,
+/// because the rename has already taken effect.
 void sync_folder_of(const std::string& path) {
   const std::string folder = std::filesystem::path(path).parent_path().string();
   const Descriptor file(
@@ -50,8 +53,8 @@ void sync_folder_of(const std::string& path) {
   if (file.is_open()) ::fsync(file.number());
 }
 
-/// Where the new file goes; empty for what is written in place, since renaming over a device would
-/// replace the device itself.
+/// Returns the path that the temporary file will replace, or "" if `path` must be written in place.
+/// Renaming over a device would replace the device itself.
 std::string target_of(const std::string& path) {
   require_not_an_input(path);
   std::error_code ignored;
@@ -63,7 +66,8 @@ std::string target_of(const std::string& path) {
   return target.empty() ? path : target.string();
 }
 
-/// Fills in the name of the file that it makes beside `target`.
+/// Creates a temporary file next to `target`, stores its path in `temporary`, and returns its
+/// descriptor.
 int open_beside(const std::string& target, std::string& temporary) {
   temporary = target + ".XXXXXX";
   return ::mkostemp(temporary.data(), O_CLOEXEC);

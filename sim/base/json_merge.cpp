@@ -9,19 +9,22 @@
 namespace stepcast {
 namespace {
 
-/// What stands at one place, in all documents that have it; the last one counts.
+/// The values at one JSON path in the base document and its patches, in order. Later values take
+/// precedence.
 using Versions = std::vector<JsonValue>;
 
 void write(JsonWriter& json, const Versions& versions);
 
-/// Of objects, the part that no later version has replaced as a whole.
+/// Returns the objects at the end of `versions`. Only these are merged, because a value that is not
+/// an object replaces all earlier ones.
 Versions objects_in(const Versions& versions) {
   auto first = versions.end();
   while (first != versions.begin() && std::prev(first)->is_object()) --first;
   return {first, versions.end()};
 }
 
-/// Objects after the first one count for the members in `changed`, or all.
+/// Writes the merge of `objects`. If `changed` is not empty, objects after the first contribute
+/// only the members that it lists.
 void write_object(JsonWriter& json, const Versions& objects,
                   std::span<const std::string_view> changed) {
   const auto counts = [&](const JsonValue& object, const std::string& key) {

@@ -1,4 +1,4 @@
-// A folder that lasts as long as its owner.
+// A temporary folder that is deleted when the object that owns it is destroyed.
 #pragma once
 
 #include <cerrno>

@@ -69,7 +69,8 @@ TextEncoding encoding_of(std::string_view head, const std::string& file) {
                 {{.file = file, .message = "is UTF-32, which is not read; save it as UTF-8"}});
   if (head.starts_with("\xFF\xFE")) return {2, ByteOrder::kLittle};
   if (head.starts_with("\xFE\xFF")) return {2, ByteOrder::kBig};
-  // Plain text begins with no zero byte and has none behind its first character.
+  // Without a byte order mark, recognize UTF-16 by its alternating zero bytes, which UTF-8 text
+  // does not have.
   if (head.size() < 4 || head.size() % 2 != 0) return {};
   if (head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0) return {0, ByteOrder::kLittle};
   if (head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0) return {0, ByteOrder::kBig};
@@ -105,7 +106,8 @@ ByteStream utf8_stream(ByteStream bytes) {
   if (!encoding.utf16) return bytes;
   return {bytes.name(), [bytes, order = *encoding.utf16](std::string& piece) mutable {
             std::string_view units = bytes.peek(kPieceOfStream);
-            // The first half of a surrogate pair waits for the next piece.
+            // If the piece ends in the first half of a surrogate pair, leave that half for the next
+            // piece.
             const std::size_t high_byte = kPieceOfStream - (order == ByteOrder::kBig ? 2 : 1);
             if (units.size() == kPieceOfStream && (units[high_byte] & 0xFC) == 0xD8)
               units.remove_suffix(2);
@@ -139,7 +141,7 @@ std::optional<std::size_t> first_invalid_utf8(std::string_view text) {
     if (length == 0) return at;
     for (std::size_t i = 1; i < length; ++i)
       if ((byte(at + i) & 0xC0) != 0x80) return at;
-    // Longer than needed, halves of surrogate pairs, and what lies beyond the last plane.
+    // Reject overlong encodings, UTF-16 surrogates, and code points above U+10FFFF.
     const unsigned second = byte(at + 1);
     if ((lead == 0xE0 && second < 0xA0) || (lead == 0xED && second >= 0xA0) ||
         (lead == 0xF0 && second < 0x90) || (lead == 0xF4 && second >= 0x90))
@@ -176,8 +178,8 @@ std::string without_terminal_codes(std::string_view text) {
       plain += text[at++];
       continue;
     }
-    // ECMA-48: ESC [ parameters, up to a letter or the like; ESC ] text, up to BEL; else one
-    // letter.
+    // Skip an ECMA-48 escape sequence. "ESC [" extends to a final byte from '@' to '~', "ESC ]"
+    // extends to BEL, and any other has one character after ESC.
     const char kind = at + 1 < text.size() ? text[at + 1] : '\0';
     at = std::min(at + 2, text.size());
     if (kind == '[') {

@@ -16,7 +16,7 @@ class ByteStream;
 /// Error(kInput) for UTF-32, truncated UTF-16 and unpaired surrogates.
 std::string utf8_text(std::string bytes, const std::string& file);
 
-/// Returns `bytes` converted as by utf8_text(). The stream throws what that does.
+/// Returns a stream that converts `bytes` to UTF-8 as utf8_text() does, and throws the same errors.
 ByteStream utf8_stream(ByteStream bytes);
 
 /// Returns `text` with a line feed as the end of each line: without the carriage returns before

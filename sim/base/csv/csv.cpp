@@ -11,14 +11,16 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kSampledRecords = 30;  ///< among these the header is looked for
+/// The header must be among this many records at the start of the file.
+constexpr std::size_t kSampledRecords = 30;
 constexpr std::size_t kSampledBytes = std::size_t{1} << 20;
 constexpr std::size_t kMaxCsvColumns = 16'384;  ///< as many as a spreadsheet has
 constexpr std::size_t kMaxCsvRows = 1'100'000;  ///< a spreadsheet has 1,048,576
 constexpr std::size_t kMaxCsvCells = 4'000'000;
 constexpr std::size_t kMaxCsvCellBytes = std::size_t{1} << 20;
 
-/// Ends the search for the separator, which ignores other errors.
+/// The error for a row with too many columns. It has its own type because separator detection must
+/// propagate it while ignoring all other parse errors.
 class TooManyColumns : public Error {
  public:
   TooManyColumns(const std::string& file, int line)
@@ -36,8 +38,9 @@ class TooManyColumns : public Error {
           .file = file, .line = line, .path = std::string(column), .message = std::move(message)}});
 }
 
-/// Without blanks around it and the zero bytes of fields of fixed width, and with plain spaces for
-/// no-break ones, which come along from web pages.
+/// Returns a cell's text without surrounding blanks and without the trailing zero bytes of
+/// fixed-width fields. No-break spaces, which come with text copied from web pages, become plain
+/// spaces.
 std::string cell_text(std::string_view bytes) {
   std::string text = with_plain_spaces(std::string(bytes));
   while (!text.empty() && (text.back() == ' ' || text.back() == '\t' || text.back() == '\0'))
@@ -45,18 +48,19 @@ std::string cell_text(std::string_view bytes) {
   return text.substr(std::min(text.find_first_not_of(" \t"), text.size()));
 }
 
-/// Walks the text once. The grammar is RFC 4180's with any separator, blanks around cells, and
-/// lines that end in CR, LF or both.
+/// A single-pass CSV parser. It accepts RFC 4180 with any separator, blanks around cells, and lines
+/// that end in CR, LF or both.
 class CsvParser {
  public:
   CsvParser(std::string_view text, const std::string& file, char separator, int first_line = 1)
       : text_(text), file_(file), separator_(separator), line_(first_line) {}
 
   bool at_end() const { return at_ == text_.size(); }
-  /// The first byte that is no UTF-8: it is reported with its cell.
+  /// Sets the offset of the first byte that is not valid UTF-8, so that the parser can report the
+  /// cell that contains it.
   void set_invalid_byte(std::optional<std::size_t> offset) { invalid_ = offset; }
 
-  /// `header` names the fields in messages once it is known.
+  /// Parses the next record. `header` supplies column names for error messages, and may be empty.
   CsvRecord record(const std::vector<std::string>& header) {
     CsvRecord record{.line = line_, .fields = {}};
     if (++rows_ > kMaxCsvRows) too_many(kMaxCsvRows, "rows");
@@ -148,7 +152,8 @@ bool is_blank(const CsvRecord& record) {
   return std::ranges::all_of(record.fields, &std::string::empty);
 }
 
-/// Cells that could name columns: text that is no number. Names of groups of columns repeat.
+/// Returns the number of cells that could be column names, which are those with non-numeric text.
+/// If most of them repeat, as in a row of group titles, only the distinct ones count.
 std::size_t names_in(const CsvRecord& record) {
   std::size_t names = 0;
   std::set<std::string_view> different;
@@ -167,16 +172,17 @@ std::size_t cells_in(const CsvRecord& record) {
   return cells;
 }
 
-/// How the first records read with one separator.
+/// The result of parsing the first records with one candidate separator.
 struct TableLayout {
   char separator = ',';
-  std::size_t header = 0;  ///< index among the records
-  std::size_t cells = 0;   ///< of records that are as wide as the header, in all
+  std::size_t header = 0;  ///< the index of the header record
+  std::size_t cells = 0;   ///< total cells in the records that are as wide as the header
   bool splits = false;     ///< The separator divides both the header and the record below it.
 };
 
-/// Titles and notes above a table have fewer cells than its header, which is the first record with
-/// about as many names as any.
+/// Parses the start of `text` with `separator` and locates the header. The header is the first
+/// record with nearly the largest number of names, because titles and notes above a table have
+/// fewer cells.
 TableLayout layout_with(char separator, std::string_view text, const std::string& file) {
   std::vector<CsvRecord> records;
   CsvParser parser(text.substr(0, kSampledBytes), file, separator);
@@ -185,7 +191,7 @@ TableLayout layout_with(char separator, std::string_view text, const std::string
       records.push_back(parser.record({}));
   } catch (const TooManyColumns&) {
     throw;
-  } catch (const Error&) {  // where this is the best separator, it is thrown again
+  } catch (const Error&) {  // If this separator is chosen, the full parse reports the error.
   }
   TableLayout layout{.separator = separator, .header = 0, .cells = 0};
   if (records.empty()) return layout;
@@ -204,14 +210,16 @@ TableLayout layout_with(char separator, std::string_view text, const std::string
 TableLayout layout_of(std::string_view text, const std::string& file) {
   TableLayout best = layout_with(',', text, file);
   for (const char separator : {';', '\t', '|'})
-    // Any text is a table of one column, so that reading must not hide a row of the wrong width.
+    // Prefer a separator that really splits the rows. Any text parses as a single column, which
+    // would otherwise win over a table that has a row of the wrong width, and hide that error.
     if (const TableLayout layout = layout_with(separator, text, file);
         std::pair(layout.splits, layout.cells) > std::pair(best.splits, best.cells))
       best = layout;
   return best;
 }
 
-/// Takes away the line by which Excel is told the separator: "sep=;".
+/// Removes Excel's separator declaration, such as "sep=;", from the start of `text`, and returns
+/// the separator. Returns nothing if there is no such line.
 std::optional<char> take_separator_line(std::string_view& text) {
   if (lower_case(text.substr(0, 4)) != "sep=" || text.size() < 6) return std::nullopt;
   const char separator = text[4];
@@ -247,7 +255,8 @@ void set_header(const CsvRecord& record, CsvTable& table) {
     fail(table.file, record.line, "", "is empty; a first line must name the columns");
 }
 
-/// Below the header: "s", "GB", "-".
+/// Returns whether `record` holds only units, such as "s", "GB" or "-", as a row below the header
+/// may.
 bool is_row_of_units(const CsvRecord& record) {
   constexpr std::array<std::string_view, 22> kUnits{
       "",    "-",   "s",    "ms",   "us", "ns",  "b",    "kb",    "mb",     "gb",    "tb",
@@ -259,7 +268,7 @@ bool is_row_of_units(const CsvRecord& record) {
   });
 }
 
-/// Below the data: "Total".
+/// Returns whether `record` is a summary row, whose first non-empty cell is a word such as "Total".
 bool is_row_of_totals(const CsvRecord& record) {
   constexpr std::array<std::string_view, 9> kWords{
       "total", "totals", "grand total", "subtotal", "sum", "average", "mean", "summe", "gesamt"};
@@ -284,8 +293,9 @@ std::string split_number_hint(const CsvRecord& record) {
   return "";
 }
 
-/// As many cells as the header names columns. What lies beyond must be empty; so must a column
-/// without a name, but for the first, where programs number the rows.
+/// Checks that `record` has a cell for each column of the header. Extra cells must be empty. So
+/// must the cells of an unnamed column, except for the first column, where programs write row
+/// numbers.
 void fit_to_header(const CsvTable& table, char separator, CsvRecord& record) {
   const std::size_t width = table.header.size();
   if (record.fields.size() < width || cells_in(record) > width)
@@ -312,7 +322,7 @@ DecimalMark mark_of(const CsvTable& table, char separator) {
     }
   if (point && comma) return DecimalMark::kBoth;
   if (comma) return DecimalMark::kComma;
-  // Where commas part cells, spreadsheets write points.
+  // Spreadsheets that separate cells with commas use the point as the decimal mark.
   return point || separator == ',' ? DecimalMark::kPoint : DecimalMark::kUnknown;
 }
 

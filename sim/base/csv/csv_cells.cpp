@@ -12,7 +12,8 @@ std::string shorten(const std::string& text) {
   return text.size() <= 40 ? text : text.substr(0, 37) + "...";
 }
 
-/// "1.42 s" in a column step_time_s is 1.42: people type the unit that the column's name ends in.
+/// Removes a unit from `cell` if the column's name ends in that unit: "1.42 s" in the column
+/// step_time_s becomes "1.42".
 std::string without_unit(std::string cell, std::string_view column) {
   const std::size_t blank = cell.find_last_of(' ');
   if (blank != std::string::npos && blank + 1 < cell.size() &&

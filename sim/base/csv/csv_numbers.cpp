@@ -10,15 +10,16 @@ namespace {
 
 bool is_decimal_digit(char c) { return c >= '0' && c <= '9'; }
 
-/// Blanks and apostrophes that stand between thousands: an ordinary, a no-break, a narrow no-break
-/// and a thin space, a straight and a curved apostrophe.
+/// The thousands separators other than point and comma: ordinary, no-break, narrow no-break and
+/// thin spaces, and straight and curved apostrophes.
 constexpr std::string_view kGroupMarks[] = {" ",  "\xC2\xA0",    "\xE2\x80\xAF", "\xE2\x80\x89",
                                             "\'", "\xE2\x80\x99"};
 
-/// A number taken apart: "-1.024,5e3" has the marks ".," and the exponent "e3".
+/// The parts of a number's text: "-1.024,5e3" has the sign "-", the digits "1.024,5" and the
+/// exponent "e3".
 struct Parts {
   std::string sign;
-  std::string digits;  ///< with points and commas; marks that only group are '_'
+  std::string digits;  ///< includes points and commas; other thousands separators become '_'
   std::string exponent;
 };
 
@@ -46,7 +47,8 @@ std::optional<Parts> split(std::string_view cell) {
   return has_digit ? std::optional(parts) : std::nullopt;
 }
 
-/// Whether `mark` parts thousands in `digits`: one to three digits, then groups of three.
+/// Returns whether `mark` is a valid thousands separator in `digits`: it must follow one to three
+/// digits, and then separate groups of three.
 bool groups(std::string_view digits, char mark) {
   const std::size_t first = digits.find(mark);
   if (first == 0 || first > 3 || digits[0] == '0') return false;
@@ -72,7 +74,7 @@ DecimalMark mark_of(const Parts& parts) {
   return parts.exponent.empty() && groups(digits, mark) ? DecimalMark::kUnknown : decimal;
 }
 
-/// The digits as from_chars() takes them; empty when the marks don't stand as they should.
+/// Returns the number in the syntax of from_chars(), or "" if its separators are misplaced.
 std::string plain(const Parts& parts, DecimalMark mark) {
   const char decimal = mark == DecimalMark::kComma ? ',' : '.';
   const std::size_t end = std::min(parts.digits.find(decimal), parts.digits.size());
@@ -105,7 +107,9 @@ ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark) {
   if (!parts) return {.bad = BadNumber::kNoNumber};
   DecimalMark own = mark_of(*parts);
   if (own == DecimalMark::kUnknown && parts->digits.find_first_of(".,") != std::string::npos) {
-    // Programs write points and never part thousands by them.
+    // The cell alone is ambiguous, as "1.024" is, so the table's decimal mark decides. If that is
+    // unknown too, a point counts as decimal, because programs do not use it as a thousands
+    // separator.
     const bool has_point = parts->digits.find('.') != std::string::npos;
     if (mark == DecimalMark::kBoth || (mark == DecimalMark::kUnknown && !has_point))
       return {.bad = BadNumber::kAmbiguous};

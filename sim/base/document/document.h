@@ -21,7 +21,7 @@
 
 namespace stepcast {
 
-/// How much a document says. Each level has all that the one before it has.
+/// The level of detail of a document. Each level includes the content of the previous ones.
 enum class Detail : std::uint8_t {
   kUsual,    ///< the answer, which fits one screen (screen.h)
   kVerbose,  ///< adds the details and the method
@@ -38,7 +38,7 @@ class Document {
   };
   struct Paragraph {
     std::string text;
-    std::string_view separator;  ///< A line may break after it.
+    std::string_view separator;  ///< A line may break after this separator.
     std::size_t width;
   };
   struct Line {
@@ -58,23 +58,25 @@ class Document {
     std::string name;
   };
   struct Group {
-    std::string name;  ///< empty at its end
+    std::string name;  ///< the CSS class; an empty name ends the current group
   };
   struct Gap {};
   struct Details {};
   using Block = std::variant<Title, Heading, Paragraph, Line, List, Command, Table, Figure, Group,
                              Gap, Details>;
 
-  /// A terminal's lines have `width` columns, and the texts of its labeled lines begin at `margin`.
+  /// Creates an empty document. In a terminal, lines wrap at `width` columns, and the text after a
+  /// line's label begins at column `margin`.
   explicit Document(Detail detail, std::size_t width = kTextWidth, std::size_t margin = 18)
       : detail_(detail), width_(width), margin_(margin) {}
 
   bool shows(Detail detail) const { return detail <= detail_; }
 
-  /// Lets a screen omit the next block, as in `document.optional(Need::kLow).paragraph(text)`.
+  /// Marks the next block as optional, so that to_screen() may omit it to fit the terminal, as in
+  /// `document.optional(Need::kLow).paragraph(text)`.
   Document& optional(Need need) { return next_need_ = need, *this; }
-  /// Ends the answer. On a page, each heading after it unfolds its section. A terminal's lines have
-  /// `width` columns from here on.
+  /// Ends the main answer and begins the details. On an HTML page, each later heading starts a
+  /// collapsible section. In a terminal, later lines wrap at `width` columns.
   void begin_details(std::size_t width = kTextWidth) {
     add(Details{});
     width_ = width;
@@ -87,16 +89,17 @@ class Document {
     if (!text.empty()) title(std::move(text));
   }
   void heading(std::string text) { add(Heading{std::move(text)}); }
-  /// Adds a heading that a terminal does without.
+  /// Adds a heading that appears on an HTML page but not in a terminal.
   void page_heading(std::string text) {
     if (shows(Detail::kPage)) heading(std::move(text));
   }
-  /// Adds nothing for an empty text.
+  /// Adds a paragraph whose lines may break after `separator`. Adds nothing if `text` is empty.
   void paragraph(std::string text, std::string_view separator = " ") {
     if (!text.empty()) add(Paragraph{std::move(text), separator, width_});
     next_need_ = Need::kEssential;
   }
-  /// Adds a paragraph that people search for, so it stays on one line of the usual width.
+  /// Adds a paragraph that wraps at kTextWidth even in a narrower document, so that a sentence that
+  /// users search for stays on one line.
   void sentence(std::string text) { add(Paragraph{std::move(text), " ", kTextWidth}); }
   /// Adds a labeled line. One with an empty label continues the line before it.
   void line(std::string label, std::string text, std::string_view separator = " ") {
@@ -119,7 +122,7 @@ class Document {
     for (const std::string& warning : warnings)
       if (shows(Detail::kPage)) paragraph("Warning: " + warning);
   }
-  /// Reserves a place for what the page draws under this name.
+  /// Adds a placeholder for the chart called `name`, which only an HTML page draws.
   void figure(std::string name) { add(Figure{std::move(name)}); }
   /// On a page, the blocks until end_group() have the CSS class `name`.
   void begin_group(std::string name) { add(Group{std::move(name)}); }
@@ -128,7 +131,8 @@ class Document {
   void gap() { add(Gap{}); }
 
   const std::vector<Block>& blocks() const { return blocks_; }
-  const std::vector<Need>& needs() const { return needs_; }  ///< by block
+  /// Returns the priority of each block, in the order of blocks().
+  const std::vector<Need>& needs() const { return needs_; }
   std::size_t margin() const { return margin_; }
 
  private:

@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// A block, or one row of a table.
+/// A part of a document that may be omitted to save lines: a block, or one row of a table.
 struct OptionalPart {
   static constexpr std::size_t kWholeBlock = std::numeric_limits<std::size_t>::max();
   Need need;
@@ -61,7 +61,8 @@ std::size_t screen_lines_of(const std::string& text) {
 
 std::string to_screen(const Document& document, std::size_t lines) {
   const std::vector<OptionalPart> parts = optional_parts(document);
-  // Every part takes a line, so no more parts than lines can stay.
+  // Omit more and more optional parts until the text fits. Each part takes at least one line, so at
+  // most `lines` of them can be kept.
   for (std::size_t kept = std::min(parts.size(), lines);; --kept) {
     std::string text = text_without(document, std::span(parts).subspan(kept));
     if (kept == 0 || screen_lines_of(text) <= lines) return text;

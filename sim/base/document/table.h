@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// How much an answer needs one of its parts. A screen that is too short loses the last kind first.
+/// The priority of a block or row of an answer. If the answer does not fit on one screen, parts
+/// with kLow are omitted first, and those with kEssential never.
 enum class Need : std::uint8_t { kEssential, kHigh, kMedium, kLow };
 
 struct Table {
@@ -20,7 +21,8 @@ struct Table {
 
     std::string title;
     bool is_text = false;
-    std::size_t least_width = 0;  ///< aligns it with the same column of another table
+    /// The minimum width, which lets the column line up with that of another table.
+    std::size_t least_width = 0;
   };
 
   struct Row {
@@ -28,17 +30,20 @@ struct Table {
     std::vector<std::string> cells;
     std::vector<std::string> notes = {};  ///< lines below the row; a further column on a page
     double bar = 0;  ///< the length of a bar after the row in a terminal, from 0 to 1
-    std::optional<std::size_t> colour = {};  ///< of the row's mark in a page's chart
+    /// The color of this row's marker in the chart of an HTML page.
+    std::optional<std::size_t> colour = {};
     Need need = Need::kEssential;
     bool is_chosen = false;  ///< The row is recommended. A terminal marks it with "> ".
   };
 
   std::vector<Column> columns;
   std::vector<Row> rows = {};
-  std::string notes_title = {};  ///< of the column for the rows' notes on a page
+  /// The heading of the column that holds the rows' notes on an HTML page.
+  std::string notes_title = {};
   std::size_t indent = 2;
-  bool has_header = true;  ///< A page always shows it.
-  bool wraps = false;      ///< A terminal breaks the last cell of a row that is too wide.
+  /// Whether a terminal shows the header row. An HTML page always shows it.
+  bool has_header = true;
+  bool wraps = false;  ///< A terminal breaks the last cell of a row that is too wide.
 
   Row& add(std::vector<std::string> cells) { return rows.emplace_back(Row{std::move(cells)}); }
   /// Adds a row to a table of choices. Its number precedes `cells`.
@@ -49,7 +54,7 @@ struct Table {
 Table::Column text_column(std::string title, std::size_t least_width = 0);
 Table::Column number_column(std::string title, std::size_t least_width);
 
-/// Pads every column to its widest cell.
+/// Formats the table for a terminal, padding every column to its widest cell.
 std::string to_text(Table table);
 
 }  // namespace stepcast

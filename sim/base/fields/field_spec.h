@@ -54,7 +54,9 @@ struct FieldSpec {
   bool always_written = false;  ///< the field is written even if it has its default value
   bool searched = false;        ///< `stepcast search` varies the field
   bool pinnable = false;        ///< a plan pattern may fix the field's value
-  unsigned effects = 0;  ///< bits of the table's own enum: the results that depend on the field
+  /// A bit mask of the results that depend on this field. Each table defines its own bits, such as
+  /// PlanEffect.
+  unsigned effects = 0;
 };
 
 /// The description of a JSON field, with its default value and its nested fields. The manual's

@@ -53,7 +53,8 @@ struct FieldRow {
   constexpr FieldRow required() const { return with(&FieldSpec::required, true).always_written(); }
   constexpr FieldRow always_written() const { return with(&FieldSpec::always_written, true); }
   constexpr FieldRow affects(unsigned effects) const { return with(&FieldSpec::effects, effects); }
-  /// A search caches results, so a field that it varies must say which of them it affects.
+  /// Lets a search's plan pattern fix this field. `effects` must list the cached results that
+  /// depend on the field, because the search builds its cache keys from them.
   constexpr FieldRow pinnable(unsigned effects) const {
     return with(&FieldSpec::pinnable, true).affects(effects);
   }
@@ -333,7 +334,8 @@ bool has_default(const FieldRow<Owner>& row, const Owner& owner) {
   return same_value(row, owner, defaults);
 }
 
-/// Gives the field its default if it is idle, or if a search may have set it where it is invalid.
+/// Resets the field to its default if its value has no effect (idle_if()), or if a search may have
+/// set it although its condition (only_with()) does not hold.
 template <typename Owner>
 void reset_idle(const FieldRow<Owner>& row, Owner& owner) {
   static const Owner defaults{};

@@ -8,9 +8,9 @@ namespace stepcast {
 
 struct ByteStream::State {
   std::string name;
-  Source source;  ///< empty after the end
+  Source source;  ///< null once the stream has ended
   std::string buffer = {}, piece = {};
-  std::size_t position = 0;  ///< in `buffer`
+  std::size_t position = 0;  ///< the offset of the next unread byte in `buffer`
 
   std::string_view unread() const { return std::string_view(buffer).substr(position); }
 

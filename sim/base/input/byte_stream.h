@@ -9,14 +9,16 @@
 
 namespace stepcast {
 
-/// The size in which streams are decoded and are best read.
+/// The number of bytes that a decoder produces at a time, and the most efficient size of a read.
 inline constexpr std::size_t kPieceOfStream = std::size_t{1} << 18;
 inline constexpr std::size_t kMaxLineBytes = std::size_t{1} << 20;
 
-/// A handle: its copies share one position. The reading functions throw what the source throws.
+/// A handle to a stream of bytes; copies of the handle share one read position. The reading
+/// functions propagate the exceptions of the stream's Source.
 class ByteStream {
  public:
-  /// Fills `piece`, which is empty, with the next bytes. It leaves it empty only at the end.
+  /// A callback that fills the empty string `piece` with the next bytes. An empty result means the
+  /// end of the stream.
   using Source = std::function<void(std::string& piece)>;
 
   /// `name` identifies the stream in errors.

@@ -16,7 +16,8 @@ namespace stepcast {
 /// "ARCHIVE/PATH", and the previous one must not be read any more.
 using ArchiveMembers = std::function<std::optional<ByteStream>()>;
 
-// The streams of all these throw Error(kInput) for data that is truncated or corrupt.
+// The streams that the following functions return throw Error(kInput) if the data is truncated or
+// corrupt.
 
 ByteStream gzip_contents(ByteStream compressed);
 
@@ -24,9 +25,10 @@ bool is_tar(ByteStream& stream);
 /// Reads the ustar, GNU and pax formats.
 ArchiveMembers tar_members(ByteStream archive);
 
-/// `format` is "xz", "bzip2" or "zstd". Throws Error(kUnsupported) without libarchive.
+/// Returns the decompressed stream. `format` is "xz", "bzip2" or "zstd". Throws Error(kUnsupported)
+/// if libarchive is not installed.
 ByteStream libarchive_contents(ByteStream compressed, const std::string& format);
-/// Throws Error(kUnsupported) without libarchive.
+/// Reads a ZIP archive. Throws Error(kUnsupported) if libarchive is not installed.
 ArchiveMembers zip_members(ByteStream archive);
 
 }  // namespace stepcast

@@ -35,7 +35,8 @@ class GzipDecoder {
     const int status = inflate(&zlib_, Z_NO_FLUSH);
     input_.consume(bytes.size() - zlib_.avail_in);
     if (status == Z_STREAM_END) {
-      // `gzip >> file` appends further members.
+      // A gzip file may hold several concatenated streams (`gzip >> file`). Continue if another one
+      // follows.
       has_ended_ = input_.peek(2) != "\x1f\x8b";
       inflateReset(&zlib_);
     } else if (status == Z_BUF_ERROR) {

@@ -17,7 +17,7 @@ ByteStream decompressed(ByteStream stream) {
   const std::string_view head = stream.peek(10);
   if (head.starts_with("\x1f\x8b")) return gzip_contents(std::move(stream));
   const bool is_bzip2 = head.starts_with("BZh") && head.ends_with("1AY&SY");
-  // pzstd begins with a skippable frame.
+  // The second magic number is that of a skippable frame, with which files from pzstd begin.
   const bool is_zstd = head.starts_with("\x28\xb5\x2f\xfd") || head.starts_with("\x50\x2a\x4d\x18");
   const std::string format = head.starts_with("\xfd\x37zXZ\0"sv) ? "xz"
                              : is_zstd                           ? "zstd"

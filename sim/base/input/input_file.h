@@ -12,15 +12,17 @@
 
 namespace stepcast {
 
-/// A few compressed bytes can expand to terabytes.
+/// The default limit on an input's decompressed size. A limit is needed because a small compressed
+/// file can expand to terabytes.
 inline constexpr std::uint64_t kMaxInputBytes = std::uint64_t{8} << 30;
 
 /// Returns the bytes of a regular file as they are stored. Throws Error(kIo) if it cannot be opened
 /// or read, or is a folder, pipe or device.
 ByteStream stored_bytes(const std::string& path);
 
-/// All functions, and the streams that they return, throw as stored_bytes() and the decoders of
-/// containers.h do, and Error(kInput) after `max_bytes` bytes of decompressed data.
+/// An input file that may be compressed or an archive. Its methods, and the streams that they
+/// return, throw the errors of stored_bytes() and of the decoders in containers.h, and
+/// Error(kInput) after `max_bytes` bytes of decompressed data.
 class InputFile {
  public:
   explicit InputFile(const std::string& path, std::uint64_t max_bytes = kMaxInputBytes);

@@ -22,12 +22,12 @@ double exponential(double x) {
   for (int n = 1; n < 20; ++n) sum += term *= rest / n;
   const int power = static_cast<int>(halvings);
   if (std::abs(power) > 1000) return std::ldexp(sum, power);
-  // A product with a power of two is exact, and takes less time than ldexp().
+  // Multiply by 2^power, built from its bit pattern. This is exact, and faster than ldexp().
   return sum * std::bit_cast<double>(static_cast<std::uint64_t>(1023 + power) << 52);
 }
 
 double natural_log(double x) {
-  if (x == 1) return 0;  // Most parallel degrees are 1.
+  if (x == 1) return 0;  // A shortcut for a common argument: most parallel sizes are 1.
   int exponent = 0;
   double mantissa = std::frexp(x, &exponent);  // 0.5 to 1
   if (mantissa < 0.70710678118654752) {

@@ -9,12 +9,14 @@
 namespace stepcast {
 namespace {
 
-/// Returns three significant digits without trailing zeros, and never an exponent above 1.
+/// Formats `value` with three significant digits and no trailing zeros. From 1,000 on, it uses
+/// thousands separators instead of an exponent.
 std::string short_number(double value) {
   return std::abs(value) < 999.5 ? number_text(value, 3) : with_thousands(value);
 }
 
-/// Returns "1 h 40 min" for 100 of the small unit, and "2 h" for 120.
+/// Formats `count` small units, of which 60 make a large unit: 100 minutes are "1 h 40 min", and
+/// 120 are "2 h".
 std::string in_sixties(std::int64_t count, const std::string& large, const std::string& small) {
   const std::string text = std::to_string(count / 60) + " " + large;
   return count % 60 == 0 ? text : text + " " + std::to_string(count % 60) + " " + small;

@@ -40,16 +40,18 @@ std::optional<double> suffixed_number(std::string_view name, std::string_view te
     const auto number = number_of<double>(bare);
     return number ? number : suffixed_number(name, bare);
   }
-  // Elsewhere a comma may separate a list, as in "256,512", or be a decimal mark. No list of
-  // lengths, prompts or steps begins with a single digit, so "8,192" is one number there.
+  // Only these fields accept a comma as a thousands separator. In others it may separate a list, as
+  // in "256,512", or be a decimal mark. A list of lengths, prompts or steps does not begin with a
+  // single digit, so "8,192" is one number there.
   if (is_listed(name, "tokens samples budget value_per_day") ||
       (text.find(',') == 1 && is_listed(name, "seq_len mean sd max longest prompts steps")))
     if (const auto amount = spelled_amount(text)) return amount;
-  // There are two letters for each power. A lower-case m could also mean minutes.
+  // The suffixes, two for each power of 1,000. "M" appears twice because a lower-case m, which
+  // could mean minutes, is not accepted.
   constexpr std::string_view kLetters = "kKMMbBtT";
   if (text.empty() || kLetters.find(text.back()) == std::string_view::npos) return std::nullopt;
   const int power = static_cast<int>(kLetters.find(text.back())) / 2 + 1;
-  // A batch of "4M" is meant in tokens, but the field counts sequences.
+  // Reject a batch size such as "4M": the user means tokens, but the field counts sequences.
   if (power > 1 && name.ends_with("batch_size")) return std::nullopt;
   text.remove_suffix(1);
   if (text.ends_with(' ')) text.remove_suffix(1);
@@ -57,7 +59,7 @@ std::optional<double> suffixed_number(std::string_view name, std::string_view te
   if (!number || text.find_first_not_of("0123456789.") != std::string_view::npos)
     return std::nullopt;
   if (is_listed(name, kBinaryNames)) return std::ldexp(*number, 10 * power);
-  // An exponent keeps "4.1M" a whole number, which 4.1 * 1e6 is not.
+  // Parse "4.1M" as "4.1e6", which gives an exact integer, whereas 4.1 * 1e6 has a rounding error.
   return number_of<double>(std::string(text) + "e" + std::to_string(3 * power));
 }
 
@@ -91,7 +93,8 @@ std::string typed_money(std::string_view text) {
   if (amount.find_first_of("$Uu") == std::string_view::npos ||
       (!spelled && !number_of<double>(bare)))
     return std::string(text);
-  // Rates such as 2.125 USD/h often have three decimals.
+  // Only a plain amount is checked for a point that may separate thousands, because rates such as
+  // 2.125 USD/h often have three decimals.
   if (const std::string error = per.empty() ? ambiguous_point(amount) : ""; !error.empty())
     throw Error(ErrorKind::kUsage, error);
   return (spelled ? number_text(*spelled, 17) : std::string(bare)) + " USD" + std::string(per);

@@ -32,7 +32,7 @@ std::string typed_money(std::string_view text);
 /// Returns whether files may give the field `key` as text with a suffix.
 bool takes_suffix(std::string_view key);
 
-/// The texts with a suffix, as a pattern of JSON Schema.
+/// The JSON Schema pattern that matches a number with a suffix, such as "8k".
 inline constexpr std::string_view kSuffixPattern = "^[0-9.]+ ?[kKMbBtT]$";
 
 }  // namespace stepcast

@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// A unit that suits one figure. Its methods take values in the SI unit, and show three digits.
+/// A display unit, such as ms or GiB, chosen for the magnitude of one value. The methods take
+/// values in the base unit (seconds or bytes), and print three digits by default.
 struct ShownUnit {
   double size;
   std::string name;
@@ -21,7 +22,8 @@ ShownUnit unit_of_step(Seconds time);  ///< from microseconds to hours
 ShownUnit unit_of_run(Seconds time);   ///< from seconds to days
 ShownUnit unit_of_size(Bytes size);    ///< MiB or GiB
 
-/// Returns `value` as a reader sees it. A percentage of such values follows from the printed ones.
+/// Returns `value` rounded to the digits that are printed, so that a percentage computed from such
+/// values agrees with the printed numbers.
 double as_shown(double value, int digits = 3);
 
 /// Returns "268 s to 702 s", with the unit of `low` at both ends.
