@@ -28,7 +28,9 @@ struct AdapterTarget {
   ProjectionKind kind{};
   int section = kAllSections;
   Use use = Use::kByName;
-  int sections = 1;  ///< The number of sections that the module spans.
+  /// The number of consecutive sections of a fused matrix, such as Q, K and V, that the module
+  /// spans.
+  int sections = 1;
 };
 
 constexpr AdapterTarget::Use kStandard = AdapterTarget::Use::kInAllLinear,
@@ -36,7 +38,7 @@ constexpr AdapterTarget::Use kStandard = AdapterTarget::Use::kInAllLinear,
                              kTower = AdapterTarget::Use::kWhereListed;
 
 constexpr AdapterTarget kAdapterTargets[] = {
-    // Llama, DeepSeek and Qwen in Transformers.
+    // The module names of Llama, DeepSeek and Qwen in Transformers.
     {"q_proj", ProjectionKind::kQkv, 0, kStandard},
     {"k_proj", ProjectionKind::kQkv, 1, kStandard},
     {"v_proj", ProjectionKind::kQkv, 2, kStandard},
@@ -53,7 +55,7 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"router", ProjectionKind::kRouter},
     {"shared_expert_gate", ProjectionKind::kSharedGate, kAllSections, kStandard},
     {"lm_head", ProjectionKind::kLogits},
-    // Qwen3.5, Kimi Linear and Nemotron-H in Transformers.
+    // The module names of Qwen3.5, Kimi Linear and Nemotron-H in Transformers.
     {"q_proj", ProjectionKind::kGatedQkv, 0, kStandard, 2},
     {"k_proj", ProjectionKind::kGatedQkv, 2, kStandard},
     {"v_proj", ProjectionKind::kGatedQkv, 3, kStandard},
@@ -75,7 +77,7 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"g_b_proj", ProjectionKind::kOutputGateUp, kAllSections, kStandard},
     {"fc1_latent_proj", ProjectionKind::kExpertLatentDown, kAllSections, kStandard},
     {"fc2_latent_proj", ProjectionKind::kExpertLatentUp, kAllSections, kStandard},
-    // Other models in Transformers.
+    // The module names of other models in Transformers.
     {"in_proj_qkvz", ProjectionKind::kDeltaNetInput, 0, AdapterTarget::Use::kByName, 4},
     {"in_proj_ba", ProjectionKind::kDeltaNetInput, 4, AdapterTarget::Use::kByName, 2},
     {"w1", ProjectionKind::kGateUp, 0, kMixtral},
@@ -88,7 +90,8 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"c_proj", ProjectionKind::kDown},
     {"c_fc", ProjectionKind::kUp},
     {"gate_up_proj", ProjectionKind::kGateUp},
-    // Vision towers and projectors, whose parts list their modules.
+    // The module names of vision towers and projectors. Each such model part lists the names that
+    // it has.
     {"qkv", ProjectionKind::kQkv, kAllSections, kTower},
     {"proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
     {"out_proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
@@ -98,7 +101,7 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"mlp.2", ProjectionKind::kDown, kAllSections, kTower},
     {"linear_1", ProjectionKind::kUp, kAllSections, kTower},
     {"linear_2", ProjectionKind::kDown, kAllSections, kTower},
-    // Megatron-LM.
+    // The module names of Megatron-LM.
     {"linear_qkv", ProjectionKind::kQkv},
     {"linear_qkv", ProjectionKind::kGatedQkv},
     {"in_proj", ProjectionKind::kDeltaNetInput},
@@ -141,7 +144,8 @@ std::vector<LinearModule> modules_named(std::string_view name, const OperatorGra
         (name == kAllLinear ? target.use == kStandard || op.projection.modules
                             : name == target.name)) {
       const WeightShape& matrix = graph.weights[op.weights.front()].shape;
-      // Only some of KDA's input projections have the section of the output gate.
+      // Skip a section that the fused matrix lacks: only some input projections of Kimi Delta
+      // Attention (KDA) include the output gate.
       if (target.kind != ProjectionKind::kKdaInput || target.section < std::ssize(matrix.joined))
         modules.push_back(module_of(target, matrix));
     }
@@ -156,7 +160,7 @@ bool names_routed_experts(std::string_view name) {
          });
 }
 
-/// The graphs of a model on a single rank, and their order.
+/// The operator graphs of the unsharded model, and the order in which they run.
 struct WholeModel {
   explicit WholeModel(const Model& model, std::int64_t seq_len = 1) {
     const ModelParts parts = parts_of(model);
@@ -188,8 +192,8 @@ std::int64_t adapter_parameters(const Adapters& adapters, const OperatorGraph& g
 
 /// The FLOPs of one graph under LoRA, for one sequence.
 struct AdaptedFlops {
-  double frozen = 0;    ///< of the weight gradients that are not computed
-  double adapters = 0;  ///< of the adapters' forward pass
+  double frozen = 0;    ///< FLOPs of the weight gradients that are skipped
+  double adapters = 0;  ///< FLOPs of the adapters' forward pass
   bool trains = false;
 };
 
@@ -319,7 +323,8 @@ std::vector<LinearModule> quantized_modules(const Adapters& adapters, const Oper
   if (adapters.base_weights == BaseWeights::kUnquantized ||
       op.projection.kind == ProjectionKind::kSharedGate)
     return {};
-  // A GPTQ checkpoint comes with quantized experts.
+  // Routed experts that do not count as linear modules stay unquantized, except in a GPTQ
+  // checkpoint, where they are already quantized.
   if (op.projection.routed && !adapters.on_experts &&
       adapters.base_weights != BaseWeights::kGptqInt4)
     return {};

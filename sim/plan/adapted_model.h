@@ -17,7 +17,7 @@ namespace stepcast {
 /// A range of the outputs of a linear operator that is one module in PyTorch, such as `k_proj`.
 struct LinearModule {
   std::string_view name;
-  std::int64_t first = 0, count = 0;  ///< outputs on this rank
+  std::int64_t first = 0, count = 0;  ///< the range of output features on this rank
 };
 
 /// Returns the modules of `op` that get an adapter, in the order of its outputs.
@@ -44,17 +44,17 @@ std::int64_t trainable_parameters(const Model& model, const Training& training);
 /// optimizer's state.
 double checkpoint_bytes(const Model& model, const Training& training, const Traits& traits);
 
-/// Returns the FLOPs by which one sequence costs less than three forward passes of the model.
-/// Frozen matrices have no gradient, layers before the first adapter have no backward pass, and the
-/// adapters add their GEMMs.
+/// Returns the FLOPs per sequence that LoRA saves relative to full training, which costs three
+/// forward passes. Frozen matrices need no weight gradient and layers before the first adapter need
+/// no backward pass, but the adapters add their own GEMMs.
 FlopsByMask flops_saved_by_adapters(const Model& model, const Adapters& adapters,
                                     std::int64_t seq_len);
 
 /// Returns whether `name`, as an entry of `targets`, selects any module of the model.
 bool has_adapter_target(const Model& model, std::string_view name);
 
-/// Adds to `problems` every name in `adapters`, which were read from `given`, that is no module of
-/// the model or that selects weights twice.
+/// Adds a problem for every module name in `adapters` that the model lacks, or that selects weights
+/// twice. `given` is the JSON from which `adapters` was read, and locates the errors.
 void check_adapters(const Model& model, const Adapters& adapters, const JsonValue& given,
                     Problems& problems);
 

@@ -27,12 +27,13 @@ struct Adapters {
   std::vector<std::string> targets = {"q_proj", "v_proj"};
   /// The modules whose own weights are trained too: "embedding", "head", or parts of the model.
   std::vector<std::string> also_trained = {};
-  std::optional<StateDtype> dtype = {};  ///< of the adapters' weights; empty: the stack's
+  /// The dtype of the adapters' weights. If unset, the training framework's default applies.
+  std::optional<StateDtype> dtype = {};
   /// Frozen weights that are not quantized are stored in fp32, as after PEFT's
   /// prepare_model_for_kbit_training(). The residual stream is then in fp32, too.
   bool upcast_frozen = false;
-  /// If false, routed experts are no linear modules, as in Transformers 5: bitsandbytes does not
-  /// quantize them, and only a target that names experts adapts them.
+  /// Whether routed experts count as linear modules. If false, as in Transformers 5, bitsandbytes
+  /// does not quantize them, and they get adapters only from a target that names experts.
   bool on_experts = true;
   BaseWeights base_weights = BaseWeights::kUnquantized;
 };

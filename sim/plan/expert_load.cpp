@@ -15,11 +15,12 @@ namespace {
 
 constexpr NumberRange kTokenCounts = {.min = 0, .max = 1e15};
 
-/// The skews of natural routing, as fractions of the largest one that the model allows. With an
-/// auxiliary loss on each microbatch, Wang et al. 2024 measured 0.72 for 6 of 64 experts, which
-/// allow 9.7. Models with many experts are now balanced over whole batches, so that the tokens of
-/// one microbatch prefer some experts, and the tokens of an untrained model all look alike. These
-/// two figures are chosen on published runs (tools/manual/moe.md).
+/// The load imbalance of the router presets, as fractions of the largest skew that the model
+/// allows. The first value is from Wang et al. 2024: with an auxiliary loss on each microbatch,
+/// they measured a skew of 0.72 for top-6 of 64 experts, where the maximum is 9.7. The other two
+/// values were chosen to match published runs (tools/manual/moe.md). They are higher because models
+/// with many experts are now balanced over whole batches rather than microbatches, and because an
+/// untrained model routes all tokens similarly.
 constexpr double kSkewOfFewExperts = 0.074, kSkewOfManyExperts = 0.7, kSkewOfRandomWeights = 0.8;
 constexpr std::int64_t kMaxOfFewExperts = 16;
 constexpr std::int64_t kSampledLayers = 8;
@@ -37,7 +38,8 @@ double skew_of(ExpertLoad::Router router, const Experts& experts) {
 }
 
 std::vector<double> draws(std::int64_t seed, std::int64_t count) {
-  // So far apart that no two seeds have a draw in common.
+  // Start each seed 2^32 steps further along the generator's sequence, so that different seeds
+  // share no samples.
   RandomDraws random((static_cast<std::uint64_t>(seed) << 32) * 0x9e3779b97f4a7c15ULL);
   std::vector<double> values;
   for (std::int64_t i = 0; i < count; ++i) values.push_back(random.normal());
@@ -48,7 +50,8 @@ double sum_of(const std::vector<double>& values) {
   return std::accumulate(values.begin(), values.end(), 0.0);
 }
 
-/// Over that of the largest draw.
+/// Returns the log-normal weight exp(width * draw) of each normal sample, divided by the largest
+/// weight.
 std::vector<double> spread(const std::vector<double>& draws, double width) {
   const double top = *std::ranges::max_element(draws);
   std::vector<double> values;
@@ -56,7 +59,9 @@ std::vector<double> spread(const std::vector<double>& draws, double width) {
   return values;
 }
 
-/// The fullest expert over the mean grows with the width, from 1 to the number of experts.
+/// Returns log-normal expert loads that have the requested skew. It searches for the width of the
+/// distribution: the ratio of the largest load to the mean grows with the width, from 1 to the
+/// number of experts.
 std::vector<double> drawn_shares(const ExpertLoad& load, std::int64_t experts) {
   const std::vector<double> own = draws(load.seed, experts);
   const auto fullest = [&](double width) {
@@ -148,7 +153,7 @@ double fullest_rank_of_layers(const ExpertLoad* load, const Experts& experts, st
                               double capacity_factor, std::int64_t layers) {
   const double in_one_layer = fullest_rank(load, experts, ranks, capacity_factor);
   if (!is_natural_routing(load)) return in_one_layer;
-  // The layers are independent, so the excess of their mean falls with the root of their number.
+  // Layers route independently, so the excess load, averaged over n layers, falls as 1 / sqrt(n).
   return 1 + (in_one_layer - 1) / std::sqrt(static_cast<double>(std::max<std::int64_t>(layers, 1)));
 }
 

@@ -15,9 +15,9 @@
 namespace stepcast {
 
 struct ExpertLoad {
-  /// A typical imbalance: of forced balance, of a router that was trained with an auxiliary loss,
-  /// or of one with random weights. Forced balance that is round-robin gives each token
-  /// consecutive experts.
+  /// A preset for the imbalance of MoE routing. kBalanced forces equal loads, kTrained is a router
+  /// trained with an auxiliary loss, and kUntrained has random weights. kRoundRobin forces equal
+  /// loads by sending each token to consecutive experts.
   enum class Router : std::uint8_t { kBalanced, kTrained, kUntrained, kRoundRobin };
 
   /// The imbalance of MoE routing: (max load - mean load) / mean load over the experts (MaxVio of
@@ -56,7 +56,8 @@ double fullest_rank(const ExpertLoad* load, const Experts& experts, std::int64_t
 double fullest_rank_of_layers(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                               double capacity_factor, std::int64_t layers);
 
-/// Returns whether `load` is a preset of natural routing, whose skew is only a guess.
+/// Returns whether `load` is the preset of a trained or an untrained router, whose imbalance is an
+/// estimate, unlike that of forced balance.
 inline bool is_natural_routing(const ExpertLoad* load) {
   return load != nullptr && (load->router == ExpertLoad::Router::kTrained ||
                              load->router == ExpertLoad::Router::kUntrained);

@@ -12,14 +12,15 @@ namespace {
 using Peers = std::vector<GossipPeer>;
 using Complex = std::complex<double>;
 
-/// 1, 2, 4, ... below the number of sites.
+/// Returns the powers of two that are smaller than `sites`.
 std::vector<std::int64_t> powers(std::int64_t sites) {
   std::vector<std::int64_t> result;
   for (std::int64_t power = 1; power < sites; power *= 2) result.push_back(power);
   return result;
 }
 
-/// Each once: with two sites both neighbours on a ring are the same.
+/// Adds `peer` unless it is already listed. On a ring of two sites, for example, both neighbors are
+/// the same site.
 void add(Peers& peers, const GossipPeer& peer) {
   if (std::ranges::find(peers, peer) == peers.end()) peers.push_back(peer);
 }
@@ -74,7 +75,8 @@ std::vector<Peers> complete(std::int64_t sites) {
   return {peers};
 }
 
-/// The first `count` powers of the root of unity e^(2 pi i / count), from its series.
+/// Returns the first `count` powers of the root of unity e^(2 pi i / count), which is computed from
+/// its Taylor series.
 std::vector<Complex> roots_of_unity(std::int64_t count) {
   constexpr double kPi = 3.14159265358979323846;
   const Complex angle(0, 2 * kPi / static_cast<double>(count));
@@ -92,7 +94,9 @@ std::int64_t columns_of(const GossipGraph& graph, std::int64_t sites) {
   return graph.torus ? side_of(sites) : sites;
 }
 
-/// Largest size, over all waves but the constant one, that is left of one after all turns.
+/// Returns the squared modulus of the second-largest eigenvalue of the mixing matrix of one cycle
+/// of exchanges. The eigenvectors are the Fourier modes of the ring or torus; the constant mode,
+/// whose eigenvalue is 1, is skipped.
 double left_after_all_turns(const GossipGraph& graph, std::int64_t sites,
                             const std::vector<Peers>& turns) {
   const std::int64_t columns = columns_of(graph, sites), rows = sites / columns;
@@ -185,7 +189,7 @@ GossipSpeed gossip_speed(const GossipGraph& graph, std::int64_t sites) {
   const std::vector<Peers> turns = graph.turns(sites);
   const double squared = left_after_all_turns(graph, sites, turns);
   GossipSpeed speed{.left = 0, .exchanges_to_all = exchanges_to_all(graph, sites, turns)};
-  // What rounding leaves of an exact mean is nothing.
+  // A smaller value is only rounding error: the graph then averages exactly, and `left` stays 0.
   if (squared > 1e-24)
     speed.left = exponential(natural_log(squared) / (2 * static_cast<double>(turns.size())));
   return speed;

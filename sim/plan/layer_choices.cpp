@@ -1,4 +1,4 @@
-// What is computed twice, as text.
+// Parses and formats the setting for activation recomputation.
 #include "sim/plan/layer_choices.h"
 
 #include <charconv>
@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::int64_t kMaxLayers = 100'000;
 
-/// The words of `text`, of which there are two at the most.
+/// Splits `text` at its first space, as for "every 2".
 struct Words {
   std::string_view first, rest;
   explicit Words(std::string_view text) {
@@ -90,7 +90,7 @@ std::optional<RecomputeChoice> read_recompute(std::string_view text) {
     if (words.first != name_of(some)) continue;
     const auto layers = read_count(words.rest);
     if (!layers) return {};
-    // One layer in one, and groups of one, are all layers.
+    // Recomputing every layer, or groups of one layer, is the same as full recomputation.
     if (*layers == 1 && some != Recompute::kBlock)
       return RecomputeChoice{.recompute = Recompute::kFull};
     return RecomputeChoice{.recompute = some, .detail = {.layers = *layers}};

@@ -49,7 +49,8 @@ enum class LayerModule : std::uint8_t {
   kNorm,
   kMoe,
   kExpertActivation,
-  kMlpActivation,  ///< of dense MLPs and shared experts; Megatron-LM has no name for it
+  /// The activation function of dense MLPs and shared experts; Megatron-LM has no name for it.
+  kMlpActivation,
   kMlaUpProjection,
   kSharedExperts,
 };

@@ -12,8 +12,8 @@ namespace {
 
 using LengthBins = std::vector<LengthDistribution::Bin>;
 
-/// The largest of n values stays below a level that each exceeds with probability ln 2 / n in half
-/// of all cases.
+/// ln 2, used to find the median of the maximum of n samples: that median is the level that one
+/// sample exceeds with the probability ln(2) / n.
 constexpr double kLnOfTwo = 0.6931471805599453;
 
 LengthBins listed_bins(std::vector<std::int64_t> lengths) {
@@ -28,7 +28,8 @@ LengthBins listed_bins(std::vector<std::int64_t> lengths) {
   return bins;
 }
 
-/// Returns bins of at most 1 % of their length. One of them ends at `limit`.
+/// Discretizes a log-normal distribution of lengths into bins whose relative width is at most 1 %.
+/// One bin ends exactly at `limit`.
 LengthBins log_normal_bins(double mean, double sd, double limit) {
   const double variance = natural_log(1 + sd * sd / (mean * mean)), sigma = std::sqrt(variance);
   if (sigma < 1e-6) return {{std::round(mean), 1}};
@@ -72,7 +73,8 @@ LengthBins sum_of_lengths(const LengthBins& a, const LengthBins& b) {
       grid[below] += p * q * (1 - upper);
       grid[below + 1] += p * q * upper;
     }
-  // Without its negligible ends, the next grid is finer.
+  // Drop the points with negligible probability, so that the next sum has a narrower range and thus
+  // a finer grid.
   LengthBins sum;
   for (std::size_t point = 0; point < kPoints; ++point)
     if (grid[point] > 1e-20)
@@ -104,7 +106,8 @@ LengthDistribution::LengthDistribution(const SequenceLengths& lengths, std::int6
   }
   double total = 0;
   for (const auto& [tokens, weight] : sequences) total += weight;
-  // The sum of the probabilities is 1 only up to rounding, which would add a step to a run.
+  // If no sample is dropped or split, use a yield of exactly 1. The rounding error in `total` could
+  // otherwise add a step to a run.
   const bool keeps_count = lengths.too_long == TooLong::kCut || too_long_share_ < 1e-9;
   yield_ = keeps_count ? 1 : total;
   double squares = 0;
@@ -149,7 +152,7 @@ double LengthDistribution::largest_sum(std::int64_t count, double sequences, dou
     if (left > 1) power = sum_of_lengths(power, power);
   }
   const double groups = std::max(sequences * epochs / static_cast<double>(count), 2.0);
-  // Some group holds the longest sequence.
+  // The result is at least the expected sum of the group that contains the longest sequence.
   return std::max(length_with_tail(sum, kLnOfTwo / groups), most + others * std::min(mean_, most));
 }
 

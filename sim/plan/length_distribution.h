@@ -20,17 +20,19 @@ class LengthDistribution {
   /// Returns the share of the samples that exceed the limit.
   double too_long_share() const { return too_long_share_; }
   double mean() const { return mean_; }
-  /// Returns the mean length of the sequence that a token lies in: mean + sd^2 / mean.
+  /// Returns the token-weighted mean of the sequence lengths: mean + sd^2 / mean.
   double mean_by_token() const { return mean_by_token_; }
 
-  /// Returns `count` lengths in random order, one from each of as many strata of equal probability.
+  /// Returns `count` lengths in random order. The sampling is stratified: each length comes from a
+  /// different one of `count` intervals of equal probability.
   std::vector<std::int64_t> draw(std::size_t count, RandomDraws& random) const;
 
-  /// Returns the length of the longest of `sequences` sequences: of a list its maximum, and of a
-  /// log-normal distribution the median over data sets of that size.
+  /// Returns the longest length in a data set of `sequences` sequences. For listed lengths, this is
+  /// their maximum. For a log-normal distribution, it is the median of the maximum over data sets
+  /// of that size.
   std::int64_t longest(double sequences) const;
-  /// Returns the median over runs of the largest sum of `count` lengths, when `sequences` sequences
-  /// are shuffled and grouped `epochs` times.
+  /// Estimates the tokens in the largest microbatch of a run, in which `sequences` sequences are
+  /// shuffled into groups of `count` in each of `epochs` epochs. Returns the median over such runs.
   double largest_sum(std::int64_t count, double sequences, double epochs) const;
 
   struct Bin {

@@ -16,7 +16,8 @@ namespace stepcast {
 namespace {
 
 constexpr std::size_t kMaxBytes = std::size_t{16} << 20;
-/// As plans have at the most (feasibility.h); a larger number is a slip.
+/// Upper limits for the numbers in a schedule file. Plans cannot exceed them (feasibility.h), so a
+/// larger number is a typing error.
 constexpr std::uint32_t kMaxListedMicrobatches = 100'000, kMaxParts = 100'000;
 
 std::string_view trimmed(std::string_view text) {
@@ -54,7 +55,8 @@ std::optional<ListedPass> read_pass(std::string_view text) {
   return pass;
 }
 
-/// A pass, or two that run as one; nothing where it is neither.
+/// Parses a cell that holds one pass, or two overlapped passes. Returns an empty list if the cell
+/// is invalid.
 std::vector<ListedPass> read_cell(std::string_view cell) {
   constexpr std::string_view kPair = ")OVERLAP_F_B";
   const bool pair = cell.starts_with('(') && cell.ends_with(kPair);
@@ -113,7 +115,8 @@ class Checker {
       for (std::uint32_t i = 0; i < passes(stage).size(); ++i) visit(Place{stage, i});
   }
 
-  /// Parts lie in rounds over the stages, or, two on each, in a V.
+  /// Infers the placement of the virtual stages on pipeline stages: round-robin, or in a V with two
+  /// per stage.
   void find_places() {
     for_all([&](const Place& place) {
       listed_.num_parts = std::max(listed_.num_parts, at(place).part + 1);
@@ -169,13 +172,14 @@ class Checker {
   }
 
   static Key key(const ListedPass& pass, char what) { return {pass.part, pass.microbatch, what}; }
-  /// The pass that makes the gradients of inputs.
+  /// Returns the pass (B or I) that computes the input gradients of virtual stage `part` for
+  /// microbatch `m`.
   const Place& backward(std::uint32_t part, std::uint32_t m) const {
     const auto found = places_.find({part, m, 'B'});
     return found != places_.end() ? found->second : places_.at({part, m, 'I'});
   }
 
-  /// What must have been before, on the same stage or on another one.
+  /// Returns the passes, on any stage, that must finish before `pass` can start.
   std::vector<Place> needed_by(const ListedPass& pass) const {
     const std::uint32_t part = pass.part, m = pass.microbatch;
     if (pass.what == 'W') return {places_.at({part, m, 'I'})};
@@ -195,10 +199,12 @@ class Checker {
     });
   }
 
-  /// Messages between two stages keep their order, so the passes that make them and those that need
-  /// them have the same one.
+  /// Checks that the receiving passes are in the same order as the sending passes, because messages
+  /// between two stages arrive in order.
   void check_messages() {
-    using Way = std::tuple<std::uint32_t, std::uint32_t, bool, bool>;  // from, to, gradients, back
+    // A message channel: the sending stage, the receiving stage, whether it carries gradients, and
+    // whether it is on the returning leg of a V.
+    using Way = std::tuple<std::uint32_t, std::uint32_t, bool, bool>;
     std::map<Way, std::vector<std::pair<Place, Place>>> ways;
     for_all([&](const Place& place) {
       const ListedPass& pass = at(place);
@@ -226,7 +232,8 @@ class Checker {
         }
   }
 
-  /// Runs all stages side by side. Passes that run as one wait for what all of them need.
+  /// Checks for deadlock by advancing all stages together. Two overlapped passes wait for the
+  /// dependencies of both.
   void check_progress() {
     std::vector<std::uint32_t> next(num_stages(), 0);
     const auto missing = [&](std::uint32_t stage) -> std::optional<std::pair<Place, Place>> {

@@ -22,8 +22,8 @@ constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMaxSamplesOfMicrobatch = 1
 
 /// The means over the sequences of a microbatch.
 struct SequenceMeans {
-  double seq_len = 0;  ///< with padding
-  double tokens = 0;   ///< without
+  double seq_len = 0;  ///< the sequence length, including padding
+  double tokens = 0;   ///< the tokens of a sequence, excluding padding
   double squares = 0;  ///< the sum of the squared lengths of a sequence's samples
 
   void add(const SequenceMeans& other, double weight) {
@@ -36,16 +36,16 @@ struct SequenceMeans {
 struct DrawnMicrobatches {
   std::vector<SequenceMeans> each;
   SequenceMeans mean;
-  double largest_seq_len = 0;  ///< of the whole run
+  double largest_seq_len = 0;  ///< the sequence length of the run's largest microbatch
 };
 
 }  // namespace
 
-/// A search asks for the same few entries for thousands of plans.
+/// The cached results. A search requests the same few entries for thousands of plans.
 struct LengthCache::Entries {
   std::mutex mutex;
   std::map<std::int64_t, std::shared_ptr<const LengthDistribution>> distributions;  ///< by seq_len
-  /// The key is seq_len and the sequences of a microbatch.
+  /// The sampled microbatches, by seq_len and microbatch size.
   std::map<std::pair<std::int64_t, std::int64_t>, DrawnMicrobatches> microbatches;
 };
 
@@ -63,8 +63,9 @@ SequenceMeans sequence_of(std::int64_t length) {
   return {.seq_len = tokens, .tokens = tokens, .squares = tokens * tokens};
 }
 
-/// Packs samples by best-fit decreasing, 1,000 at a time, as TRL does. A larger number is taken
-/// where the last, partly filled sequence would matter. Returns the sequences in random order.
+/// Packs samples by best-fit decreasing, 1,000 at a time, as TRL does. Short samples are packed in
+/// larger batches, so that the last, partly filled sequence of each batch does not distort the
+/// result. Returns the sequences in random order.
 std::vector<SequenceMeans> packed_sequences(const LengthDistribution& distribution,
                                             std::int64_t seq_len, RandomDraws& random) {
   const double of_sequence = static_cast<double>(seq_len) / distribution.mean();
@@ -169,7 +170,8 @@ MicrobatchShape shape_with(const Training& training, std::int64_t seq_len, doubl
       .document = std::max<std::int64_t>(1, std::llround(squares / static_cast<double>(seq_len)))};
 }
 
-/// Gives `training` a copy of its lengths, for changes that leave the drawn microbatches valid.
+/// Gives `training` a private, mutable copy of its length settings, and returns it. The copy shares
+/// the cache, so the caller must not change settings that affect the sampled microbatches.
 SequenceLengths& own_lengths(Training& training) {
   const auto copy = std::make_shared<SequenceLengths>(*training.lengths);
   copy->cache.share(training.lengths->cache);
@@ -264,7 +266,7 @@ std::vector<Problem> check_lengths(const Plan& plan, const Training& training) {
 
 SequenceContent sequence_content(const Training& training) {
   const auto seq_len = static_cast<double>(training.seq_len);
-  // check_lengths() rejects a data set of which nothing is left.
+  // If all samples are dropped, any result will do, because check_lengths() rejects the scenario.
   if (!has_lengths(training) || length_distribution(training)->yield() == 0)
     return {.tokens = seq_len, .attended = seq_len};
   const std::shared_ptr<const LengthDistribution> distribution = length_distribution(training);
@@ -285,9 +287,11 @@ MicrobatchShape lowered_shape(const Plan& plan, const Training& training) {
   const DrawnMicrobatches& drawn = drawn_microbatches(training, plan.micro_batch_size);
   const SequenceMeans& mean = drawn.mean;
   if (training.lengths->lowers_lower_bound) {
-    // The margin covers the steps in a kernel's time, which come from its tiles.
+    // Shrink the mean shape by a safety margin. Tile quantization makes a kernel's time a step
+    // function of the length, so the mean shape itself may not give a lower bound.
     constexpr double kShare = 0.9;
-    // GEMMs of a length that is no multiple of 8 can be slower than those of a longer one.
+    // Round the length down to a multiple of 8, because an unaligned GEMM can be slower than a
+    // larger, aligned one.
     constexpr double kAlignment = 8;
     const double seq_len =
         training.lengths->varies_tokens()
@@ -296,7 +300,8 @@ MicrobatchShape lowered_shape(const Plan& plan, const Training& training) {
     return shape_with(training, padded_for(plan, training, seq_len),
                       mean.squares * kShare * kShare);
   }
-  // Memory does not depend on the documents, so they have their usual length.
+  // The largest microbatch determines the peak memory. The length of the documents within it does
+  // not affect memory, so their average length is used.
   const std::int64_t seq_len = padded_for(plan, training, drawn.largest_seq_len);
   return shape_with(training, seq_len, mean.squares / mean.seq_len * static_cast<double>(seq_len));
 }

@@ -24,7 +24,7 @@ std::shared_ptr<const LengthDistribution> length_distribution(const Training& tr
 /// are none.
 std::vector<Problem> check_lengths(const Plan& plan, const Training& training);
 
-/// What a sequence of a batch holds on average.
+/// The average content of one sequence of a batch.
 struct SequenceContent {
   double samples = 1;   ///< read from the data set, dropped ones included
   double tokens = 0;    ///< without padding
@@ -40,9 +40,11 @@ Training with_shape(Training training, const MicrobatchShape& shape);
 /// Time is about convex in a microbatch's work, so their step time is a lower bound.
 Training with_lower_bound_shapes(Training training);
 
-/// A few shapes that stand for all microbatches of a run.
+/// A few representative microbatch shapes. The time of any microbatch of the run is interpolated
+/// between their times.
 struct MicrobatchMix {
-  /// A drawn microbatch takes the time of shapes[below] and, with the weight `upper`, of the next.
+  /// A sampled microbatch. Its time is interpolated between shapes[below], with the weight 1 -
+  /// `upper`, and the next shape, with the weight `upper`.
   struct Drawn {
     std::size_t below = 0;
     double upper = 0;
@@ -53,7 +55,8 @@ struct MicrobatchMix {
   std::vector<Drawn> drawn;
   double mean_seq_len = 0;  ///< with padding
 };
-/// Draws microbatches with the seed of the lengths, which `training` must have.
+/// Samples microbatches from training.lengths, which must be set, using its seed. Returns their
+/// representative shapes and interpolation weights.
 MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

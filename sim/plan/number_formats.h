@@ -22,9 +22,12 @@ struct NumberFormats {
   bool transposed_copies = true;
   bool fp8_activation_input = false;  ///< The MLP's activation function saves its input in FP8.
   bool master_weights = true;         ///< The optimizer updates 16-bit weights in fp32.
-  std::optional<StateDtype> gradients = {};  ///< empty: the stack's, or 16 bits without a master
-  std::optional<StateDtype> moments = {};    ///< empty: fp32, or 16 bits without a master
-  bool master_remainders = false;            ///< The master copy has only the lower 16 bits.
+  /// The dtype of the gradients. If unset, it is the training framework's default, or 16 bits
+  /// without master weights.
+  std::optional<StateDtype> gradients = {};
+  /// The dtype of the optimizer's moments. If unset, it is fp32, or 16 bits without master weights.
+  std::optional<StateDtype> moments = {};
+  bool master_remainders = false;  ///< The master copy has only the lower 16 bits.
 
   /// Returns the bytes of the master copy of a 16-bit weight.
   std::int64_t master_bytes() const { return !master_weights ? 0 : master_remainders ? 2 : 4; }

@@ -14,7 +14,7 @@ enum class ObjectiveKind : std::uint8_t { kNextToken, kDpo };
 enum class DpoReference : std::uint8_t {
   kCopy,         ///< A second, frozen copy of the model runs forward in every step.
   kAdaptersOff,  ///< The trained model runs forward once more, without its adapters.
-  kPrecomputed,  ///< They were computed before training.
+  kPrecomputed,  ///< The log-probabilities were computed before training.
 };
 
 struct Objective {

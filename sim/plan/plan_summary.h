@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Returns the settings besides the degrees and the microbatch: "ZeRO-1, recompute full". Stage 3
-/// is "FSDP", or "ZeRO-3" `under_deepspeed`.
+/// Returns a summary of the plan without its parallel sizes and microbatch size, such as "ZeRO-1,
+/// recompute full". ZeRO stage 3 is called "ZeRO-3" if `under_deepspeed` is set, and otherwise
+/// "FSDP".
 std::string plan_settings_text(const Plan& plan, bool under_deepspeed = false);
 
 /// Returns "TP 4, PP 8, DP 8, ZeRO-1", without the degrees that are 1.

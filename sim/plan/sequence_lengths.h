@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Batch sizes count samples, but with kPacked and kConcatenated sequences of seq_len tokens.
+/// How samples of unequal length form a microbatch. Batch sizes count samples, except with kPacked
+/// and kConcatenated, where they count sequences of seq_len tokens.
 enum class Batching : std::uint8_t {
   kPadded,        ///< Samples are padded to the longest of their microbatch.
   kPaddedToMax,   ///< Samples are padded to seq_len.
@@ -20,17 +21,18 @@ enum class Batching : std::uint8_t {
 /// What happens to a sample of more than seq_len tokens.
 enum class TooLong : std::uint8_t { kCut, kDrop, kSplit };
 
-/// A microbatch as programs compute it: micro_batch_size sequences of one length. A padding-free
-/// microbatch has the same work as that many sequences of its samples' mean length.
+/// The shape of a microbatch in the simulation: micro_batch_size sequences of equal length. A
+/// padding-free microbatch is represented by sequences of its samples' mean length, which take the
+/// same work.
 struct MicrobatchShape {
   std::int64_t seq_len = 0;
-  std::int64_t document = 0;  ///< LocalShape::document
+  std::int64_t document = 0;  ///< the length of a document under a document mask; 0: no such mask
 
   bool operator==(const MicrobatchShape&) const = default;
 };
 
-/// Holds what microbatches.cpp has derived from the lengths. A copy starts empty, since its owner
-/// may be changed.
+/// Caches the length distributions and sampled microbatches that microbatches.cpp computes. A copy
+/// starts empty, because the settings that were copied with it may then be modified.
 class LengthCache {
  public:
   struct Entries;
@@ -57,7 +59,8 @@ struct SequenceLengths {
   /// The size of the run, which decides how long its longest microbatch is. The reader of a
   /// scenario copies run.samples and run.epochs.
   double samples = 100'000, epochs = 1;
-  /// The tokens that a sample's images add to the length of its text. The reader sets them, too.
+  /// The tokens that a sample's images add to the length of its text. The scenario's reader sets
+  /// this from training.images.
   std::int64_t image_tokens = 0;
 
   /// Programs are lowered for the largest microbatch of the run, unless one of these two is set

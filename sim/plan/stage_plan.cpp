@@ -1,4 +1,5 @@
-// Layouts of layers over stages: Megatron-LM's string, and its options for uneven ends.
+// Assigns layers to pipeline stages, from Megatron-LM's layout string or from its options for
+// uneven first and last stages.
 #include "sim/plan/stage_plan.h"
 
 #include <numeric>
@@ -13,7 +14,7 @@ constexpr std::size_t kMaxLetters = 1'000'000;
 
 std::string spelled(std::int64_t number) { return std::to_string(number); }
 
-/// "Et*3|(tt|)*2L" -> "Ettt|tt|tt|L".
+/// Expands the repetitions in a pipeline layout: "Et*3|(tt|)*2L" becomes "Ettt|tt|tt|L".
 class Unroller {
  public:
   explicit Unroller(const std::string& text) : text_(text) {}
@@ -75,8 +76,8 @@ class Unroller {
   int depth_ = 0;
 };
 
-/// Layers of each pipeline rank by first_stage_layers and last_stage_layers, or with the ends of
-/// the model counted as layers. Megatron-LM: get_num_layers_to_build.
+/// Computes the layers of each pipeline rank from first_stage_layers and last_stage_layers, or with
+/// the embedding and the loss counted as layers. It follows Megatron-LM's get_num_layers_to_build.
 class UnevenEnds {
  public:
   UnevenEnds(const Model& model, const Plan& plan, Problem& why)

@@ -56,7 +56,8 @@ FlopsByMask reference_flops(const Model& model, const Training& training) {
                      static_cast<double>(training.global_batch_size));
 }
 
-/// Returns `training` with sequences of one length, in which a token has the same FLOPs.
+/// Returns `training` with its unequal lengths replaced by the one length that gives the same FLOPs
+/// per token.
 Training with_equal_lengths(Training training) {
   if (!has_lengths(training)) return training;
   training.seq_len = std::llround(sequence_content(training).attended);

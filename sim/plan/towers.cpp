@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns why the towers are not those of this model and plan, or nothing.
+/// Returns why plan.towers does not fit the model or the rest of the plan, or "" if it does.
 std::string why_not_towers(const Model& model, const Plan& plan) {
   if (plan.virtual_stages > 1) return "would share ranks with virtual_stages; set those to 1";
   const std::vector<Part>& parts = composition_of(model).parts;
@@ -61,7 +61,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
     return refuse(std::move(wrong));
   const std::vector<Tower>& towers = plan.stages->towers;
   std::vector<PartLayers> stages;
-  std::int64_t placed = 0;  // counts pieces, of which the embedding and the head are two
+  // The number of subgraphs assigned so far; the embedding and the head count as one each.
+  std::int64_t placed = 0;
   for (const Part& part : composition_of(model).parts) {
     const auto tower = std::ranges::find(towers, part.name, &Tower::part);
     if (tower == towers.end()) continue;
@@ -76,7 +77,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
       return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
                     " stages, but it can be split into " + std::to_string(pieces) +
                     " at most; give it fewer");
-    // The ends of a tower are small pieces, so that its first and last stages take what is left.
+    // A tower's first and last subgraphs are small, so the remainder of the division goes to its
+    // first and last stages.
     const std::int64_t left = pieces % tower->stages;
     for (std::int64_t i = 0; i < tower->stages; ++i) {
       const bool takes_more = i < (left + 1) / 2 || i >= tower->stages - left / 2;

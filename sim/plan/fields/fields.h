@@ -20,20 +20,23 @@ inline constexpr std::string_view kStageBalances[] = {"uniform", "ends_minus_one
 /// The results that a plan search caches. A plan field's row lists those that depend on it, and
 /// plan_key() makes the caches' keys from the rows.
 enum PlanEffect : std::uint8_t {
-  kNoCachedResult = 0,  ///< or one whose key has a value that is derived from the field
-  kLayerPasses = 1,     ///< the ops of a layer's forward and backward pass
+  /// No cached result depends on the field, or its cache key already contains a value derived from
+  /// the field.
+  kNoCachedResult = 0,
+  kLayerPasses = 1,  ///< the ops of a layer's forward and backward pass
   kOptimizerStep = 2,
   kStageMessages = 4,  ///< the tensors that pipeline stages exchange
   kRankGroups = 8,
   kEveryResult = 15,
 };
 using PlanKey = std::vector<std::int64_t>;
-/// Returns the values of the fields that have `effect`, followed by `derived`.
+/// Returns the cache key of `plan` for the result `effect`: the values of the fields on which that
+/// result depends, followed by `derived`.
 PlanKey plan_key(const Plan& plan, PlanEffect effect,
                  std::initializer_list<std::int64_t> derived = {});
 
-/// The effects of a trait. A switch may also be set at the top level of a stack, and adds no
-/// uncertainty there.
+/// The FieldSpec::effects bit that marks a trait as a framework option. Such a trait may also be
+/// set at the top level of a stack file, where it adds no uncertainty to the prediction.
 inline constexpr unsigned kStackSwitch = 1;
 
 FieldTable<Plan> plan_fields();

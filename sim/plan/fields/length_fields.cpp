@@ -13,7 +13,7 @@ constexpr FieldRow<SequenceLengths> kLogNormalFields[] = {
     field<&SequenceLengths::seed>("seed", "Seed of the lengths").range(0, 1e12),
 };
 
-/// Reports the first mistake only, since a list can be long.
+/// Parses a JSON list of sample lengths. Reports only the first error, since a list can be long.
 std::vector<std::int64_t> read_length_list(const JsonValue& value, Problems& problems) {
   const std::vector<JsonValue> elements = value.elements();
   if (elements.empty() || elements.size() > kMaxListedLengths) {

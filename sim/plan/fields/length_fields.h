@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// A longer list would not fit into a scenario file, into which files of lengths are inlined.
+/// The maximum number of listed sample lengths. Files of lengths are inlined into scenario files,
+/// which could not hold a longer list.
 inline constexpr std::size_t kMaxListedLengths = 1'000'000;
 inline constexpr std::int64_t kLongestSample = 100'000'000;
 
@@ -14,8 +15,8 @@ inline constexpr std::string_view kBatchings[] = {"padded", "padded_to_max", "pa
                                                   "packed", "concatenated"};
 inline constexpr std::string_view kTooLongs[] = {"cut", "drop", "split"};
 
-/// Reads a distribution or a list into `training`. Text is the path of a file, which the reader of
-/// the scenario opens; until then the samples have one token.
+/// Reads a distribution or a list of sample lengths into `training`. A string is the path of a file
+/// that the scenario's reader loads later; until then, a length of one token is the placeholder.
 void read_lengths(const JsonValue& value, Problems& problems, Training& training);
 /// Returns the JSON value of training.lengths, or "" if there are none.
 std::string lengths_json(const Training& training);

@@ -24,7 +24,7 @@ constexpr std::string_view kTensorOverlaps[] = {
     name_of(TensorOverlap::kNone), name_of(TensorOverlap::kBulk),
     name_of(TensorOverlap::kPipelined), name_of(TensorOverlap::kRing)};
 
-/// Products of three such sizes stay within 63 bits.
+/// The upper limit of a parallel size, chosen so that a product of three sizes fits in 63 bits.
 constexpr double kMaxDegree = 1e6;
 
 template <auto... kPath>

@@ -28,7 +28,8 @@ void check_gossip(Fields& fields, const BetweenSites& rule) {
 }
 
 void check_means(Fields& fields, const BetweenSites& rule) {
-  // Each step that a fragment travels beside is simulated by itself.
+  // Limits the number of training steps that a delayed exchange may overlap, because each of those
+  // steps is simulated separately.
   constexpr std::int64_t kMaxStepsBeside = 1000;
   const bool has_outer_step = rule.exchange == BetweenSites::Exchange::kWeightChanges;
   const std::int64_t most = std::min(rule.period, kMaxStepsBeside) / rule.fragments;

@@ -37,7 +37,8 @@ bool has_bf16_weights(const Training& training) {
   return training.precision == Dtype::kBf16 || has_low_precision(training);
 }
 
-/// The index of a format in kIntegerFormats is a quarter of its bits.
+/// Declares a field that names an integer format and is stored as a number of bits. A format's
+/// index in kIntegerFormats is its bits divided by 4.
 template <auto kBits>
 constexpr FieldRow<Training> integer_format(std::string_view key, std::string_view description) {
   return text_field<Training>(
@@ -76,7 +77,8 @@ void check_fake_quantization(Fields& fields, Training& training) {
                   "one of them to \"int4\" or \"int8\"");
 }
 
-/// Text is the path of a file, which the reader of the scenario opens.
+/// Reads training.expert_load. A string is the path of a file, which the scenario's reader loads
+/// later.
 void read_load(const JsonValue& value, Problems& problems, Training& training) {
   if (!value.is_string())
     training.expert_load = std::make_shared<const ExpertLoad>(read_expert_load(value, problems));
@@ -201,7 +203,9 @@ constexpr FieldRow<Training> kTrainingFields[] = {
     kDpoBetaField,
 };
 
-/// A teacher on disk has a positive top_k, which its own row then reads.
+/// Returns the index of the teacher's placement: 0 on the student's ranks, 1 on dedicated ranks,
+/// and 2 for logits stored on disk. The last is represented by a positive top_k, whose value is
+/// read by the top_k field.
 FieldValue place_of(const Teacher& teacher) {
   return std::int64_t{teacher.runs() ? (teacher.own_ranks ? 1 : 0) : 2};
 }

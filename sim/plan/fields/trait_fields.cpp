@@ -1,4 +1,4 @@
-// The "traits" of a stack.
+// Declares the JSON fields of a stack's "traits", which describe how the training software behaves.
 #include "sim/plan/adapters.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
@@ -208,19 +208,23 @@ FieldTable<Traits> trait_fields() { return kTraitFields; }
 
 Traits traits_for(const Training& training, Traits traits) {
   if (training.loss) traits.fused_loss = training.loss != Loss::kPlain;
-  // Document masks need FlashAttention's variable-length kernel, which also takes all windows.
+  // Document masks require FlashAttention's variable-length kernel. That kernel also handles all
+  // attention windows of a vision tower in one call, so there is no loop over windows.
   if (has_lengths(training) && training.lengths->masks_documents())
     traits.tower_window_loop = false;
   const NumberFormats& formats = training.formats;
   if (training.adapters) {
-    // The adapters are the trained weights, so the traits of weights describe them.
+    // With LoRA, the adapters are the trained weights, so the framework's dtype settings for
+    // weights apply to them.
     if (!traits.fp32_adapters) traits.fp32_adapters = traits.fp32_weights;
     const std::optional<StateDtype>& dtype = training.adapters->dtype;
-    // All trained weights have one dtype, which is that of the large modules where there are any.
+    // All trained weights are modeled with one dtype. If whole modules are trained along with the
+    // adapters, their dtype is used, because they are much larger.
     const bool follows_model = !training.adapters->also_trained.empty() && !formats.master_weights;
     const bool in_fp32 =
         dtype ? dtype == StateDtype::kFp32 : *traits.fp32_adapters && !follows_model;
-    // Only the casts of fp32 adapters also cast frozen fp32 weights, which are far larger.
+    // The casts of frozen fp32 weights are modeled only together with fp32 adapters. The frozen
+    // weights are far larger, so the adapters count as fp32 whenever those casts are needed.
     const bool casts_frozen = training.adapters->upcast_frozen && traits.fp32_weights;
     traits.fp32_weights = (in_fp32 || casts_frozen) && formats.gradients != StateDtype::kBf16;
     if (traits.fp32_weights) {
@@ -231,7 +235,7 @@ Traits traits_for(const Training& training, Traits traits) {
   if (!formats.gradients && formats.master_weights) return traits;
   const bool in_fp32 = formats.gradients == StateDtype::kFp32;
   traits.fp32_gradients = traits.fp32_grad_reduce = in_fp32;
-  // The gradients of fp32 weights are in fp32.
+  // fp32 weights imply fp32 gradients, so 16-bit gradients rule them out.
   traits.fp32_weights &= in_fp32 && formats.master_weights;
   traits.fp32_accumulation_copy &= in_fp32;
   return traits;

@@ -13,7 +13,8 @@ using exclusions::Exclusion;
 using exclusions::Feature;
 using exclusions::Usage;
 
-/// Returns "= 8" for the field of a feature, or "" if that is an object.
+/// Returns the value of the field that enables `feature` for an error message, as in "= 8", or ""
+/// if the field is an object.
 std::string value_of_feature(const Feature& feature, const Usage& u) {
   if (feature.path.starts_with("plan."))
     return assignment_text(plan_fields(), u.plan, feature.path);

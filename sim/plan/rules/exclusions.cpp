@@ -14,7 +14,8 @@
 namespace stepcast::exclusions {
 namespace {
 
-/// Returns whether it holds for some type of layer, whose sequences have so many tokens.
+/// Returns whether `holds(layer, tokens)` is true for any layer type of the model, where `tokens`
+/// is the sequence length in that layer.
 template <typename Holds>
 bool any_layer(const Usage& u, Holds holds) {
   return std::ranges::any_of(layer_types(u.model), [&](const LayerType& layer) {
@@ -22,7 +23,8 @@ bool any_layer(const Usage& u, Holds holds) {
   });
 }
 
-/// Sharded gradients accumulate in the type in which they were reduced.
+/// Returns whether gradients accumulate in 16 bits. Sharded gradients accumulate in the dtype in
+/// which they were reduced.
 bool has_half_gradients(const Usage& u) {
   const Traits& traits = u.traits;
   const bool shards = u.plan.zero_stage > 1 && u.plan.sharers() > 1;

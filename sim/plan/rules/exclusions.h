@@ -24,9 +24,11 @@ struct Usage {
 
 struct Feature {
   std::string_view name;
-  std::string_view path;  ///< of the field that turns it on
+  std::string_view path;  ///< the JSON path of the field that enables the feature
   bool (*is_used)(const Usage&);
-  const Feature* implies = nullptr;  ///< The matrix shows its exclusions, too.
+  /// A feature that this one implies. The support matrix applies its exclusions to this feature
+  /// too.
+  const Feature* implies = nullptr;
 };
 
 enum class Verdict : std::uint8_t {

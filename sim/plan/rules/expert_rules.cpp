@@ -71,7 +71,7 @@ class ExpertCheck {
                     divisors_text(std::gcd(stage / grid_.tensor_ranks, experts), ranks));
   }
 
-  /// Every shard group holds all experts.
+  /// Checks that each HSDP shard group can hold a complete set of experts.
   void check_shard_group() {
     const std::int64_t group = plan_.replicas.shard_group, all = grid_.ranks * grid_.tensor_ranks;
     if (group * plan_.tp % all == 0) return;
@@ -102,7 +102,8 @@ class ExpertCheck {
           "= " + whole_text(grid_.tensor_ranks) +
               " is not supported for experts with biases, since each rank would add the bias "
               "again; set etp to 1");
-    // Megatron-LM asks for it, too: each rank routes its own tokens.
+    // MoE with tensor parallelism requires sequence parallelism, as in Megatron-LM, because each
+    // rank routes its own tokens.
     if (plan_.tp > 1 && !plan_.sequence_parallel)
       add("sequence_parallel", "must be true for an MoE model with tp = " + whole_text(plan_.tp) +
                                    ": each rank routes its own tokens");
@@ -131,7 +132,8 @@ class ExpertCheck {
       add("shared_expert_overlap", "requires expert parallelism, but ep = 1; remove it");
   }
 
-  /// Passes of two microbatches take turns: a schedule must have pairs of them.
+  /// Checks ep_overlap, which interleaves the passes of two microbatches and therefore needs a
+  /// schedule that pairs forward and backward passes.
   void check_overlap() {
     if (!plan_.experts.overlap) return;
     const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };

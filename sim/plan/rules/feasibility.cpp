@@ -33,7 +33,8 @@ bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
   return recipe != ScaleRecipe::kNvfp4 || gpu.block_scaling;
 }
 
-/// One method for each subject; all of them run, so that the user sees every reason at once.
+/// Checks a plan against the model and the cluster, with one method for each group of rules. All
+/// methods run, so that the user sees every problem at once.
 class PlanCheck {
  public:
   PlanCheck(const Model& model, const Plan& plan, const Training& training,
@@ -128,14 +129,15 @@ class PlanCheck {
     return "; change one of them";
   }
 
-  /// tp splits `value` of the model evenly, or that is a problem.
+  /// Records a problem unless tp divides `value`, the model dimension called `name`.
   void check_tp_divides(const char* name, std::int64_t value) {
     if (value % plan_.tp != 0)
       add("plan.tp", "= " + text(plan_.tp) + " must divide " + name + " = " + text(value) + " (" +
                          divisors_text(value, plan_.tp) + ")");
   }
 
-  /// The first kind of layer that tp does not split evenly tells why.
+  /// Checks that tp divides the dimensions of each layer type. Only the first type that fails is
+  /// reported.
   void check_tensor_parallel() {
     const std::size_t before = problems_.size();
     for (const LayerType& layer : layers_)
@@ -178,7 +180,7 @@ class PlanCheck {
                          " or be a multiple of it; change one of them");
   }
 
-  /// It is cut as its student.
+  /// Checks the distillation teacher, which is partitioned with the student's parallel sizes.
   void check_teacher() {
     for (Problem& problem : stepcast::check_teacher(model_, plan_, training_))
       problems_.push_back(std::move(problem));
@@ -207,7 +209,8 @@ class PlanCheck {
 
   void check_sequence_parallel() {
     if (counts_samples(model_)) return;
-    // With tp = 1 there is nothing to split, and Megatron-LM turns it off as well.
+    // Sequence parallelism splits each sequence over the tp ranks. It is accepted with tp = 1,
+    // where it has no effect, as in Megatron-LM.
     if (plan_.sequence_parallel && training_.seq_len % (plan_.tp * plan_.cp) != 0 && plan_.cp > 1)
       add("plan.tp", "* cp = " + text(plan_.tp * plan_.cp) +
                          " must divide seq_len = " + text(training_.seq_len) +
@@ -218,7 +221,8 @@ class PlanCheck {
                          "); or turn sequence_parallel off");
   }
 
-  /// Each rank has two pieces of every sequence, so that causal attention is the same work for all.
+  /// Checks context parallelism. Each rank gets two chunks of every sequence, to balance the work
+  /// of causal attention.
   void check_context_parallel() {
     if (plan_.cp == 1) return;
     const std::string cp = "= " + text(plan_.cp);
@@ -231,7 +235,8 @@ class PlanCheck {
     check_context_exchange();
   }
 
-  /// Tokens attend within their chunk only, so a sequence is computed as several.
+  /// Checks that the chunk size of chunked attention divides the sequence length. Tokens attend
+  /// only within their chunk, so each chunk is computed as a separate sequence.
   void check_attention_chunks() {
     for (const LayerType& layer : layers_)
       if (const std::int64_t tokens = layer.tokens.of(training_.seq_len), chunk = layer.kind.chunk;
@@ -271,7 +276,8 @@ class PlanCheck {
     check_shares_heads("plan.cp_heads", heads, "a smaller cp_heads, or cp_exchange \"ring\"");
   }
 
-  /// Each of `ranks` ranks gets whole heads: of queries, and of keys, which may be repeated.
+  /// Checks that the attention heads can be divided among `ranks` ranks. Query heads must divide
+  /// evenly, whereas KV heads may also be replicated.
   void check_shares_heads(const char* field, std::int64_t ranks, const std::string& way_out) {
     for (const LayerType& type : layers_) {
       if (!type.splits_context || type.kind.used_mixer() != Mixer::kAttention) continue;
@@ -339,7 +345,7 @@ class PlanCheck {
     return names.empty() ? "another device" : names;
   }
 
-  /// A plan that passes has no tensor of more than 2^56 elements, so that sizes in bytes are safe.
+  /// Checks that no tensor has more than 2^56 elements, so that sizes in bytes cannot overflow.
   void check_sizes() {
     const double most = 0x1p56;
     const double tokens =
@@ -351,12 +357,13 @@ class PlanCheck {
       widest = std::max({widest, 3 * layer.num_heads * layer.head_dim, 2 * layer.ffn_hidden_size});
       const DeltaRule& rule = layer.delta_rule;
       const Mamba2& mamba = layer.mamba;
-      // The states of all chunks of a scan exist at once.
+      // Include the states of recurrent layers, whose chunked scan stores the states of all chunks
+      // at once.
       widest = std::max({widest, 6 * rule.value_heads * rule.key_head_dim * rule.value_head_dim,
                          5 * mamba.heads * mamba.head_dim * mamba.state_dim,
                          layer.indexer.heads * layer.indexer.head_dim,
                          layer.experts.count * layer.experts.latent_size});
-      if (layer.experts.are_used())  // with room for as many tokens in each
+      if (layer.experts.are_used())  // In the worst case, every expert has a buffer for all tokens.
         widest =
             std::max(widest, layer.experts.count *
                                  std::max(layer.hidden_size, 2 * layer.experts.ffn_hidden_size));

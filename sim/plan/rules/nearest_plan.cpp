@@ -16,7 +16,8 @@ namespace stepcast {
 namespace {
 
 constexpr std::int64_t kMaxStages = 1024;
-/// Each costs a lowering: some milliseconds.
+/// The maximum number of candidates whose memory is checked. Each check lowers the plan, which
+/// takes a few milliseconds.
 constexpr int kMaxMemoryChecks = 60;
 
 /// How far a plan is from another; smaller is nearer. The degrees break ties, so that the order in
@@ -37,7 +38,8 @@ Distance distance(const Plan& from, const Plan& to) {
   number(from.pp, to.pp);
   // A far larger tp sends its traffic between nodes, which counts as a second change.
   if (to.tp > 2 * from.tp) ++changed;
-  // If the other degrees do not divide the GPUs, no dp was right, so there is none to stay near.
+  // A change of dp counts only if the requested tp * pp * cp divides the number of GPUs. Otherwise
+  // no dp was valid, and the requested one is not worth preserving.
   if (to.world_size() % std::max<std::int64_t>(from.tp * from.pp * from.cp, 1) == 0)
     number(from.dp, to.dp);
   number(from.cp, to.cp);
@@ -52,8 +54,8 @@ Distance distance(const Plan& from, const Plan& to) {
   return {changed, relative, to.tp, to.pp, to.virtual_stages, to.micro_batch_size};
 }
 
-/// A plan that needs at least the memory of `other`: shards are no smaller, and no fewer sequences
-/// are on their way.
+/// Returns whether `plan` needs at least as much memory as `other`, because its shards are no
+/// smaller and it has at least as many sequences in flight.
 bool needs_no_less(const Plan& plan, const Plan& other) {
   return plan.tp <= other.tp && plan.pp <= other.pp && plan.dp <= other.dp &&
          plan.virtual_stages >= other.virtual_stages &&
@@ -87,7 +89,8 @@ class Search {
   }
 
  private:
-  /// tp, pp and dp that the divisibility rules leave; the other fields as wanted.
+  /// Returns a plan for each combination of tp, pp and dp that the divisibility rules allow. The
+  /// other fields are taken from the requested plan.
   std::vector<Plan> all_grids() const {
     std::vector<Plan> grids;
     Plan plan = wanted_;
@@ -110,7 +113,7 @@ class Search {
     return grids;
   }
 
-  /// Ranks for each sequence: as wanted, or one.
+  /// Returns the context-parallel sizes to try: the requested one, and 1.
   std::vector<std::int64_t> shares() const {
     if (wanted_.cp <= 1) return {1};
     return {wanted_.cp, 1};
@@ -124,7 +127,8 @@ class Search {
     return counts;
   }
 
-  /// What the plan says of its stages may hold for these alone.
+  /// Adds the candidates with the parallel sizes of `grid`. An explicit layer layout or schedule
+  /// file may fit only the requested number of stages, so variants without it are added too.
   void add_variants(const Plan& grid) {
     add_chunks_and_batches(grid);
     if (!grid.stages) return;
@@ -184,13 +188,14 @@ class Search {
   const Traits& traits_;
   const std::vector<std::int64_t> replica_counts_ = divisors(training_.global_batch_size);
   const FitsInMemory& fits_;
-  std::vector<std::pair<Distance, Plan>> candidates_;  // of one number of GPUs
+  // All candidates use the same number of GPUs.
+  std::vector<std::pair<Distance, Plan>> candidates_;
   std::vector<Plan> too_large_;
   int asked_ = 0;
 };
 
-/// Would the plainest plan, one GPU and one sequence at a time, be refused for what is not the
-/// plan's?
+/// Returns whether the scenario has a problem that no plan can solve. It checks the simplest plan,
+/// with one GPU and a microbatch size of 1, and looks for errors outside the plan.
 bool wrong_without_plan(const Model& model, const Training& training, const Topology& topology,
                         const Traits& traits) {
   for (const Problem& problem : check_plan(model, Plan{}, training, topology, 1, traits))

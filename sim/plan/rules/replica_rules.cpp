@@ -36,7 +36,7 @@ class ReplicaCheck {
       return add("shard_group",
                  is + " has nothing to shard with zero_stage = 0; use 1, 2 or 3, or leave it out");
     std::string possible = divisors_text(copies, group);
-    if (possible.starts_with("1, ")) possible.erase(0, 3);  // which is no group
+    if (possible.starts_with("1, ")) possible.erase(0, 3);  // Do not suggest a group of one rank.
     if (copies % group != 0)
       return add("shard_group",
                  is + " must divide " + ranks_text() + " (" + possible + "); or leave it out");
@@ -90,7 +90,7 @@ class ReplicaCheck {
     needs_gathers("reshard_after_backward", replicas_.reshard_after_backward.value_or(true));
     needs_gathers("quantized_weights", !replicas_.quantized_weights);
     if (needs_gathers("secondary_group", replicas_.secondary_group == 0)) check_second_copy();
-    // Backward passes would have to follow their forward passes at once.
+    // Weights can stay gathered after the forward pass only if the backward pass follows directly.
     const bool alternates = is_plain_accumulation(plan_);
     const std::string way_out =
         "= false needs each backward pass to follow its forward pass, as with pp = 1 and "
@@ -102,7 +102,8 @@ class ReplicaCheck {
       add("reshard_root", way_out);
   }
 
-  /// Neighbours within the ranks that share out the first copy.
+  /// Checks secondary_group (ZeRO++): the neighboring ranks that shard the secondary copy of the
+  /// weights must be a proper subgroup of those that shard the primary copy.
   void check_second_copy() {
     const std::int64_t group = replicas_.secondary_group, sharers = plan_.sharers();
     const std::string is = "= " + std::to_string(group) + " ";

@@ -61,7 +61,8 @@ class ScheduleCheck {
                                     : "* virtual_stages = " + digits(plan_.pp) + " * " +
                                           digits(plan_.virtual_stages) + " = " + digits(chunks);
     const std::string layers = "num_layers = " + digits(model_.num_layers);
-    // Where the ends hold a layer less, they may hold none.
+    // With ends_minus_one, the first and last stages have one layer fewer than the others, so they
+    // may have no layers at all.
     const bool bare_ends = traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
                            (model_.num_layers + 2) % chunks == 0;
     if (model_.num_layers < chunks && !bare_ends)
@@ -78,7 +79,8 @@ class ScheduleCheck {
                         "use \"balanced\"");
   }
 
-  /// Whether the parts of the model lie in a V.
+  /// Returns whether the virtual stages are placed in a V: from the first rank to the last, and
+  /// back.
   bool turns_back() const {
     return plan_.stages->schedule ? plan_.stages->schedule->turns_back
                                   : schedule_properties(plan_.schedule).place == there_and_back;
@@ -108,7 +110,7 @@ class ScheduleCheck {
     check_groups(rule);
   }
 
-  /// Of more than one chunk.
+  /// Checks the rules for a plan with more than one virtual stage per rank.
   void check_chunks(const Schedule& rule) {
     const std::string chunks = "= " + digits(plan_.virtual_stages);
     if (plan_.pp == 1)
@@ -127,13 +129,16 @@ class ScheduleCheck {
               "; change one of them, or use virtual_stages = 1");
   }
 
-  /// Microbatches of `interleaved` that go through a chunk together; 0: Megatron-LM's until 2024.
+  /// Returns the number of microbatches that pass through a virtual stage together in the
+  /// interleaved schedule. 0 selects Megatron-LM's behavior until 2024, which requires full groups
+  /// of pp.
   std::int64_t group_size() const {
     const std::int64_t own = plan_.stages ? plan_.stages->microbatch_group_size : 0;
     return own > 0 || !traits_.interleaves_groups ? own : plan_.pp;
   }
 
-  /// A group of fewer than pp microbatches would leave stages without work between two chunks.
+  /// Checks the microbatch groups of an interleaved schedule. A group of fewer than pp microbatches
+  /// would leave stages idle between two chunks.
   void check_groups(const Schedule& rule) {
     const bool said = plan_.stages && plan_.stages->microbatch_group_size > 0;
     if (said && !rule.groups_microbatches)

@@ -20,7 +20,8 @@ void check_torus(std::int64_t sites, std::vector<Problem>& problems) {
                   std::to_string((side - 1) * (side - 1)) + " or " + std::to_string(side * side)});
 }
 
-/// All sites hear of each other if, and only if, no divisor of their number divides all distances.
+/// Checks the peer offsets of a custom gossip graph. The graph is connected if and only if the
+/// greatest common divisor of the offsets and the number of sites is 1.
 void check_distances(const Plan& plan, std::vector<Problem>& problems) {
   const auto add = [&](std::string message) {
     problems.push_back({.path = "plan.between_sites.graph", .message = std::move(message)});

@@ -77,7 +77,8 @@ class TaskCheck {
     }
   }
 
-  /// Throughput is counted by the shares, so that `count` microbatches or sites have to meet them.
+  /// Returns why `count` microbatches or sites cannot be divided among the tasks in their requested
+  /// proportions, or "" if they can. The reported throughput assumes those proportions.
   std::string why_shares_are_missed(std::int64_t count) const {
     std::vector<double> shares(tasks_.size());
     for (std::int64_t i = 0; i < count; ++i)

@@ -7,12 +7,13 @@
 namespace stepcast {
 namespace {
 
-/// The eight steps of DualPipe for a stage that has `before` stages before it on the way of chunk 0
-/// and `behind` stages to the turn. Each chunk has `microbatches` of them.
+/// Generates the eight phases of DualPipe for one stage. Along the direction of chunk 0, `before`
+/// stages precede this one, and `behind` stages follow it until chunk 1 begins. Each chunk
+/// processes `microbatches` microbatches.
 std::vector<Action> eight_steps(std::uint32_t before, std::uint32_t behind,
                                 std::uint32_t microbatches, PassList list) {
   using enum Pass;
-  std::deque<std::uint32_t> waiting;  // chunks whose weight gradients are to be made
+  std::deque<std::uint32_t> waiting;  // the chunks whose weight gradients are deferred
   const auto repeat = [](std::uint32_t times, auto step) {
     for (std::uint32_t i = 0; i < times; ++i) step(i);
   };
@@ -44,7 +45,8 @@ std::vector<Action> eight_steps(std::uint32_t before, std::uint32_t behind,
   });
   repeat(microbatches - 2 * behind - before - 1, [&](std::uint32_t i) {
     if (i == 0 && behind == 0) {
-      // At the turn the first two would only wait for each other.
+      // On the stage where chunk 0 ends, the first forward and backward passes are not paired,
+      // because each would only delay the other.
       list.add(kForward, 0);
       whole(1);
     } else {

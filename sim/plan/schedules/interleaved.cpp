@@ -7,8 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// The k-th pass of one direction: groups of microbatches go through chunk after chunk, backward
-/// from the last chunk to the first. The last group may be smaller.
+/// Returns the stage's k-th forward or k-th backward pass. Each group of microbatches passes
+/// through the chunks in turn, in reverse order for backward passes. The last group may be smaller.
 Action nth(const StagePosition& at, std::uint32_t group, Pass pass, std::uint32_t k) {
   const std::uint32_t first = k / (group * at.chunks) * group;
   const std::uint32_t size = std::min(group, at.microbatches - first),
@@ -19,9 +19,9 @@ Action nth(const StagePosition& at, std::uint32_t group, Pass pass, std::uint32_
           .microbatch = first + place % size};
 }
 
-/// Forward passes before the first backward one. Megatron-LM until 2024 runs all of them first
-/// where there is one group. Pairs need one more, so that both of their passes have what they need
-/// (combined_1f1b.py).
+/// Returns the number of forward passes before the first backward pass. If there is only one group
+/// of microbatches, Megatron-LM until 2024 runs all forward passes first. Paired passes need one
+/// more warm-up pass, so that the inputs of both are ready (Megatron-LM's combined_1f1b.py).
 std::uint32_t warm_up_passes(const StagePosition& at, std::uint32_t group) {
   const std::uint32_t total = at.microbatches * at.chunks;
   if (at.group == 0 && at.microbatches == at.stages) return total;
@@ -48,8 +48,9 @@ std::vector<Action> interleaved(const StagePosition& at) {
   while (backward < total) {
     if (forward < total) {
       actions.push_back(nth(at, group, Pass::kForward, forward++));
-      // One exchange in all four directions after both passes. With one after each, every stage of
-      // the ring could wait for its send while the receive on the other side comes one pass later.
+      // Batch the sends and receives of the forward and the backward pass into one exchange after
+      // both. Separate exchanges could deadlock: every stage might block on a send whose receive is
+      // posted one pass later.
       actions.back().exchanges_with_next = true;
       actions.back().one_with_next = at.in_pairs;
     }

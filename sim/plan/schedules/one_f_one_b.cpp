@@ -5,7 +5,8 @@
 namespace stepcast {
 
 std::vector<Action> one_f_one_b(const StagePosition& at) {
-  // The two passes of a pair wait for each other's messages: twice as many are on their way then.
+  // The warm-up has one forward pass per later stage. Paired passes wait for the messages of both
+  // passes, which doubles the number of microbatches in flight.
   const std::uint32_t behind = at.stages - at.stage - 1;
   const std::uint32_t warm_up = std::min(at.in_pairs ? 2 * behind + 1 : behind, at.microbatches);
   std::vector<Action> actions;

@@ -7,7 +7,8 @@ namespace stepcast {
 std::vector<Action> zb_v(const StagePosition& at) {
   using enum Pass;
   const std::uint32_t before = at.stage, behind = at.stages - at.stage;
-  // With few microbatches the order is that of as many as fill the V, without those there are not.
+  // Filling the V takes 2 * stages - 1 microbatches. With fewer, generate the order for that many;
+  // PassList drops the passes of the microbatches that do not exist.
   const std::uint32_t count = std::max(at.microbatches, 2 * at.stages - 1);
   PassList list(at.microbatches);
   for (std::uint32_t i = 0; i < 2 * behind - 1; ++i) list.add(kForward, 0);
