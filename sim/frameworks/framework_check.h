@@ -64,7 +64,7 @@ inline BaseWeights base_weights_of(const Training& training) {
 /// Returns the text model of a model that is trained on images, and otherwise `model`.
 const Model& text_model_of(const Model& model);
 
-/// Returns `scenario` with text_model_of() its model.
+/// Returns `scenario` with its model replaced by text_model_of(scenario.model).
 Scenario with_text_model(Scenario scenario);
 
 /// Returns one entry for each layer of `model`. Its `experts` is true only in an MoE layer, and a

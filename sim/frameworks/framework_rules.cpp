@@ -30,12 +30,12 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
 
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan) {
-  // The plans of a vision-language model are those of its text model, if they do not split it.
+  // Without model parallelism, a vision-language model can run the same plans as its text model.
   if (composition_of(scenario.model).text_model && is_data_parallel_only(framework))
     return reasons_not_to_run(framework, with_text_model(scenario), plan);
   std::vector<Problem> problems = check_framework(framework, scenario, plan);
   std::erase_if(problems, [&](const Problem& problem) {
-    // TRL and axolotl add this to the Trainer.
+    // The Trainer itself has no activation offloading, but TRL and axolotl add it, so allow it.
     if (framework == Framework::kAccelerate && problem.path == "plan.offload_activations")
       return true;
     // Accelerate has ring attention with FSDP2, and Ulysses with DeepSpeed.

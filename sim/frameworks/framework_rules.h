@@ -1,5 +1,5 @@
-// The plans that each training framework can run. `check`, `search` and `export` all ask here, so a
-// plan that a search recommends can be exported.
+// Checks which plans each training framework can run. `check`, `search` and `export` all use these
+// rules, so a plan that a search recommends can be exported.
 #pragma once
 
 #include <vector>

@@ -21,7 +21,7 @@ std::string titan_schedules_text() {
   return text;
 }
 
-/// What all flavors of one model name have in common.
+/// The properties that all sizes ("flavors") of one torchtitan model family share.
 struct TitanFamily {
   std::string_view name;
   std::int64_t vocab_size = 0, head_dim = 0;
@@ -48,7 +48,7 @@ constexpr Experts kDeepseekExperts{.count = 256,
 struct TitanSizes {
   std::string_view name, flavor;
   std::int64_t num_layers = 0, hidden_size = 0, num_heads = 0, num_kv_heads = 0;
-  std::int64_t ffn_hidden_size = 0;  ///< of the dense layers; 0: it has none
+  std::int64_t ffn_hidden_size = 0;  ///< the MLP width of dense layers; 0 if there are none
   bool tied_embeddings = false;
   Experts experts = {};
 };
@@ -66,7 +66,8 @@ constexpr TitanSizes kTitanModels[] = {
     {"qwen3", "235B-A22B", 94, 4096, 64, 4, 0, false, {128, 8, 1536}},
     {"deepseek_v3", "671B", 61, 7168, 128, 128, 18'432, false, kDeepseekExperts}};
 
-/// The tokenizer of torchtitan's test data has fewer entries.
+/// The smallest vocabulary that can be exported. It must cover the tokenizer of torchtitan's test
+/// data.
 constexpr std::int64_t kLeastTitanVocabulary = 2048;
 
 const TitanFamily& family_named(std::string_view name) {
@@ -88,7 +89,8 @@ const TitanSizes* find_titan_flavor(const Model& model) {
   return nullptr;
 }
 
-/// Returns the family whose layers have the structure of those of `model`; empty: none has.
+/// Returns the torchtitan model family that has the layer structure of `model`, or "" if there is
+/// none.
 std::string_view titan_family_for(const Model& model, TitanVersion version) {
   const Experts& experts = model.experts;
   if (model.latent_attention.is_used())

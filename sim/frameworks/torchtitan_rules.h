@@ -24,11 +24,12 @@ inline constexpr std::string_view kCustomTitanFlavor = "stepcast";
 
 /// A model in torchtitan's terms.
 struct TitanModel {
-  std::string_view name;    ///< of the family: "llama3", "qwen3" or "deepseek_v3"
-  std::string_view flavor;  ///< of its sizes, or kCustomTitanFlavor
+  std::string_view name;    ///< the model family: "llama3", "qwen3" or "deepseek_v3"
+  std::string_view flavor;  ///< the model size, such as "8B", or kCustomTitanFlavor
 };
 
-/// Returns the model of `version` that has the layers of `model`, or nothing.
+/// Returns torchtitan's name and flavor for the architecture of `model`, or nothing if that
+/// `version` of torchtitan lacks the architecture.
 std::optional<TitanModel> find_titan_model(const Model& model, TitanVersion version);
 
 /// Returns the torchtitan version to export a scenario for: the release, unless the scenario uses a
