@@ -65,7 +65,8 @@ std::map<std::string, std::string> members_of_box(const Node& node, std::int64_t
   const auto part = [&](double whole, const char* unit) {
     return number_text(whole * share, 6) + unit;
   };
-  // GPUs that shared the uplink of a switch with absent GPUs now get more of it.
+  // If fewer GPUs share a PCIe switch than in the full server, each gets more of the switch's
+  // uplink.
   const std::int64_t gain = std::max<std::int64_t>(1, node.gpus_per_pcie_switch / per_switch);
   const double host_link = node.host_link.value() / 1e9 * static_cast<double>(gain);
   const std::string bridges = bridges_json(node, gpus);
@@ -159,7 +160,7 @@ ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Lib
     for (const auto& [key, value] : members_of_box(node, gpus))
       if (stated.member(key) && !key.starts_with("nic"))
         resized.changes.push_back("topology.node." + key + "=" + (value.empty() ? "null" : value));
-    // The GPUs keep their share of the NICs, which must divide them.
+    // Scale the number of NICs with the number of GPUs, and reduce it to a divisor of that number.
     if (node.nics > 0)
       resized.changes.push_back(
           "topology.node.nics=" +

@@ -20,8 +20,8 @@ std::vector<std::string> smaller_box_names(const std::string& file);
 std::optional<JsonDocument> find_smaller_box(const std::string& name, const Library& library);
 
 struct ResizedNodes {
-  std::vector<std::string> changes;  ///< overrides of a scenario with that topology
-  std::string assumption;            ///< may be empty
+  std::vector<std::string> changes;  ///< the overrides that resize a scenario's nodes
+  std::string assumption;  ///< the assumption to report to the user; empty if there is none
 };
 
 /// Gives each node of the topology `name` `gpus` GPUs, with their share of the host and the NICs. A

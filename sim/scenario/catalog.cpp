@@ -35,7 +35,8 @@ void describe_model(CatalogEntry& entry, const Library& library) {
 void describe_topology(CatalogEntry& entry, const Library& library) {
   const Topology topology = load_topology(entry.name, library);
   entry.description = topology.description;
-  // A smaller box is hidden already, and its file describes the larger one.
+  // Generate a description if the file has none, or if the entry is a smaller variant of a server
+  // (these are already marked hidden), whose file describes the full server.
   if (entry.hidden || entry.description.empty())
     entry.description = counted(topology.num_nodes, "node") + " of " +
                         std::to_string(topology.node.gpus) + " x " + topology.device.name;

@@ -12,7 +12,7 @@ struct CatalogEntry {
   std::string name;
   std::string description;
   std::string file;
-  bool hidden = false;  ///< Listings show it only on request, as they do the files of tests.
+  bool hidden = false;  ///< If true, listings show the entry only on request, as for test files.
 };
 
 /// Returns the library's files of one kind, by name. The description of an invalid file says so.

@@ -117,7 +117,8 @@ std::vector<std::string> telling_words(std::vector<std::string> words) {
   return words;
 }
 
-/// Returns "llama3.18b" for the telling words of "Meta-Llama-3.1-8B-Instruct" and "llama3.1-8b".
+/// Joins the significant words of a model's name. Both "Meta-Llama-3.1-8B-Instruct" and
+/// "llama3.1-8b" lead to "llama3.18b".
 std::string bare_name(NameWords words) {
   std::string bare;
   for (const std::string& word : words) bare += word;
@@ -135,14 +136,16 @@ std::map<std::string, std::string> models_by_bare_name(const Library& library) {
   return models;
 }
 
-/// Returns the model that the longest run of `words` names, if the others do not hint at sizes.
+/// Returns the model whose name matches the longest consecutive run of `words`, provided that the
+/// remaining words do not suggest a different size. Returns "" otherwise.
 std::string model_among(NameWords words, const std::map<std::string, std::string>& models) {
   constexpr std::size_t kMaxWords = 8;
   for (std::size_t count = std::min(words.size(), kMaxWords); count > 0; --count)
     for (std::size_t first = 0; first + count <= words.size(); ++first) {
       const NameWords run = words.subspan(first, count);
       const auto found = models.find(bare_name(run));
-      // A name without a size, such as DeepSeek-R1, also begins the names of other models.
+      // A partial match must include a size, because a name without one, such as DeepSeek-R1, is
+      // also a prefix of other models' names.
       if (found != models.end() &&
           (count == words.size() || std::ranges::any_of(run, is_size_word)) &&
           !hints_at_sizes(words.first(first)) && !hints_at_sizes(words.subspan(first + count)))
@@ -151,7 +154,8 @@ std::string model_among(NameWords words, const std::map<std::string, std::string
   return "";
 }
 
-/// The variables are those of huggingface_hub/constants.py.
+/// Returns the folder of the Hugging Face cache, from the environment variables that
+/// huggingface_hub/constants.py reads.
 std::filesystem::path hub_cache_folder() {
   constexpr std::pair<const char*, const char*> kRoots[] = {{"HF_HUB_CACHE", ""},
                                                             {"HUGGINGFACE_HUB_CACHE", ""},
@@ -190,7 +194,7 @@ ModelOfName shipped_model_for(const std::string& name, const Library& library) {
     const std::string model = model_among(words, models);
     if (!model.empty() && is_last && models.contains(bare_name(words)))
       return {model, name + " has the sizes of the shipped model " + model, true};
-    // A folder is named after a model only if it states the size.
+    // Accept a folder's name as that of a model only if it includes a size, such as "8b".
     if (!model.empty() && std::ranges::any_of(words, is_size_word))
       return {model, name + " is derived from the shipped model " + model +
                          " and has its sizes, as its name suggests; if not, pass its config.json "

@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// Empty when the profile times the device.
+/// Returns the error message for a profile that does not apply to `device`, or "" if it applies.
 std::string mismatch(const DeviceProfile& profile, const std::string& device) {
   if (serves(profile, device)) return "";
   return ": profile \"" + profile.name + "\" is for " + profile.device + ", but the nodes have " +
@@ -26,7 +26,8 @@ bool has_own_device_with_shipped_profile(const Cluster& cluster, const Library& 
              .contains(cluster.device_profile.name);
 }
 
-/// Of a rank that has nobody to talk to.
+/// Returns the network profile for a job with a single rank. Such a job does not communicate, so an
+/// ideal network is exact.
 NetworkProfile silent_network(const NetworkProfile& named) {
   NetworkProfile network = ideal_network_profile();
   network.name = named.name;
@@ -52,7 +53,9 @@ ClusterReader::ClusterReader(std::optional<JsonValue> topology, OwnProfiles own,
       cluster.network_profile = read_network_profile(*root, problems_);
 }
 
-/// What is neither text nor an object in a topology is reported by the topology's reader.
+/// Returns the profile that the scenario gives (`own`), or else the topology's member `key`. A
+/// member that is neither a string nor an object is ignored here, because the topology's reader
+/// reports it.
 std::optional<JsonValue> ClusterReader::named(std::string_view key,
                                               const std::optional<JsonValue>& own) const {
   if (own) return own;

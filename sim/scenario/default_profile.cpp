@@ -13,8 +13,9 @@ namespace {
 /// Returns the factor between two positive numbers, at least 1.
 double factor_between(double a, double b) { return std::max(a, b) / std::min(a, b); }
 
-/// A smaller value is more similar. What counts first is the types that the profile cannot time,
-/// then the generation, then the rates.
+/// Returns a sort key that is smaller the more `other` resembles `device`. It compares first the
+/// number of dtypes that `other` lacks, then the generation, and then peak FLOP/s and memory
+/// bandwidth.
 std::tuple<int, bool, double> distance(const Device& device, const Device& other) {
   int missing = 0;
   for (const Dtype dtype : {Dtype::kTf32, Dtype::kFp16, Dtype::kBf16, Dtype::kFp8, Dtype::kFp4})

@@ -67,7 +67,8 @@ std::optional<JsonDocument> find_desktop_of_cards(const std::string& name, const
 
 std::vector<std::string> nearest_geforce_cards(const std::string& name, const Library& library) {
   constexpr std::size_t kNearestCards = 3;
-  // A model number has the generation in its thousands and the class in its tens.
+  // A GeForce model number encodes the generation and the performance tier: 4090 is generation 4,
+  // tier 90.
   const int number = card_number(card_without_brand(name));
   if (number < 1000 || number % 100 < 50) return {};
   GpuCatalog cards = consumer_cards(library);

@@ -24,8 +24,8 @@ bool is_digits(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
 }
 
-/// Returns the number that `text` is, or 0. With a leading zero, it is the rest of an unknown
-/// model, as in "l40" + "48gb".
+/// Parses `text` as a positive integer, or returns 0. A leading zero is rejected, so that "l4048gb"
+/// (an L40 with 48 GB) is not read as "l4" and "048gb".
 std::int64_t whole_number(std::string_view text) {
   return is_digits(text) && text[0] != '0' && text.size() < 7 ? *number_of<std::int64_t>(text) : 0;
 }
@@ -82,7 +82,8 @@ std::vector<std::string> gpu_name_words(const std::string& text, const GpuCatalo
   return words;
 }
 
-/// Adds the meaning of `piece` to `name`, or returns false if it has none.
+/// Records `piece` in `name` if it is a model, form factor, memory size, count or known word.
+/// Returns false if it is none of these.
 bool read_piece(std::string_view piece, DescribedGpu& name, const GpuCatalog& catalog) {
   const std::size_t digits = std::min(piece.find_first_not_of("0123456789"), piece.size());
   const std::int64_t number = whole_number(piece.substr(0, digits));

@@ -15,7 +15,8 @@ struct DescribedGpu {
   std::vector<double> memory = {};  ///< each stated size in GB, of one GPU or of all
   std::int64_t count = 0;           ///< the 8 of "8x H100"; 0: not stated
   bool is_machine = false;          ///< The name is that of a server, such as "HGX H100".
-  bool is_other_product = false;    ///< It names a slice of a GPU, a derived model or two models.
+  /// The name means a fraction of a GPU, a derived model such as "4090 D", or two different models.
+  bool is_other_product = false;
   bool has_unknown_words = false;
   GpuCatalog variants = {};  ///< the devices that have `model` as an alias
 };

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the images of a sequence. A packed one has those of its mean number of samples.
+/// Returns the number of images in a sequence. For a packed sequence, this is the images per sample
+/// times the mean number of samples.
 std::int64_t images_of_sequence(const Training& training) {
   const std::int64_t count = training.images->count;
   if (!has_lengths(training) || length_distribution(training)->yield() == 0) return count;

@@ -77,7 +77,7 @@ class LengthsFile {
           split_at(std::string_view(text_).substr(begin, end - begin), " \t,;");
       begin = end + (text_.compare(end, 2, "\r\n") == 0 ? 2 : 1);
       ++line;
-      // pandas names the column of a series "0".
+      // Skip blank lines, comments, and the header "0" that pandas writes for an unnamed series.
       if (cells.empty() || cells[0].starts_with('#') ||
           (line == 1 && cells.size() == 1 && cells[0] == "0"))
         continue;

@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// By node: its first GPU; one more at the end.
+/// Returns the index of each node's first GPU, followed by the total number of GPUs.
 std::vector<std::int64_t> first_gpus(const Topology& topology) {
   std::vector<std::int64_t> first = {0};
   for (const NodeGroup& group : topology.all_groups())
@@ -20,7 +20,7 @@ std::vector<std::int64_t> first_gpus(const Topology& topology) {
   return first;
 }
 
-/// All of 0 to count - 1 (Fisher and Yates 1938).
+/// Returns a random permutation of 0 to count - 1 (Fisher and Yates 1938).
 std::vector<std::int64_t> shuffled(std::int64_t count, std::uint64_t seed) {
   std::vector<std::int64_t> nodes(static_cast<std::size_t>(count));
   std::iota(nodes.begin(), nodes.end(), 0);
@@ -61,7 +61,7 @@ std::int64_t gpus_used(std::int64_t gpus_per_node, const std::vector<std::int64_
   return gpus_per_node > 0 ? gpus_per_node : first[node + 1] - first[node];
 }
 
-/// No more nodes than the job fills or begins.
+/// Truncates the placement to the nodes that the job needs, including a partly used last node.
 void keep_needed(const JsonValue& value, const Topology& topology, std::int64_t num_gpus,
                  NodePlacement& placement, Problems& problems) {
   const std::vector<std::int64_t> first = first_gpus(topology);

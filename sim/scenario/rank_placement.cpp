@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// A job is spread evenly only if that leaves less than one GPU in so many idle. Nodes of eight
-/// GPUs are therefore filled, as schedulers do.
+/// A job is spread evenly over its nodes only if that leaves less than 1 / kIdleOneIn of their GPUs
+/// idle. Nodes of eight GPUs are therefore filled, as schedulers do.
 constexpr std::int64_t kIdleOneIn = 8;
 
 std::int64_t nodes_for(std::int64_t num_gpus, std::int64_t per_node) {
@@ -97,7 +97,8 @@ std::int64_t gpus_per_node(const Scenario& scenario, const Plan& plan) {
   const NodePlacement& placement = scenario.placement;
   const std::int64_t domain = topology.node.installed_gpus();
   if (placement.gpus_per_node > 0) return placement.gpus_per_node;
-  // A plan for another number of GPUs is rejected later, with its reasons.
+  // If the plan does not match the job's number of GPUs, use whole nodes; the plan check reports
+  // the error later.
   const double ranks =
       static_cast<double>(plan.tp * plan.cp) * static_cast<double>(plan.pp * plan.dp);
   const bool is_for_job =

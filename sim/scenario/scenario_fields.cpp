@@ -3,7 +3,7 @@
 namespace stepcast {
 namespace {
 
-/// ScenarioReader reads such a field.
+/// Declares a top-level field that ScenarioReader parses itself, rather than through this table.
 constexpr FieldRow<Scenario> section(std::string_view key, std::string_view description,
                                      unsigned effects = 0) {
   return declared_field<Scenario>(key, description).affects(effects);

@@ -6,11 +6,11 @@
 
 namespace stepcast {
 
-/// What a field of a scenario describes. A field that is kBesideTheRun may change without
-/// invalidating measurements of the run.
+/// Flags that say what a change of a scenario's field invalidates. A field with kBesideTheRun, such
+/// as a price, may change without invalidating measurements of the run.
 enum ScenarioEffect : std::uint8_t {
-  kOfTheWorkload = 1,  ///< Published figures hold for no other value.
-  kOfOwnCluster = 2,   ///< It does not carry over to another topology.
+  kOfTheWorkload = 1,  ///< A change of the field invalidates published measurements.
+  kOfOwnCluster = 2,   ///< The field's value does not carry over to another topology.
   kBesideTheRun = 4,
 };
 

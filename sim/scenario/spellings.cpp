@@ -16,7 +16,7 @@ namespace {
 struct Alias {
   std::string_view name, shipped;
 };
-/// The names of libraries that people use for stacks.
+/// Common names of training libraries, and the shipped stack that each one selects.
 constexpr Alias kStackAliases[] = {{"huggingface", "transformers"},
                                    {"accelerate", "transformers"},
                                    {"megatron", "megatron-core"},
@@ -45,7 +45,8 @@ std::string cluster_of_gpu(const std::string& name, const Library& library) {
   return gpu.has_unknown_words || gpu.count > 0 ? "" : cluster_of(gpu);
 }
 
-/// Returns the GPU that `name` is, which has no model if `name` is a file or has other words.
+/// Parses `name` as a GPU. Returns an empty result if `name` is a path or a topology of the
+/// library, has unknown words, or matches no device.
 DescribedGpu gpu_named(const std::string& name, const Library& library) {
   std::error_code failed;
   if (is_path(name) || name.starts_with('{') || has_control_characters(name)) return {};
@@ -55,8 +56,9 @@ DescribedGpu gpu_named(const std::string& name, const Library& library) {
   return is_gpu ? gpu : DescribedGpu{};
 }
 
-/// Returns the model that `name` is on the Hub, or "". A derived or quantized checkpoint needs an
-/// assumption, which a lookup cannot report.
+/// Returns the shipped model for the Hugging Face Hub name `name`, or "". Derived and quantized
+/// checkpoints are not matched, because that takes an assumption that this lookup cannot report to
+/// the user.
 std::string model_meant_by(const std::string& name, const Library& library) {
   if (name.find_first_of("./") == 0 || std::ranges::count(name, '/') > 1 ||
       quantization_of_name(name).is_quantized)
@@ -83,7 +85,8 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
   for (const auto& [known, file] : shipped_files(library, kind))
     if (lower_case(known) == lower) return known;
   if (kind == &Library::model_file) return model_meant_by(name, library);
-  // A scenario states its number of GPUs, so a server suits any. See also machine_for().
+  // A GPU's name selects its usual cluster, of which the scenario uses as many GPUs as it needs.
+  // machine_for() chooses a machine by the number of GPUs instead.
   if (kind == &Library::topology_file) return cluster_of_gpu(name, library);
   if (kind == &Library::device_file) return device_meant_by(name, library);
   if (kind == &Library::stack_file)
@@ -136,7 +139,8 @@ std::string library_name(const std::string& name, const Library& library, Shippe
 CountedCluster counted_cluster(const std::string& name, const Library& library) {
   if (const DescribedGpu gpu = gpu_named(name, library); gpu.count > 0)
     return {machine_of(gpu, gpu.count), gpu.count};
-  // In "4090x2" the count comes last, and "7900xtx" has none.
+  // Look for a leading count, as in "16xaws-p5". It has at most three digits, so that the model
+  // numbers in "4090x2" and "7900xtx" are not taken for counts.
   const std::size_t x = name.find_first_not_of("0123456789");
   std::error_code failed;
   if (x == 0 || x > 3 || (name[x] != 'x' && name[x] != 'X') || is_path(name) ||

@@ -27,7 +27,8 @@ CountedCluster counted_cluster(const std::string& name, const Library& library);
 /// "4090". Returns any other name unchanged.
 std::string machine_for(const std::string& name, std::int64_t gpus, const Library& library);
 
-/// Returns `name`, unless `gpus` cards of that name need a larger machine than the usual one.
+/// Returns the topology of a larger machine if `name` is a PCIe card whose usual machine has fewer
+/// than `gpus` cards. Otherwise returns `name`.
 std::string cluster_with_room(const std::string& name, std::int64_t gpus, const Library& library);
 
 /// Returns the shipped topology of a cloud's instance type, or "". The type may also be named with

@@ -73,16 +73,19 @@ struct Software {
   std::string use;        ///< when to choose this software description
   std::string fitted_to;  ///< the measured training runs that its costs were fitted to
   std::string newer;      ///< name of the shipped description of later versions, if any
-  EnumSet<MemoryOption> memory_options = {};  ///< what a plan that does not fit is told to try
+  /// The memory-saving options to suggest when a plan runs out of memory.
+  EnumSet<MemoryOption> memory_options = {};
   /// The JSON keys of the framework options that the scenario leaves unset although users set them
   /// in different ways, such as the attention backend. They add uncertainty to a prediction.
   std::vector<std::string> open_switches = {};
-  bool hidden = false;  ///< `stepcast list` shows it only with --all.
+  bool hidden = false;  ///< `stepcast list` shows the stack only with --all.
   Framework framework = Framework::kAny;
   bool chunked_loss = false;  ///< The default of training.loss is "chunked".
   bool pure_bf16 = false;     ///< The default of training.master_weights is false.
-  std::vector<Observation> measured_runs = {};  ///< the user's own, which count as evidence
-  /// The costs come from the user's table or trace, whose runs the stack does not list.
+  /// The user's own measured runs, which correct predictions and their intervals.
+  std::vector<Observation> measured_runs = {};
+  /// Whether the costs were fitted to a user's table or trace, whose runs are not in
+  /// `measured_runs`.
   bool is_calibrated = false;
 };
 

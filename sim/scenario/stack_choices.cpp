@@ -16,7 +16,7 @@ namespace {
 struct Attention {
   std::string_view name;
   std::string_view text;
-  std::string_view implementation;  ///< as device profiles call it
+  std::string_view implementation;  ///< the kernel's name in device profiles
 };
 constexpr std::array<Attention, 6> kAttentions{{
     {"unfused", "attention unfused", ""},
@@ -41,7 +41,8 @@ void set_attention(Stack& stack, std::size_t index) {
   const Attention& chosen = kAttentions[index];
   StackProfile& profile = stack.profile;
   const bool flash = !chosen.implementation.empty();
-  // An efficiency belongs to the kernel that it was fitted with.
+  // The fitted attention efficiency applies only to the kernel that it was fitted with, so reset it
+  // when the kernel changes.
   if (flash != stack.traits.flash_attention ||
       chosen.implementation != profile.attention_implementation)
     profile.attention_efficiency = 1;
@@ -57,14 +58,17 @@ std::string operators_text(const Stack& stack) {
   return fused ? "operators fused" : "operators unfused";
 }
 
-/// PyTorch's optimizer without fused kernels (foreach) passes some ten times over states, weights
-/// and gradients: about 80 bytes a parameter, where one fused kernel moves 28.
+/// The memory traffic of PyTorch's unfused (foreach) optimizer relative to a fused kernel. It makes
+/// about ten passes over states, weights and gradients, and moves about 80 bytes per parameter
+/// instead of 28.
 constexpr double kUnfusedUpdate = 2.9;
-/// An RMS norm in eager PyTorch: square, mean, two products and their casts move 36 bytes an
-/// element forward and 76 backward, where the fused kernels move 4 and 6. Traits count the casts of
-/// the input by themselves.
+/// The memory traffic of RMSNorm in eager PyTorch relative to a fused kernel. The square, the mean,
+/// two multiplications and their casts move 36 bytes per element forward and 76 backward, instead
+/// of 4 and 6. The factor excludes the casts of the input, which the stack's traits model
+/// separately.
 constexpr double kUnfusedRmsNorm = 8;
-/// Rotary positions: halves are negated and joined, two products, a sum: 20 bytes for 4.
+/// The memory traffic of unfused rotary embeddings relative to a fused kernel. The negation, the
+/// concatenation, two multiplications and an addition move 20 bytes per element instead of 4.
 constexpr double kUnfusedRotary = 5;
 
 void fuse_model(Stack& stack, bool fused) {
@@ -90,7 +94,8 @@ void set_compile(Stack& stack, bool compiled) {
   if (stack.traits.fp32_norm) stack.profile.rms_norm_traffic = 1;
 }
 
-/// A graph of the whole layer also fuses the permutations of its tokens.
+/// Sets whether torch.compile captures each MoE layer as one graph, which also fuses the token
+/// permutations.
 void set_compile_layers(Stack& stack, bool whole) {
   if (whole) set_compile(stack, true);
   stack.traits.moe_graph_breaks = !whole;
@@ -102,7 +107,7 @@ std::string power_text(const Stack& stack) {
   return watts > 0 ? "a power limit of " + to_text(Watts(watts)) : "the GPU's own power limit";
 }
 
-/// Appends the listed runs to those of the stack that this one is like.
+/// Reads "measured_runs", and appends them to the runs that the stack has inherited through "like".
 void read_measured_runs(Fields& fields, Stack& stack) {
   const auto list = fields.child("measured_runs");
   if (!list) return;
@@ -204,8 +209,9 @@ void set_cost(Stack& stack, bool on) {
   stack.profile.*kMember = on;
 }
 
-// The sigmas are judged by published runs of stacks that are like another one. The spreads are
-// assumed: about half of what the switch changes in its part.
+// Returns the table of framework options. Each `sigma` was estimated from published runs of stacks
+// that inherit from another stack. Each `spread` is an assumption: about half of the option's
+// effect on its part of the step time.
 std::vector<StackChoice> own_choices() {
   using enum StepPart;
   std::vector<std::string_view> attentions;

@@ -14,9 +14,11 @@
 namespace stepcast {
 namespace {
 
-/// Of a stack whose traits or costs were set by hand, one by one.
+/// The relative uncertainty (one sigma) that is added when a user overrides individual traits or
+/// costs.
 constexpr double kOwnFiguresSigma = 0.05;
-/// Of a copy that says "fitted" with other figures than those that were.
+/// The relative uncertainty (one sigma) that is added when a stack claims to be fitted, but its
+/// values were edited after the fit.
 constexpr double kChangedCopySigma = 0.1;
 
 EnumSet<MemoryOption> read_memory_options(const JsonValue& list, Problems& problems) {
@@ -36,10 +38,12 @@ std::vector<std::string> read_open_switches(const JsonValue& list, Problems& pro
   return keys;
 }
 
-/// Returns the open switch that setting `key` decides: both keys choose fused operators.
+/// Returns the entry of Software::open_switches that setting `key` resolves. "operators" resolves
+/// "compile", because both choose whether operators are fused.
 std::string_view switch_of(std::string_view key) { return key == "operators" ? "compile" : key; }
 
-/// Removes the switches that `fields` sets from the open ones of `software`, and returns them.
+/// Removes the options that `fields` sets from software.open_switches, the list of unspecified
+/// options, and returns the removed ones.
 std::vector<std::string> close_switches(Fields& fields, Software& software) {
   std::vector<std::string> closed;
   for (const StackChoice& choice : stack_choices())
@@ -67,7 +71,8 @@ void read_software(const JsonValue& value, Problems& problems, Software& softwar
   fields.finish();
 }
 
-/// The keys that say something about a fit, not what was fitted.
+/// Returns whether `key` is metadata of a fit, such as its source or uncertainty, rather than a
+/// fitted value.
 bool is_about_figures(const std::string& key) {
   constexpr std::array<std::string_view, 4> kAbout = {"name", "grade", "source", "comment"};
   return key.starts_with("fitted_") || key.ends_with("_sigma") ||
@@ -122,7 +127,8 @@ Stack StackReader::read(const JsonValue& value) {
   if (model) stack = like(*model);
   apply(fields, !model, stack);
   if (const auto on = fields.child("on")) read_generations(*on, stack);
-  // This comes last: a switch that a file both sets and lists as open stays open.
+  // Read "software" last, so that an option that the file both sets and lists in open_switches
+  // still counts as unspecified.
   if (const auto software = fields.child("software"))
     read_software(*software, problems_, stack.software);
   fields.finish();
@@ -139,14 +145,15 @@ Stack StackReader::like(const JsonValue& value) {
   ++depth_;
   Stack stack = read(*root);
   --depth_;
-  // What is said of the other one's runs is not said of this one.
+  // These descriptions apply only to the base stack, so they are not inherited.
   stack.software.use = stack.software.fitted_to = stack.software.newer = "";
   stack.software.hidden = false;
   return stack;
 }
 
 void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
-  // The fit covers all values of an open switch, so setting one is no change.
+  // The fit covers all values of an option in open_switches, so setting such an option does not
+  // count as a deviation from the fitted configuration.
   const std::vector<std::string> closed = close_switches(fields, stack.software);
   const Stack before = stack;
   for (const StackChoice& choice : stack_choices()) choice.read(fields, stack);
@@ -169,7 +176,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
     if (const std::string now = choice.text(stack), then = choice.text(before); now != then)
       note_change(stack, now + " instead of " + then, choice.sigma);
   }
-  // The optimizer's temporary and the sizes of DeepSpeed's buffers change only the memory.
+  // Ignore the traits that affect only memory when looking for changes: the foreach optimizer's
+  // temporary tensors and the sizes of DeepSpeed's buffers.
   Traits timed = stack.traits;
   for (const auto size :
        {&Traits::reduce_bucket_size, &Traits::sub_group_size, &Traits::max_live_parameters})

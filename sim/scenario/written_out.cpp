@@ -24,7 +24,7 @@
 namespace stepcast {
 namespace {
 
-/// What an object is, as far as it may name files.
+/// The kind of a JSON object in a scenario, which determines which of its keys can refer to files.
 enum class Part : std::uint8_t {
   kScenario,
   kTeacher,
@@ -61,7 +61,8 @@ const Reference* reference_at(Part in, std::string_view key) {
   return found == std::end(kReferences) ? nullptr : found;
 }
 
-/// FieldChanges below a value, by key.
+/// A tree of overrides: the new value of one JSON key, if any, and the overrides of the keys nested
+/// in it.
 struct FieldChanges {
   std::string key;
   std::optional<JsonValue> value{};
@@ -120,14 +121,15 @@ FieldChanges read_changes(std::span<const std::string> changes) {
       at = &at->at(key);
     }
     at->value = parse_json_or_text(typed_value(change, equals));
-    // The "4090" of a GeForce card is a name.
+    // In "topology=4090", the value is the name of a GeForce card, so keep it as a string.
     if (change.starts_with("topology=") && at->value->as_integer())
       at->value = parse_json_or_text('"' + change.substr(equals + 1) + '"');
   }
   return root;
 }
 
-/// Writes values with what they name in their place.
+/// Copies a scenario's JSON, applying overrides and replacing each reference to a file by that
+/// file's contents.
 class Copy {
  public:
   /// With `keeps_names`, shipped files are inlined only where they are changed.
@@ -143,10 +145,11 @@ class Copy {
  private:
   struct Text {
     std::string text;
-    bool holds_others = false;  ///< it is a container
+    bool holds_others = false;  ///< whether the value is an array or an object
   };
 
-  /// Containers that hold no other ones stand on one line.
+  /// Joins `members` into a JSON array or object, on one line unless a member is itself an array or
+  /// object.
   static Text joined(char open, const std::vector<std::pair<std::string, Text>>& members,
                      char close, int depth) {
     const bool on_one_line =
@@ -228,7 +231,7 @@ class Copy {
       if (key == "lengths" && (!changes || changes->below.empty())) return lengths_in(*value);
       if (key == "expert_load") value = read_json_file(noted_path(*value)).root();
     }
-    // A record is too large to be inlined, so the document names it from anywhere.
+    // A capture's record is too large to inline, so refer to it by its absolute path.
     if (in == Part::kCapture && key == "file" && value && value->is_string())
       return {.text = quoted(std::filesystem::absolute(noted_path(*value)).string())};
     const Reference* const reference = reference_at(in, key);
@@ -244,7 +247,8 @@ class Copy {
     if (reference && reference->shipped == &Library::device_file && value)
       if (auto redundant = redundant_device_keys(*value); !redundant.empty())
         value = value->over(*value, std::move(redundant));
-    // Costs of a stack may be those of a generation of GPU: what is changed counts for all.
+    // A stack may override its costs for each GPU generation. Put the changes into a new stack that
+    // inherits from it, so that they take precedence on every generation.
     if (part == Part::kStack && reference && value && changes && !changes->below.empty()) {
       std::vector<std::pair<std::string, Text>> members;
       members.emplace_back("\"like\": ", this->value(*value, part, nullptr, depth + 1));
@@ -257,9 +261,11 @@ class Copy {
                  : object(std::nullopt, part, changes, depth);
   }
 
-  /// The root of the file that is named, which is noted; mistakes are gathered.
+  /// Returns the JSON that `value` refers to, and adds its files to `files_`. Errors in references
+  /// are collected in `problems_`.
   std::optional<JsonValue> follow(const JsonValue& value, const Reference& reference) {
-    // A name that a change gives has no file and line to be reported at.
+    // A name from an override has no file and line for an error message, so it is opened like a
+    // command-line argument.
     const bool is_given = value.is_string() && file_of(value).empty() && value.path().empty();
     auto root = is_given ? open_part(*value.as_string(), references_.shipped(), reference.shipped)
                          : references_.follow(value, reference.shipped);
@@ -288,7 +294,8 @@ class Copy {
     return {.text = json_list(lengths), .holds_others = true};
   }
 
-  /// A scenario or a model of Hugging Face may go by the name of its file.
+  /// Adds the name that a scenario or a Hugging Face config would otherwise take from its file
+  /// name, which inlining loses.
   static void add_name(const JsonValue& value, Part part,
                        std::vector<std::pair<std::string, Text>>& members) {
     const std::string stem = std::filesystem::path(file_of(value)).stem().string();
@@ -321,7 +328,7 @@ bool keeps_measured_run(const FieldChanges& change, const JsonValue& root, const
   const Framework now = load_stack(*stack, library).software.framework;
   const Framework before = read_open_scenario_files(root, library).scenario.software.framework;
   return now == before ||
-         (now == Framework::kAny && is_path(*stack));  // A fitted file may name none.
+         (now == Framework::kAny && is_path(*stack));  // A fitted stack may name no framework.
 }
 
 /// Returns the overrides of the scenario `root`. They remove its `measured` figures if they
