@@ -212,8 +212,9 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
         asked);
     const Iteration decoding = decoder.iteration(batch, batch * context),
                     prefill = decoder.iteration(0, 0, kPrefillChunk);
-    // The scheduler decides whether the other requests' prefill delays the first token or the later
-    // ones. Only the whole latency, in which every request is replaced once, is the same for all.
+    // Depending on the scheduler, other requests' prefills delay either the first token or later
+    // ones. Only the total latency is independent of that, so compare it per token if the time to
+    // the first token is known. During one request, every slot of the batch is prefilled once.
     const auto tokens = static_cast<double>(output);
     const auto first = cells.number("ttft_ms");
     if (first) timing.measured_s += (*first / 1000 - timing.measured_s) / tokens;
