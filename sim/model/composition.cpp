@@ -16,11 +16,11 @@
 namespace stepcast {
 namespace {
 
-/// What a part did when it was built.
+/// Facts recorded while one model component was appended to the graph.
 struct BuiltPart {
   bool can_split_context = false;
-  std::size_t layers_end = 0;  ///< in GraphNotes::layers
-  bool follows_tower = false;  ///< It is the embedding that takes image tokens, or a later part.
+  std::size_t layers_end = 0;  ///< end of the component's entries in GraphNotes::layers
+  bool follows_tower = false;  ///< true from the embedding that takes image tokens onward
 };
 
 /// Returns the shape in which `part` runs. The images of a sequence form a larger batch, and
@@ -50,7 +50,8 @@ Flow flow_read_by(const Part& reader, const Part& source, Flow flow) {
   return flow;
 }
 
-/// Appends all parts; Error says which one does not fit.
+/// Appends the operators of all model components. Throws an Error that names the component whose
+/// inputs are incompatible.
 std::vector<BuiltPart> add_parts(const std::vector<Part>& parts, GraphBuilder& graph) {
   std::vector<BuiltPart> built;
   std::vector<std::vector<Flow>> given;
@@ -169,7 +170,8 @@ class CompositionReader {
     part.modules = std::make_shared<const std::vector<std::string>>(std::move(names));
   }
 
-  /// A name, or a list of names, of parts that stand before this one.
+  /// Reads the "from" field: the name, or list of names, of the earlier components that feed
+  /// `part`.
   void read_sources(Fields& fields, Part& part) {
     const auto from = fields.child("from");
     if (!from) return;
@@ -215,7 +217,8 @@ class CompositionReader {
     for (const std::size_t from : composition_.parts[part].from) add_needed(from, task);
   }
 
-  /// Tasks part behind everything that they share.
+  /// Validates multi-task training. Tasks may diverge only in the last subgraph, after all the
+  /// layers that they share.
   void check_tasks(const std::vector<OperatorGraph>& pieces) const {
     for (const Task& task : composition_.tasks) {
       if (task.seq_len && !composition_.samples.empty())
@@ -234,7 +237,8 @@ class CompositionReader {
     }
   }
 
-  /// Builds the model once, for one sample, and keeps what others ask for.
+  /// Builds the model's graph once, for a single sample, and stores the derived properties that
+  /// other modules query.
   void settle() {
     const LocalShape shape{.batch = 1, .seq_len = 1};
     GraphBuilder builder("parts", model_, shape);
@@ -279,8 +283,9 @@ class CompositionReader {
     if (ends_in_text_decoder(model_)) model_.hidden_size = head_of(model_)->width;
   }
 
-  /// `notes` count the tokens of a model with texts of one token. A second build, with two, tells
-  /// which of them belong to texts.
+  /// Splits each token count into text tokens and fixed tokens, such as an image's. `notes` comes
+  /// from a build with a sequence length of 1; a second build with length 2 shows which tokens
+  /// scale with the text.
   void separate_fixed_tokens(GraphNotes& notes) const {
     const LocalShape shape{.batch = 1, .seq_len = 2};
     GraphBuilder longer("parts", model_, shape);
@@ -293,15 +298,16 @@ class CompositionReader {
     if (notes.head) separate(notes.head->tokens, longer.notes().head->tokens);
   }
 
-  /// Counts the parts that no other one reads.
+  /// Returns the number of losses, which are the components whose output no other component reads.
   std::size_t losses() const {
     std::set<std::size_t> read;
     for (const Part& part : composition_.parts) read.insert(part.from.begin(), part.from.end());
     return composition_.parts.size() - read.size();
   }
 
-  /// Context-parallel ranks shard the chain of parts that ends in the only loss, back to an
-  /// embedding, or to a transformer that joins several inputs and keeps its shard of them.
+  /// Decides which components context parallelism shards: the chain that ends in the model's only
+  /// loss. The chain starts at an embedding, or at a transformer that concatenates several inputs
+  /// and keeps only its shard of them.
   void settle_context(const std::vector<BuiltPart>& built) {
     std::vector<Part>& parts = composition_.parts;
     std::set<std::size_t> chain;
@@ -319,7 +325,7 @@ class CompositionReader {
     }
   }
 
-  /// Images lead into an embedding, and only a text decoder follows it.
+  /// Checks that the image components feed an embedding, which is followed only by a text decoder.
   void check_images() const {
     const std::vector<Part>& parts = composition_.parts;
     const bool embeds = composition_.image_tokens > 0;
@@ -333,7 +339,8 @@ class CompositionReader {
                   "lm_head may follow it");
   }
 
-  /// A plan has one grid of experts, and one load.
+  /// Requires all components to have the same MoE settings, because a plan has only one
+  /// expert-parallel layout and one expert load.
   void settle_experts() {
     for (const LayerType& layer : composition_.layers) {
       const Experts& experts = layer.model.experts;
@@ -346,7 +353,8 @@ class CompositionReader {
     }
   }
 
-  /// Whether a microbatch passes through two parts that read the same one.
+  /// Returns whether the graph of one microbatch forks, so that two components read the same
+  /// output.
   bool forks() const {
     const auto forks_among = [&](const std::vector<std::string>& passed) {
       std::vector<int> readers(names_.size());
@@ -359,8 +367,9 @@ class CompositionReader {
     return std::ranges::any_of(composition_.tasks, forks_among, &Task::parts);
   }
 
-  /// At a fork, ranks would add up a gradient that each has whole together with partial ones. What
-  /// passes between stages may travel in a part for each rank.
+  /// Determines the allowed tensor-parallel sizes. A graph that forks allows only 1, because a
+  /// replicated gradient would be all-reduced together with partial ones. The size must also divide
+  /// every subgraph's output, since pipeline messages may be split among the ranks.
   void settle_tensor_ranks(const std::vector<OperatorGraph>& pieces, const GraphNotes& notes) {
     composition_.has_whole_parts = notes.has_whole_parts;
     composition_.tensor_ranks = 1;
@@ -380,8 +389,8 @@ class CompositionReader {
     for (Part& part : composition_.parts) part.last_piece = last[part.name];
   }
 
-  /// Gradients of words are added up where the first piece and the last one have them; elsewhere
-  /// one piece must have both of their ends.
+  /// Checks where a tied word embedding is used. Its gradients can be summed only between the first
+  /// and the last subgraph, so otherwise both uses must be in the same subgraph.
   void settle_words(const std::vector<OperatorGraph>& pieces, std::int64_t words) {
     const auto has_words = [](const OperatorGraph& piece) {
       return piece.parameters(WeightHome::kWordEmbedding) > 0;
@@ -441,7 +450,8 @@ std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape
 }
 
 ModelParts parts_of_composition(const Model& model) {
-  // All kinds are asked for with one shape in turn, and each needs the whole model.
+  // Cache the subgraphs of the latest shape: callers request each subgraph in turn with the same
+  // shape, and building one requires building the entire model.
   const auto last = std::make_shared<std::pair<LocalShape, std::vector<OperatorGraph>>>();
   ModelParts parts{.kinds = {}, .runs = model.composition->runs};
   for (const std::size_t first : model.composition->first_of_kind)

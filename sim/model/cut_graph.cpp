@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-/// Calls `visit` with every tensor that an operator names, where it names it.
+/// Calls `visit` with a reference to every tensor ID that is stored in an operator.
 template <typename Op, typename Visit>
 void for_each_tensor(Op& op, const Visit& visit) {
   for (auto* const list : {&op.inputs, &op.constants, &op.outputs, &op.saved, &op.inner})
@@ -40,7 +40,7 @@ void for_each_weight(Op& op, const Visit& visit) {
           visit(ref.id);
 }
 
-/// The operators between which a tensor lives.
+/// A tensor's live range: the indices of the first and the last operator that use it.
 struct Life {
   std::uint32_t first = ~0u, last = 0;
 };
@@ -58,7 +58,7 @@ std::vector<Life> lives_of(const OperatorGraph& graph) {
   return lives;
 }
 
-/// Operators [begin, end) of a graph as one of their own.
+/// Extracts the operators [begin, end) of a graph into a separate graph.
 class GraphPiece {
  public:
   GraphPiece(const OperatorGraph& whole, std::uint32_t begin, std::uint32_t end)
@@ -103,7 +103,8 @@ class GraphPiece {
     piece_.weights.back().name = own_name(piece_.weights.back().name, weight_names_);
     return moved;
   }
-  /// Stretches that stay together may have layers of one name: "conv1", "conv1'2".
+  /// Makes `name` unique ("conv1", "conv1'2"), since merged operator ranges may repeat a layer
+  /// name.
   static std::string own_name(const std::string& name, std::map<std::string, int>& uses) {
     const int number = ++uses[name];
     return number == 1 ? name : name + "'" + std::to_string(number);
@@ -116,12 +117,13 @@ class GraphPiece {
   std::map<std::string, int> tensor_names_, weight_names_;
 };
 
-/// Finds the tensor that a graph can be cut at; kNoTensor where it can't.
+/// Finds the tensors at which a graph can be split.
 class Cutter {
  public:
   explicit Cutter(const OperatorGraph& whole) : whole_(whole), lives_(lives_of(whole)) {}
 
-  /// Before `at`, where the piece before it begins with `begin`.
+  /// Returns the single tensor that the operators [begin, at) pass to later ones, or kNoTensor if
+  /// the graph cannot be split before operator `at`.
   TensorId crossing(std::uint32_t begin, std::uint32_t at) const {
     TensorId found = kNoTensor;
     for (TensorId tensor = 0; tensor < lives_.size(); ++tensor) {

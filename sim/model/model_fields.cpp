@@ -12,7 +12,8 @@ constexpr std::string_view kPositionNames[] = {"learned", "rotary", "alibi", "no
 constexpr std::string_view kQkNormNames[] = {"none", "per_head", "all_heads"};
 constexpr std::string_view kScoreNames[] = {"softmax", "sigmoid"};
 
-// These are far beyond any model, and small enough that no default computed from two overflows.
+// These limits are far beyond any model, and small enough that no default computed from two fields
+// overflows.
 constexpr double kMaxLayers = 1e5, kMaxHeads = 1e5, kMaxExperts = 1e5;
 constexpr double kMaxWidth = 1e7, kMaxRows = 1e9;
 
@@ -433,7 +434,7 @@ constexpr FieldRow<Model> kModelFields[] = {
 
 std::string in_words(std::int64_t number) { return std::to_string(number); }
 
-/// "1, 2, 3, 4, 6, 12"
+/// Returns the divisors of `number` as text, such as "1, 2, 3, 4, 6, 12".
 std::string divisors_text(std::int64_t number) {
   std::string text;
   for (std::int64_t divisor = 1; divisor <= number; ++divisor)

@@ -17,7 +17,8 @@ std::vector<std::uint32_t> ModelParts::in_order() const {
 
 namespace {
 
-/// Layers as lists of the model have them, without a word about experts.
+/// Returns the model's run-length encoded layer list, before dense and MoE layers are
+/// distinguished.
 std::vector<LayerRun> listed_runs(const Model& model) {
   if (model.layer_runs.empty()) return {{.count = model.num_layers}};
   return model.layer_runs;
@@ -25,10 +26,11 @@ std::vector<LayerRun> listed_runs(const Model& model) {
 
 struct LayerOrder {
   std::vector<LayerKind> kinds;
-  std::vector<ModelParts::Run> runs;  ///< from the first layer to the last; they count `kinds`
+  std::vector<ModelParts::Run> runs;  ///< in layer order; Run::kind indexes `kinds`
 };
 
-/// Layers that are alike share a kind, wherever the list has them.
+/// Returns the distinct layer configurations and their order. Identical layers share one
+/// configuration even if they are not adjacent.
 LayerOrder order_of(const Model& model) {
   const std::vector<LayerRun> listed = listed_runs(model);
   const Experts& experts = model.experts;
@@ -127,7 +129,7 @@ std::vector<std::int64_t> layer_costs(const Model& model) {
   }
   const std::vector<LayerKind> kinds = layer_kinds(model);
   for (const std::uint32_t kind : parts_of(model).in_order()) {
-    if (kind == 0 || kind > kinds.size()) continue;  // embedding, head
+    if (kind == 0 || kind > kinds.size()) continue;  // skip the embedding and the head
     const LayerKind& run = kinds[kind - 1];
     const Model layer = as_layer(model, run);
     const bool dense = !layer.experts.are_used();
@@ -146,7 +148,8 @@ Model with_layers(const Model& model, const LayerKind& kind, std::int64_t count)
   result.num_layers = count;
   result.experts.dense_layers = 0;
   result.experts.every = 1;
-  // Layers that their own entry makes dense leave the experts to multi-token prediction.
+  // Drop the experts for a dense layer, unless its own "layers" entry made it dense. In that case
+  // multi-token prediction still uses them.
   if (kind.dense && kind.mlp && kind.experts) result.experts = {};
   if (model.layer_runs.empty()) return result;
   result.layer_runs = {kind};

@@ -28,7 +28,7 @@ Model pruned(const Model& model, const Remaining& left) {
   take_away("--heads", left.heads, less.num_heads);
   take_away("--hidden-size", left.hidden_size, less.hidden_size);
   take_away("--ffn-hidden-size", left.ffn_hidden_size, less.ffn_hidden_size);
-  // Where each query head has its own keys, these go with it.
+  // Without grouped-query attention, pruning a query head also prunes its KV head.
   const bool own_keys = model.num_kv_heads == model.num_heads;
   if (own_keys && left.kv_heads == 0) less.num_kv_heads = less.num_heads;
   take_away("--kv-heads", left.kv_heads, less.num_kv_heads);

@@ -26,7 +26,7 @@ std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t coun
   return task;
 }
 
-// The result of std::shuffle differs between standard libraries.
+// Shuffles by hand, because the result of std::shuffle differs between standard libraries.
 std::vector<std::uint32_t> drawn_order(std::uint64_t seed, std::uint32_t microbatches) {
   std::vector<std::uint32_t> order(microbatches);
   std::iota(order.begin(), order.end(), 0);

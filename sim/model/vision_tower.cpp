@@ -18,7 +18,7 @@ namespace {
 struct TowerDescription {
   JsonValue parts;
   std::int64_t text_tokens = 0;
-  std::int64_t token_side = 0;  ///< pixels on a side of the square of a token; 0: a fixed size
+  std::int64_t token_side = 0;  ///< side of one token's square in pixels; 0: fixed image size
   std::int64_t images = 0;
 };
 

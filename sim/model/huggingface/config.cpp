@@ -56,8 +56,8 @@ constexpr std::string_view kInertKeys =
     "gradient_checkpointing use_flash_attn max_sequence_length initial_context_length "
     "moe_renormalize use_grouped_topk swiglu_limit *_dtype ignore_index comment";
 
-/// Keys that have no effect on the sizes in the families that have a row. In the code of an unknown
-/// family they may have one.
+/// Keys that have no effect on the sizes in the families listed in families.cpp. In the code of an
+/// unknown family they may have one.
 constexpr std::string_view kKeysOfKnownFamilies =
     "is_encoder_decoder sliding_window use_sliding_window *_scale *_scaling_factor scale_* "
     "*_softcapping query_pre_attn_scalar attn_temperature_tuning *_in_fp32 clip_qkv "
@@ -71,7 +71,8 @@ constexpr std::string_view kKeysOfKnownFamilies =
     "order_of_interleaved_layers "
     "sliding_windows use_embedding_sharing";
 
-/// Transformers does not build these modules, although the checkpoint has them.
+/// Keys of multi-token prediction modules. Transformers does not build these modules, although the
+/// checkpoint has them.
 constexpr std::string_view kMtpKeys =
     "num_nextn_predict_layers mtp_num_hidden_layers num_mtp_modules mtp_num_layers";
 

@@ -17,7 +17,8 @@ namespace {
 constexpr std::string_view kLlamaSizes = " layers=32 hidden=4096 heads=32 ffn=11008 vocab=32000";
 constexpr std::int64_t kMaxConfigLayers = 100'000;
 
-/// Settings that only repeat what the rows of the families that have them say.
+/// Settings that need no warning, because they only restate what families.cpp already specifies for
+/// the families that use them.
 constexpr std::string_view kSettingsOfRows =
     "add_cross_attention=false rmsnorm=true post_layer_norm=true multi_query_attention=true "
     "apply_residual_connection_post_layernorm=false use_routing_bias=true "
@@ -29,7 +30,8 @@ constexpr std::string_view kSettingsOfRows =
     "position_embedding_type=\"rope*\" position_embedding_type=\"absolute\" mlp_type=\"default\" "
     "norm_type=\"layer_norm\" qk_norm_type=\"per_layer\" use_qk_norm=false *_bias=false";
 
-/// The name of the weights, or else of the file.
+/// Returns the model's name: the checkpoint name in `_name_or_path`, or else one derived from the
+/// file's path.
 std::string name_of_model(const JsonValue& whole, const std::string& model_type) {
   namespace fs = std::filesystem;
   const auto path = whole.member("_name_or_path");
@@ -124,7 +126,7 @@ void read_opt(HuggingFaceConfig& config, Model& model) {
                                  "differs from hidden_size: projected embeddings are not modeled");
 }
 
-/// The class of a BERT determines its heads.
+/// Reads BERT's settings. The model's class name determines which output heads it has.
 void read_bert(HuggingFaceConfig& config, Model& model) {
   model.causal = model.final_norm = false;
   model.embedding_norm = true;
@@ -168,7 +170,7 @@ std::string nearest_relative(Fields& fields, const std::string& type) {
       family->has(Family::kExperts) == experts)
     return namesake;
   if (latent) return "deepseek_v3";
-  // Qwen3 has the keys of Qwen2, and attention_bias.
+  // Qwen3 is recognized by having attention_bias in addition to Qwen2's keys.
   if (!experts && (config.value("use_qk_norm") ||
                    (config.value("max_window_layers") && config.value("attention_bias"))))
     return "qwen3";
@@ -180,7 +182,7 @@ std::string nearest_relative(Fields& fields, const std::string& type) {
 
 void read_as_relative(Fields& fields, const std::string& type, Problems& problems, Model& model) {
   const std::string relative = nearest_relative(fields, type);
-  // The relative's switches apply, but none of its sizes.
+  // Use the related family's boolean defaults, but not its default sizes.
   const Family& family = *family_named(relative);
   std::string switches;
   for (const char* const word : {"use_qk_norm=0 ", "use_sliding_window=0 "})
@@ -218,7 +220,7 @@ void read_as_relative(Fields& fields, const std::string& type, Problems& problem
                                    ". Write its sizes as tools/manual/models.md describes");
 }
 
-/// Returns the model_type of the text model, which a wrapper may imply.
+/// Returns the model_type of the text model, which the model_type of a multimodal config may imply.
 std::string type_of_text(const JsonValue& whole, Fields& fields) {
   const auto outer = whole.member("model_type");
   const std::string wrapper = outer ? outer->as_string().value_or("") : "";
@@ -228,8 +230,9 @@ std::string type_of_text(const JsonValue& whole, Fields& fields) {
   return own == wrapper || own.empty() ? implied : own;
 }
 
-/// Names the objects beside the text model `text_path` that may describe further models. The other
-/// keys of a wrapper concern its towers, or repeat those of the text model.
+/// Warns about unknown objects in a multimodal config, other than the text model at `text_path`,
+/// since they may describe further models. The config's other keys concern its encoders or repeat
+/// those of the text model.
 void name_further_models(Fields& outer, const std::string& text_path, Model& model) {
   HuggingFaceConfig config(outer, "");
   for (const std::string& key : config.unknown_keys())

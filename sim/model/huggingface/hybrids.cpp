@@ -17,7 +17,8 @@ namespace {
 /// Limits the loops over the layers of a configuration.
 constexpr IntegerRange kHybridLayers = {.min = 1, .max = 100'000};
 
-/// Keys and settings that only repeat what the families that have them always do.
+/// Keys and settings that need no warning, because they only restate the fixed behavior of the
+/// families that use them.
 constexpr std::string_view kSettingsOfHybrids =
     "add_cross_attention=false attn_output_gate=true output_gate_type mla_use_nope=true "
     "moe_layer_freq=1 moe_router_activation_func scoring_func expand mamba_expand mamba_hidden_act "
@@ -102,7 +103,8 @@ class HybridReader {
         layers_[i++].indexer = is_full;
   }
 
-  /// The balancing bias and the hash table of the routers are buffers, and not counted.
+  /// Reads a DeepSeek-V4 config. The routers' balancing bias and hash table are buffers, so they
+  /// are not counted as parameters.
   void deepseek_v4() {
     model_.num_kv_heads = 1;
     model_.head_dim = size({"head_dim"}, 512);
@@ -141,7 +143,8 @@ class HybridReader {
     model_.experts.shared_ffn_hidden_size = size({"moe_shared_expert_intermediate_size"});
   }
 
-  /// Stores the layers as runs of equal ones, and drops the sizes of a mixer that none has.
+  /// Stores the layers run-length encoded, and clears the sizes of any mixer type that no layer
+  /// uses.
   void finish() {
     config_.name_unread_keys(kSettingsOfHybrids, model_.warnings);
     model_.num_layers = static_cast<std::int64_t>(layers_.size());
@@ -209,7 +212,8 @@ class HybridReader {
                  " layers, but must list num_hidden_layers = " + std::to_string(layers_.size()));
     return {};
   }
-  /// Returns the layers whose numbers, counted from `first`, `list` holds.
+  /// Returns the layers whose numbers appear in `list`, where the first layer has the number
+  /// `first`.
   std::vector<LayerRun*> listed_layers(const std::optional<JsonValue>& list, std::int64_t first) {
     std::vector<LayerRun*> listed;
     for (const JsonValue& number : list ? list->elements() : std::vector<JsonValue>()) {
@@ -326,7 +330,8 @@ class HybridReader {
                       .top_k = size({"index_topk"}, 2048)};
   }
 
-  /// DeepSeek's files list the ratio of each layer, and those of Transformers its type.
+  /// Reads each layer's attention compression. DeepSeek's configs list a compression ratio per
+  /// layer, whereas those of Transformers list a layer type.
   void read_compressed_layers() {
     const std::vector<std::string> kinds = {"sliding_attention", "compressed_sparse_attention",
                                             "heavily_compressed_attention"};

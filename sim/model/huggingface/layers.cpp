@@ -89,7 +89,8 @@ class LayerReader {
     model_.ffn_hidden_size = config_.size("intermediate_size_mlp", model_.ffn_hidden_size);
   }
 
-  /// Reads which layers have no experts. Lists of them must name the first layers.
+  /// Reads which layers are dense instead of MoE. An explicit list is supported only if it names
+  /// the leading layers.
   void read_dense_layers() {
     Experts& experts = model_.experts;
     experts.dense_layers = config_.count("dense_layers");
@@ -141,7 +142,8 @@ class LayerReader {
       model_.position_embedding = PositionEmbedding::kNone;
   }
 
-  /// Returns 0 if the window is turned off, or as long as the model's context.
+  /// Returns the sliding window in tokens, or 0 if it is disabled or covers the model's entire
+  /// context.
   std::int64_t window() {
     if (!family_.has(Family::kWindow)) return 0;
     const std::int64_t tokens = config_.count("sliding_window");
@@ -208,7 +210,8 @@ class LayerReader {
                     .conv_window = config_.size("mamba_d_conv", 4)};
   }
 
-  /// Gemma 4's layers with full attention have wider heads, and its MLP stays beside the experts.
+  /// Reads Gemma 4's layers. Its full-attention layers have larger heads, and its MoE layers keep
+  /// the dense MLP as a shared expert.
   void read_gemma4() {
     for (const char* const key : {"hidden_size_per_layer_input", "num_kv_shared_layers"})
       if (const std::int64_t number = config_.count(key); number > 0)
@@ -243,7 +246,7 @@ class LayerReader {
     }
     if (!model_.experts.are_used()) return;
     model_.experts.shared_ffn_hidden_size = model_.ffn_hidden_size;
-    model_.experts.balance_bias = true;  // This stands for the router's scale of each expert.
+    model_.experts.balance_bias = true;  // models the router's per-expert scale parameters
     model_.moe_branch_norms = true;
   }
 

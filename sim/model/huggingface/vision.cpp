@@ -37,26 +37,28 @@ constexpr std::string_view kClipModules = "q_proj k_proj v_proj out_proj fc1 fc2
 
 /// A vision transformer. The defaults describe SigLIP.
 struct Encoder {
-  std::int64_t side = 0;                       ///< of the square image, in patches
+  std::int64_t side = 0;                       ///< side length of the square image, in patches
   std::int64_t frames = 1;                     ///< Qwen repeats an image to fill a temporal patch.
-  std::optional<std::int64_t> positions = {};  ///< rows of the table; default: one for each token
+  std::optional<std::int64_t> positions = {};  ///< position embedding rows; default: one per token
   bool class_token = false, patch_bias = true, embedding_norm = false;
   bool rms_norm = false, gated = false, bias = true, rotary = false, final_norm = true;
-  bool gemma_norms = false;       ///< QK norms and post-norms
-  std::int64_t ffn = 0;           ///< 0: the file's intermediate_size
-  std::int64_t window = 0;        ///< patches that attend to each other in most layers; 0: all
-  bool fp32_residual = true;      ///< under autocast, as after adding an fp32 table of positions
-  std::string_view modules = {};  ///< empty: they are named like those of Llama
+  bool gemma_norms = false;  ///< QK norms and post-norms
+  std::int64_t ffn = 0;      ///< 0: the file's intermediate_size
+  std::int64_t window = 0;   ///< patches that attend to each other in most layers; 0: all
+  /// Under autocast the residual stream is fp32, as happens when an fp32 position embedding is
+  /// added.
+  bool fp32_residual = true;
+  std::string_view modules = {};  ///< names of the linear modules; empty: as in Llama
 };
 
-/// A part of the kind "dense".
+/// The projector from the vision encoder to the text model, written as a "dense" component.
 struct Projector {
   std::vector<std::int64_t> widths = {};
   std::int64_t merge = 1, pool = 1;
   std::string_view norm = "none";
   bool bias = true, gated = false, last_activation = false, learned_token = false;
   std::int64_t side_branches = 0;
-  std::string_view modules = {};  ///< empty: it gets no adapters
+  std::string_view modules = {};  ///< names of the linear modules; empty: no adapters apply
 };
 
 class TowerWriter {
@@ -80,11 +82,12 @@ class TowerWriter {
   /// Returns why the tower cannot be modeled, or an empty string.
   const std::string& obstacle() const { return obstacle_; }
 
-  /// Returns what the tower lacks, or an empty string.
+  /// Returns a description of the tower's features that are not modeled, or an empty string.
   const std::string& omission() const { return omission_; }
 
   void qwen2() {
-    width_ = vision_.size("embed_dim", 1280);  // Its hidden_size is that of the text.
+    // Qwen2-VL's vision hidden_size is the text model's width, so the encoder's is in embed_dim.
+    width_ = vision_.size("embed_dim", 1280);
     qwen({.positions = 0,
           .patch_bias = false,
           .ffn = width() * vision_.size("mlp_ratio", 4),
@@ -365,7 +368,7 @@ struct Wrapper {
   std::string_view model_types;  ///< separated by spaces
   std::string_view text_type;
   void (TowerWriter::*write)() = nullptr;
-  std::string_view defaults = {};  ///< of the vision_config
+  std::string_view defaults = {};  ///< default values of the vision_config
 };
 constexpr std::string_view kQwen2Tower = "layers=32 heads=16 patch_size=14 ffn=3420";
 constexpr std::string_view kQwen3Tower = "layers=27 heads=16 patch_size=16 ffn=4304";

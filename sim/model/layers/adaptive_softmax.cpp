@@ -9,14 +9,15 @@
 namespace stepcast {
 namespace {
 
-/// All tables and the matrices that widen them are one tensor, which two graphs may share.
+/// Packs the embedding tables and projection matrices of all vocabulary clusters into one weight
+/// tensor, so that the embedding and the head can share it.
 class Tables {
  public:
   Tables(GraphBuilder& graph, const WordClusters& of)
       : graph_(graph), of_(of), hidden_(graph.model().hidden_size) {
     for (const WordClusters::Cluster& cluster : of.clusters) {
       const std::int64_t width = of_.narrower == 1 ? hidden_ : hidden_ / divided_;
-      // Each other cluster is a word of the first one.
+      // The first cluster has one extra entry for each of the other clusters.
       const std::int64_t rows = cluster.words + (tables_.empty() ? std::ssize(of.clusters) - 1 : 0);
       tables_.push_back(Layout::dense(rows, width, elements_));
       elements_ += rows * width;
@@ -50,7 +51,7 @@ class Tables {
   WeightId id_ = 0;
 };
 
-/// Tokens of a microbatch whose word is in the cluster.
+/// Returns the number of tokens in a microbatch that belong to a vocabulary cluster.
 std::int64_t tokens_of(const GraphBuilder& graph, const WordClusters& of, std::size_t cluster) {
   double share = of.clusters[cluster].share;
   if (cluster == 0) {
@@ -61,7 +62,7 @@ std::int64_t tokens_of(const GraphBuilder& graph, const WordClusters& of, std::s
   return std::max<std::int64_t>(1, std::llround(tokens));
 }
 
-/// y (rows, outputs) = x (rows, inputs) w', with a part of the tables as w.
+/// A GEMM y (rows, outputs) = x (rows, inputs) w', where w is a slice of the packed tables.
 struct Product {
   std::string name;
   TensorId input = kNoTensor;
@@ -99,7 +100,7 @@ TensorId add_product(GraphBuilder& graph, const Tables& tables, const Product& o
   return output;
 }
 
-/// Rows of `input` for the tokens of a cluster.
+/// Selects `rows` rows of `input`, which represent the tokens of one vocabulary cluster.
 TensorId add_choice(GraphBuilder& graph, const std::string& name, TensorId input,
                     std::int64_t rows) {
   const std::int64_t hidden = graph.model().hidden_size;
@@ -107,7 +108,7 @@ TensorId add_choice(GraphBuilder& graph, const std::string& name, TensorId input
   return add_pieces(graph, name, rows * hidden, {{.from = input, .at = some, .to = some}});
 }
 
-/// Softmax of `columns` logits a row, each with a bias, and what they are off by.
+/// Appends a bias and the cross-entropy loss for logits of shape (rows, columns).
 void add_loss_of_rows(GraphBuilder& graph, TensorId logits, std::int64_t rows,
                       std::int64_t columns) {
   Model words = graph.model();
@@ -134,7 +135,7 @@ TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of) {
   const std::int64_t tokens = graph.shape().tokens(), hidden = graph.model().hidden_size;
   std::vector<TensorId> widened;
   for (std::size_t i = 0; i < of.clusters.size(); ++i) {
-    // Vectors that are as wide as tokens are looked up at once.
+    // Without projections, the embeddings have the hidden size, so one lookup covers all tokens.
     const std::int64_t rows = tables.widens() ? tokens_of(graph, of, i) : tokens;
     const std::int64_t width = tables.width(i);
     const std::string name = "embedding.words" + std::to_string(i);
@@ -174,7 +175,7 @@ void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters&
     const std::string name = "head.logits" + std::to_string(i);
     const std::int64_t rows = i == 0 ? tokens : std::min(tokens, tokens_of(graph, of, i));
     TensorId x = i == 0 ? input : add_choice(graph, name + ".tokens", input, rows);
-    // The matrix that widens the most frequent words is the embedding's alone.
+    // The first cluster's projection is not tied to the embedding, so the head has its own.
     if (tables.widens() && i == 0)
       x = graph.linear({.name = name + ".narrowed",
                         .input = x,

@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// Each tensor once.
+/// Returns the tensors in `all` without duplicates and without kNoTensor.
 std::vector<TensorId> tensors_of(std::initializer_list<TensorId> all) {
   std::vector<TensorId> each;
   for (const TensorId tensor : all)
@@ -25,7 +25,7 @@ OperandRef turned(const AttentionCore::Part& part) {
   return stepcast::value(part.tensor, transposed(part.layout));
 }
 
-/// (queries, keys) for each sequence and head.
+/// Returns the layout of the attention scores: a (queries, keys) matrix per sequence and head.
 Layout scores_of(const AttentionCore& core) {
   const std::int64_t square = core.query_tokens * core.key_tokens;
   return {.rows = core.query_tokens,
@@ -69,8 +69,8 @@ TensorId add_scores(GraphBuilder& graph, const AttentionCore& core) {
   return scores;
 }
 
-/// The sum of the scores of contents and those of positions. Software that has it fuses nothing
-/// here: the mask is a kernel of its own.
+/// Adds the position scores to the content scores. Implementations with such scores do not fuse
+/// this step, so the mask is a separate kernel.
 TensorId add_sum(GraphBuilder& graph, const AttentionCore& core, TensorId scores) {
   const std::int64_t elements = score_elements(core);
   const Layout all = Layout::dense(core.batch * core.heads * core.query_tokens, core.key_tokens);
@@ -97,7 +97,7 @@ TensorId add_sum(GraphBuilder& graph, const AttentionCore& core, TensorId scores
 
 /// The eager attention of Transformers computes the softmax in fp32 and casts the result, and
 /// autograd saves both: 6 bytes a score. Its backward pass holds three fp32 tensors, 12 bytes a
-/// score, of which these and the two 16-bit gradients are 10.
+/// score. The tensors added here and the two 16-bit gradients account for 10 of these bytes.
 void add_fp32_probabilities(GraphBuilder& graph, Operator& op, std::int64_t elements) {
   const TensorId copy = graph.tensor(op.name + ".fp32", elements, Dtype::kFp32);
   const TensorId temporary = graph.activation(op.name + ".fp32.gradient", elements);

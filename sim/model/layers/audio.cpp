@@ -9,14 +9,14 @@
 namespace stepcast {
 namespace {
 
-/// (frames, features) for each sample.
+/// Returns the layout of one (frames, features) matrix per sample.
 Layout frames_of(std::int64_t samples, const Flow& flow) {
   return {.rows = flow.positions(),
           .columns = flow.features,
           .row_stride = flow.features,
           .outer = {.count = samples, .stride = flow.elements()}};
 }
-/// The same where planes hold them.
+/// Returns a transposed (frames, features) view of each sample that is stored as feature maps.
 Layout turned_planes(std::int64_t samples, const Flow& flow) {
   return {.rows = flow.positions(),
           .columns = flow.features,
@@ -70,7 +70,8 @@ Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Fl
   return planes;
 }
 
-/// Frame t of the result reads frames t stride + tap - window / 2, side by side in a row.
+/// Output frame t concatenates the input frames t * stride + tap - window / 2, for each tap of the
+/// window.
 Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow& input,
                        std::int64_t window, std::int64_t stride) {
   const std::int64_t frames = input.positions(), features = input.features;
@@ -96,7 +97,7 @@ Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow&
                   .outer = {.count = samples, .stride = sample}};
   };
   std::vector<OperandRef> copies;
-  std::vector<std::vector<OperandRef>> sums(2);  // first writers, and those that add
+  std::vector<std::vector<OperandRef>> sums(2);  // gradient operands: [0] overwrite, [1] accumulate
   const std::int64_t wide = output.features;
   const auto add_tap = [&](std::int64_t tap) {
     const std::int64_t shift = tap - middle;

@@ -145,7 +145,8 @@ class ChunkedLoss {
          .operands = {sums, value(op_.outputs[1], place), targets, value(op_.outputs[2], place)}});
   }
 
-  /// The gradient of the logits overwrites the logits.
+  /// Appends the kernels for the `rows` tokens that start at `first`. The gradient of the logits
+  /// overwrites the logits.
   void add_chunk(std::int64_t first, std::int64_t rows) {
     using enum KernelKind;
     const TensorId x = op_.full == kNoTensor ? op_.inputs.front() : op_.full;
@@ -183,7 +184,7 @@ class ChunkedLoss {
   WeightId weight_;
   Operator op_;
   TensorId logits_, probabilities_, sums_, targets_;
-  TensorId maximum_ = kNoTensor;  ///< of each row, if ranks split the vocabulary
+  TensorId maximum_ = kNoTensor;  ///< each row's largest logit, if the vocabulary is sharded
   std::optional<PreferenceLoss> preference_;
 };
 

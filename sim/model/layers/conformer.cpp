@@ -12,7 +12,7 @@ namespace {
 
 using Function = KernelArguments::Function;
 
-/// The second half of each row is a gate for the first.
+/// Appends a gated linear unit, in which the second half of each row gates the first.
 Flow add_gate(GraphBuilder& graph, const std::string& name, const Flow& both) {
   const std::int64_t rows = graph.shape().batch * both.positions(), width = both.features / 2;
   const Layout all = Layout::dense(rows, width);
@@ -100,7 +100,7 @@ Flow add_fewer_frames(GraphBuilder& graph, const Flow& audio, std::int64_t chann
         {.name = name, .channels = channels, .height = 3, .width = 3, .stride = 2, .bias = true});
     flow = add_function(graph, name + ".relu", flow, Function::kRelu);
   }
-  // Of each frame, all frequencies of one channel stand before those of the next.
+  // Flatten each frame channel by channel, with the frequencies of a channel contiguous.
   const std::int64_t samples = graph.shape().batch;
   const Layout planes{.rows = flow.height,
                       .columns = flow.width,

@@ -1,8 +1,9 @@
-// Attention where ranks share each sequence [Llama Team 2024, section 3.3.2; Transformer Engine's
-// all_gather]: every rank gathers the keys and values of all, and asks for its own two pieces of
-// each sequence. Causal queries of a piece see all pieces before it, so two kernels with other
-// numbers of keys do the work, the same in sum on every rank. Keys and values are gathered once
-// more for the backward pass, and the sums of their gradients scattered.
+// Context-parallel attention by all-gather [Llama Team 2024, section 3.3.2; Transformer Engine's
+// all_gather]. Each sequence is split into 2 * cp chunks ("pieces"). Every rank all-gathers the
+// keys and values, and computes attention for the queries of its own two chunks. Causal queries
+// attend to all earlier chunks, so a rank runs two kernels with different key counts, whose total
+// is equal on all ranks. The backward pass gathers the keys and values again, and reduce-scatters
+// their gradients.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
@@ -27,13 +28,14 @@ class ContextCore {
 
  private:
   std::int64_t local_rows() const { return graph_.shape().tokens(); }
-  /// Of the pieces that this rank has, how many pieces their last query sees.
+  /// Returns, for each of this rank's two sequence chunks, how many chunks its last query attends
+  /// to.
   std::vector<std::int64_t> pieces_seen() const {
     if (!graph_.model().causal) return {2 * cp_, 2 * cp_};
     return {graph_.shape().cp_index + 1, 2 * cp_ - graph_.shape().cp_index};
   }
 
-  /// All keys and values, in the order of ranks.
+  /// All-gathers the keys and values. The result is ordered by rank.
   TensorId gather() {
     const std::int64_t elements = local_rows() * width_;
     const TensorId all = graph_.activation("attention.keys.gathered", cp_ * elements);
@@ -60,7 +62,7 @@ class ContextCore {
     return all;
   }
 
-  /// A piece of one sequence where ranks put it.
+  /// Returns the layout of one chunk of one sequence within the all-gathered tensor.
   Layout gathered_piece(std::int64_t piece, std::int64_t sequence) const {
     const bool second = piece >= cp_;
     const std::int64_t rank = second ? 2 * cp_ - 1 - piece : piece;
@@ -68,19 +70,23 @@ class ContextCore {
         rank * local_rows() + ((second ? heads_.batch : 0) + sequence) * piece_;
     return Layout::dense(piece_, width_, row * width_);
   }
-  /// The same among the first `pieces` pieces of each sequence.
+  /// Returns the layout of one chunk in a tensor that holds the first `pieces` chunks of each
+  /// sequence in token order.
   Layout ordered_piece(std::int64_t piece, std::int64_t sequence, std::int64_t pieces) const {
     return Layout::dense(piece_, width_, (sequence * pieces + piece) * piece_ * width_);
   }
 
-  /// The keys and values that each of this rank's pieces sees, sequence by sequence.
+  /// Reorders the gathered keys and values by sequence. Returns one tensor for each of this rank's
+  /// query chunks, with the keys and values that it attends to.
   std::vector<TensorId> put_in_order(TensorId gathered) {
     const std::vector<std::int64_t> pieces = pieces_seen();
     Operator op{.name = "attention.keys.order", .inputs = {gathered}};
     std::vector<OperandRef> copies;
     std::int64_t elements = 0;
     for (std::size_t i = pieces.size();
-         i-- > 0;) {  // the one that sees most first: others add to it
+         // The chunk that attends to the most keys writes the gradient first; the other
+         // accumulates.
+         i-- > 0;) {
       std::vector<OperandRef> sums;
       const std::int64_t held = heads_.batch * pieces[i] * piece_ * width_;
       const TensorId seen = graph_.activation("attention.keys.of_piece" + std::to_string(i), held);
@@ -94,7 +100,7 @@ class ContextCore {
           if (is_seen) {
             copies.insert(copies.end(), {value(gathered, from), value(seen, to)});
             sums.insert(sums.end(), {gradient(seen, to), gradient(gathered, from)});
-          } else if (first) {  // nobody here asks for it
+          } else if (first) {  // no local query attends to this chunk, so its gradient is zero
             sums.insert(sums.end(), {absent(), gradient(gathered, from)});
           }
         }
@@ -109,7 +115,7 @@ class ContextCore {
     return outputs;
   }
 
-  /// Of one of this rank's pieces: (piece, side) for each sequence and query head.
+  /// Returns the layout of this rank's chunk i: a (piece, side) matrix per sequence and query head.
   Layout own(std::size_t i, std::int64_t width, std::int64_t side) const {
     return {.offset = static_cast<std::int64_t>(i) * heads_.batch * piece_ * width,
             .rows = piece_,
@@ -118,7 +124,7 @@ class ContextCore {
             .outer = {.count = heads_.batch, .stride = piece_ * width},
             .inner = {.count = heads_.query, .stride = side}};
   }
-  /// Of what it sees: keys, or the values behind them.
+  /// Returns the layout of the keys that a chunk attends to, or of the values stored after them.
   Layout seen(std::int64_t keys, bool values) const {
     const std::int64_t side = values ? heads_.value_dim : heads_.dim;
     return {.offset = values ? heads_.key * heads_.dim : 0,
@@ -170,7 +176,7 @@ class ContextCore {
   Heads heads_;
   TensorId qkv_;
   std::int64_t cp_, piece_;
-  std::int64_t width_;  ///< of a token's keys and values
+  std::int64_t width_;  ///< elements of one token's keys and values
 };
 
 }  // namespace

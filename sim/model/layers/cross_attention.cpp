@@ -1,5 +1,5 @@
-// Attention of one sequence to another [Vaswani et al. 2017, section 3.2.3], and self-attention
-// whose three products are apart, as Whisper has both: queries and values have biases, keys none.
+// Cross-attention [Vaswani et al. 2017, section 3.2.3], and self-attention with separate query, key
+// and value GEMMs. Whisper uses both, with biases on queries and values but not on keys.
 #include "sim/model/layers/attention_core.h"
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Columns [first, first + side) of every token, for each sequence and query head.
+/// Returns the layout of one (tokens, head size) matrix per sequence and query head, in a tensor of
+/// `width` columns whose `held` heads start at column `first`.
 Layout heads_at(const Heads& heads, std::int64_t tokens, std::int64_t width, std::int64_t first,
                 std::int64_t held) {
   return {.offset = first,
@@ -43,8 +44,9 @@ TensorId add_output(GraphBuilder& graph, const std::string& name, TensorId conte
                        .ends_branch = true});
 }
 
-/// Every layer asks the same sequence. Tensor-parallel ranks each have a part of its gradient,
-/// which is summed for one layer at a time: that needs a tensor of the layer's own.
+/// Returns a per-layer copy of the encoder output, which all layers attend to. Tensor-parallel
+/// ranks each compute a partial gradient of it, and reducing that layer by layer requires a
+/// separate tensor.
 TensorId own_copy(GraphBuilder& graph, const OtherSequence& other) {
   if (graph.shape().tp == 1) return other.tensor;
   const std::int64_t ranks = graph.shape().splits_sequence() ? graph.shape().tp : 1;

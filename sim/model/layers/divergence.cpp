@@ -1,14 +1,13 @@
-// The loss of a student: how far its words for each token are from its teacher's, as the divergence
-// of Kullback and Leibler between the softmaxes of both [Hinton et al. 2015, Distilling the
-// Knowledge in a Neural Network].
+// The distillation loss: the KL divergence between the teacher's and the student's next-token
+// distributions [Hinton et al. 2015, Distilling the Knowledge in a Neural Network].
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
 
-/// Three sums a token say all: of the exponentials of either model's logits, and of their
-/// difference weighted by the teacher's. Where ranks share out the words, two reductions come
-/// before them, and one behind them that holds all three. Logits of both stay for the backward
-/// pass, in 16 bits.
+/// The divergence needs three sums per token: the exponentials of each model's logits, and the
+/// logit differences weighted by the teacher's exponentials. With a sharded vocabulary, two
+/// all-reduces of the row maxima precede the sums, and one all-reduce of all three sums follows.
+/// Both models' logits are saved in 16 bits for the backward pass.
 void add_divergence(GraphBuilder& graph, const Logits& logits) {
   const LocalShape& shape = graph.shape();
   const std::int64_t tokens = shape.tokens(), columns = shape.padded_vocab / shape.tp;

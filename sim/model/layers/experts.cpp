@@ -27,7 +27,7 @@ namespace {
 
 using When = SlotExchange::When;
 
-/// `count` matrices, one behind the other.
+/// Returns the layout of `count` consecutive dense matrices.
 Layout stacked(std::int64_t count, std::int64_t rows, std::int64_t columns) {
   Layout layout = Layout::dense(rows, columns);
   layout.outer = {.count = count, .stride = rows * columns};
@@ -75,7 +75,7 @@ class ExpertLayer {
   }
 
  private:
-  /// Adds a projection of latent MoE. Its matrix is whole on every rank, as in Megatron-Core.
+  /// Adds a projection of latent MoE. Its matrix is replicated on every rank, as in Megatron-Core.
   TensorId project_latent(TensorId input, bool down) {
     if (experts_.latent_size == 0) return input;
     return graph_.linear({.name = down ? "mlp.latent.down" : "mlp.latent.up",
@@ -88,7 +88,8 @@ class ExpertLayer {
                                              : Projection::Kind::kExpertLatentUp});
   }
 
-  /// Rows travel, one for each expert of a token.
+  /// Runs the experts with a dispatcher that permutes first, and sends one row per (token, expert)
+  /// pair.
   TensorId run_on_rows(TensorId input) {
     using enum CollectiveKind;
     const std::int64_t sent = sent_rows() * width_, received = held_ * received_rows() * width_;
@@ -108,7 +109,8 @@ class ExpertLayer {
     return unpermute(exchange("mlp.combine", rows, received, ways, OperatorRole::kCombine));
   }
 
-  /// Tokens travel. Each rank then makes as many rows as it has in the other case.
+  /// Runs the experts with a dispatcher that sends tokens and permutes them on arrival. Each rank
+  /// ends up with as many rows as in run_on_rows().
   TensorId run_on_tokens(TensorId input) {
     if (!place_.gathers_tokens)
       return send_by_node(
@@ -134,7 +136,7 @@ class ExpertLayer {
     return unpermute(rows);
   }
 
-  /// From one rank.
+  /// Returns the number of rows that one rank sends to each expert.
   std::int64_t rows_of_expert() const {
     const auto even = static_cast<double>(tokens_ * experts_.per_token);
     double factor = place_.capacity_factor > 0 ? place_.capacity_factor : 1;
@@ -144,14 +146,16 @@ class ExpertLayer {
         static_cast<std::int64_t>(std::ceil(even * factor / static_cast<double>(experts_.count))));
   }
   std::int64_t sent_rows() const { return experts_.count * capacity_; }
-  /// Of each expert here, from the ranks that have the same part of each expert.
+  /// Returns the number of rows that each local expert receives from its expert-parallel group.
   std::int64_t received_rows() const {
     return static_cast<std::int64_t>(
         std::ceil(static_cast<double>(place_.ranks * capacity_) * place_.load));
   }
-  /// Of each expert here, from all ranks.
+  /// Returns the number of rows that each local expert processes, including those gathered from the
+  /// expert-tensor-parallel ranks.
   std::int64_t expert_rows() const { return place_.tensor_ranks * received_rows(); }
-  /// Made of tokens on this rank: its own, or where tokens travel those that came.
+  /// Returns the number of rows that this rank's permutation produces: from its own tokens, or from
+  /// the received ones if the dispatcher sends tokens.
   std::int64_t made_rows() const { return moves_tokens() ? held_ * received_rows() : sent_rows(); }
   bool moves_tokens() const {
     return place_.ranks > 1 && (place_.gathers_tokens || place_.near > 0);
@@ -252,8 +256,8 @@ class ExpertLayer {
     return to;
   }
 
-  /// Adds a tensor that `op` makes only for its backward pass. The time of writing it is a part of
-  /// the op's other kernels, and programs with one are timed only.
+  /// Adds a tensor that `op` saves only for its backward pass. The time to write it is included in
+  /// the op's other kernels. Programs with such a tensor can be simulated, but not executed.
   void save_also(Operator& op, const char* name, std::int64_t elements, Dtype dtype) {
     op.outputs.push_back(graph_.tensor(op.name + name, elements, dtype));
     op.saved.push_back(op.outputs.back());
@@ -313,10 +317,10 @@ class ExpertLayer {
     std::int64_t ranks = 1;
     CollectiveKind kind{};
     std::string over = {};
-    std::int64_t arrive = 0;  ///< elements, where not as many come as go
+    std::int64_t arrive = 0;  ///< elements received, if that differs from the number sent
   };
-  /// `elements` of this rank go to others, or come from them; gradients go the other way, but those
-  /// of slots, which have none.
+  /// Appends a collective that sends `elements` local elements to other ranks or receives them.
+  /// Gradients flow in the opposite direction; routing slots have no gradient.
   TensorId exchange(const std::string& name, TensorId from, std::int64_t elements,
                     const Travel& travel, OperatorRole role = OperatorRole::kMlp) {
     if (travel.ranks == 1) return from;
@@ -348,9 +352,10 @@ class ExpertLayer {
     return output;
   }
 
-  /// How many of the G `groups` of ranks hold an expert of a token, in the mean: with k of E
-  /// experts that is G (1 - C(E - E/G, k) / C(E, k)). Where experts fall into groups, a token's lie
-  /// in few of these, and so in as many of the others.
+  /// Returns the expected number of the G `groups` of ranks that hold at least one of a token's
+  /// experts. With top-k routing over E experts, this is G (1 - C(E - E/G, k) / C(E, k)).
+  /// Group-limited routing scales both E and G by the fraction of expert groups that a token may
+  /// use.
   double groups_reached(std::int64_t groups) const {
     if (place_.round_robin)
       return std::max(1.0, static_cast<double>(experts_.per_token * groups) /
@@ -359,7 +364,7 @@ class ExpertLayer {
         static_cast<double>(experts_.groups_per_token) / static_cast<double>(experts_.groups);
     const double all = static_cast<double>(experts_.count) * part;
     const double among = std::max(static_cast<double>(groups) * part, 1.0);
-    double none = 1;  // of its experts is in one of them
+    double none = 1;  // probability that a given group holds none of the token's experts
     for (std::int64_t i = 0; i < experts_.per_token; ++i) {
       const auto before = static_cast<double>(i);
       none *= std::max(all - all / among - before, 0.0) / (all - before);
@@ -367,8 +372,9 @@ class ExpertLayer {
     return among * (1 - none);
   }
 
-  /// Copies go between nodes and on them at once, piece by piece: (tokens, H) to as many. What
-  /// comes to a node is passed on there, and arrives by the last way.
+  /// Appends a hierarchical dispatch or combine, with input and output (tokens, H). The inter-node
+  /// and intra-node transfers are pipelined, so they run concurrently. Tokens that reach a node are
+  /// forwarded within it, so the output is read from the last transfer.
   TensorId send_by_node(const std::string& name, OperatorRole role, TensorId tokens) {
     const std::int64_t near = place_.near, far = place_.ranks / near;
     const TensorId output = graph_.activation(name, tokens_ * width_);
@@ -408,7 +414,8 @@ class ExpertLayer {
     };
     add(far, groups_reached(far), "far");
     add(near, groups_reached(place_.ranks), "near");
-    // The kernels that send make the copies on the way: besides, a token is read or written once.
+    // The communication kernels replicate tokens as they send, so the only additional memory
+    // traffic is one read or write per token.
     const auto copy = [&](std::vector<OperandRef> operands) {
       return graph_.streaming(KernelKind::kCopy, all.elements(), 0, std::move(operands));
     };
@@ -427,7 +434,8 @@ class ExpertLayer {
     return add_pieces(graph_, name, elements, {Piece{rows, all, all}});
   }
 
-  /// From an order by sender, then by expert, to one by expert, then by sender; or back.
+  /// Reorders the rows from (sender, expert) order to (expert, sender) order if `by_expert` is set,
+  /// and back otherwise.
   TensorId reorder(const std::string& name, TensorId rows, bool by_expert) {
     if (senders_ == 1 || held_ == 1) return rows;
     const std::int64_t block = capacity_ * width_, elements = held_ * expert_rows() * width_;
@@ -464,8 +472,9 @@ class ExpertLayer {
     return has_unfused_biases() ? add_unfused_biases(output, ffn) : output;
   }
 
-  /// A GEMM cannot add a bias that needs the routing weight of its row, and PyTorch's grouped GEMM
-  /// has no bias. Programs with either are timed only.
+  /// Returns whether the experts' biases need separate kernels. A GEMM cannot add a bias that is
+  /// scaled by a routing weight, and PyTorch's grouped GEMM has no bias. Such programs can be
+  /// simulated, but not executed.
   bool has_unfused_biases() const {
     return graph_.model().linear_bias &&
            (place_.weighs_activation || !graph_.shape().traits.fused_bias_gelu);
@@ -493,7 +502,7 @@ class ExpertLayer {
     return output;
   }
 
-  /// y = x w' of every expert, in one launch.
+  /// Appends a grouped GEMM that computes y = x w' for all local experts in one launch.
   TensorId product(const std::string& name, Projection::Kind projection, TensorId x,
                    WeightShape shape) {
     const std::int64_t rows = expert_rows(), in = shape.columns, out = shape.rows;
@@ -535,7 +544,7 @@ class ExpertLayer {
     return y;
   }
 
-  /// What each token takes of the shared experts, before the sigmoid.
+  /// Appends the per-token gate logit, whose sigmoid scales the shared experts' output.
   TensorId add_shared_gate() {
     return graph_.linear({.name = "mlp.shared.gate",
                           .input = input_,
@@ -635,13 +644,13 @@ class ExpertLayer {
   const Experts& experts_;
   const ExpertShape& place_;
   TensorId input_;
-  std::int64_t tokens_;          ///< of this rank
-  std::int64_t here_ = tokens_;  ///< those that rows are made of
+  std::int64_t tokens_;          ///< number of tokens on this rank
+  std::int64_t here_ = tokens_;  ///< number of tokens that this rank permutes into rows
   std::int64_t hidden_;
-  std::int64_t width_;     ///< of the rows of routed experts
-  std::int64_t capacity_;  ///< rows of an expert from each rank
-  std::int64_t held_;      ///< experts of this rank
-  std::int64_t senders_;   ///< ranks whose tokens come here
+  std::int64_t width_;     ///< row width of the routed experts
+  std::int64_t capacity_;  ///< rows that each rank sends to one expert
+  std::int64_t held_;      ///< number of local experts
+  std::int64_t senders_;   ///< number of ranks that send tokens to this one
   TensorId weights_ = kNoTensor, slots_ = kNoTensor;
 };
 

@@ -1,19 +1,21 @@
-// Ranks that share sequences swap tokens for heads before attention, and back behind it [Jacobs et
-// al. 2023, DeepSpeed-Ulysses]: an all_to_all gives each the tokens of all for its share of the
-// heads. The sequences come out whole; or, where only neighbours do so (two levels), as the two
-// pieces that their group has of each.
+// Ulysses context parallelism [Jacobs et al. 2023, DeepSpeed-Ulysses]. Before attention, an
+// all-to-all gives each rank all tokens for a subset of the heads, and a second all-to-all reverses
+// this afterwards. Attention then sees complete sequences. In the hierarchical variant only
+// neighboring ranks exchange, so it sees their group's two chunks of each sequence.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
 namespace {
 
-/// A tensor before and after, both in the terms of the blocks that travel: one for each member, its
-/// tokens (or those meant for it) with one share of the features.
+/// Builds the all-to-all between a token-sharded and a head-sharded tensor. Both layouts are mapped
+/// to the blocks of the message: one block per peer, with one rank's tokens and one rank's share of
+/// the features.
 class Swap {
  public:
-  /// `sections`: features of a token whose heads are split each by itself: queries, keys, values.
-  /// A swap `in_attention` is among the head ranks, and any other among all context-parallel ranks.
+  /// `sections` lists the widths of the column ranges (queries, keys, values) whose heads are
+  /// sharded separately. With `in_attention` the exchange is among LocalShape::head_ranks ranks,
+  /// and otherwise among all context-parallel ranks.
   Swap(GraphBuilder& graph, std::string name, std::vector<std::int64_t> sections,
        bool in_attention = true)
       : graph_(graph),
@@ -39,7 +41,8 @@ class Swap {
   std::int64_t rows() const { return 2 * batch_ * piece_; }
   std::int64_t share() const { return width_ / members_; }
 
-  /// Rows in the order of this rank's tokens: first pieces of all sequences, then second ones.
+  /// Maps the token-sharded tensor to message blocks. It stores the first chunk of every sequence,
+  /// followed by all second chunks.
   std::vector<Match> tokens_and_blocks() const {
     if (members_ == 1) return {{Layout::dense(rows(), width_), Layout::dense(rows(), width_)}};
     std::vector<Match> matches;
@@ -56,8 +59,8 @@ class Swap {
     return matches;
   }
 
-  /// Rows sequence by sequence. The first pieces of neighbours follow each other, the second ones
-  /// the other way round.
+  /// Maps the head-sharded tensor to message blocks. It stores each sequence contiguously: the
+  /// ranks' first chunks in rank order, then their second chunks in reverse order.
   std::vector<Match> heads_and_blocks() const {
     std::vector<Match> matches;
     for (std::int64_t member = 0; member < members_; ++member)
@@ -94,7 +97,7 @@ class Swap {
                 .inputs = {input},
                 .outputs = {output},
                 .attention_core = in_attention_ && members_ > 1};
-    if (members_ == 1) {  // nothing travels: the one side is the block
+    if (members_ == 1) {  // a single rank needs only a local reordering
       const std::vector<Match>& order = before.size() > 1 ? before : after;
       const bool into_blocks = before.size() > 1;
       op.forward = {copy(copies(input, false, output, false, order, into_blocks))};
@@ -174,7 +177,7 @@ TensorId add_exchanged_core(GraphBuilder& graph, TensorId qkv) {
   const std::int64_t results = heads.results_width();
   const std::vector<std::int64_t> sections = {heads.query * heads.dim, heads.key * heads.dim,
                                               heads.key * heads.value_dim};
-  // A single sequence is in order as it is.
+  // Without an all-to-all, a single sequence is already in token order and needs no copy.
   const bool swaps = shape.head_ranks > 1 || shape.batch > 1;
   if (swaps) qkv = Swap(graph, "attention.to_heads", sections).to_heads(qkv);
   heads.query /= shape.head_ranks;

@@ -1,4 +1,4 @@
-// The loss of a student on the last hidden states of its teacher.
+// The distillation loss between the student's and the teacher's final hidden states.
 #include <cmath>
 #include <utility>
 
@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// Errors are scaled by the root of a number's share of the loss, so that their squares add up to
-/// it. Ranks that share out the tokens add up their sums.
+/// Each error is scaled by the square root of its element's weight in the loss, so the sum of
+/// squares is the loss. Ranks that shard the tokens all-reduce their sums.
 void add_error_of_states(GraphBuilder& graph, TensorId input) {
   using enum KernelKind;
   const LocalShape& shape = graph.shape();

@@ -1,5 +1,5 @@
-// Each weighted sum is timed as a fused kernel that moves its operands once, and is timed only.
-// The Sinkhorn iterations on the 4 x 4 weights of a token take no time.
+// Each weighted sum is modeled as a fused kernel that moves its operands once; it can be simulated,
+// but not executed. The time of the Sinkhorn iterations on a token's 4 x 4 weights is ignored.
 #include "sim/model/layers/hyper_connections.h"
 
 #include <cstdint>

@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Of all samples of a microbatch, a row for each.
+/// Returns the layout of a microbatch with one row per sample.
 Layout rows_of(const GraphBuilder& graph, const Flow& flow) {
   return Layout::dense(graph.shape().batch, flow.elements());
 }
@@ -28,14 +28,15 @@ std::string size_text(const Flow& flow) {
          std::to_string(flow.width);
 }
 
-/// Only a convolution has a form that reads samples as they come.
+/// Throws if `input` is the raw input data, which only a convolution can read.
 void refuse_data(const Flow& input) {
   if (input.is_data())
     throw Error(ErrorKind::kInput,
                 "has a layer that cannot read raw input samples; begin with a convolution");
 }
 
-/// What every operator on samples begins as: data has no gradient.
+/// Returns an operator with only its input and output set. Raw input data is not listed as an
+/// input, because it has no gradient.
 Operator operator_on(const std::string& name, const Flow& input, const Flow& output) {
   Operator op{.name = name, .outputs = {output.tensor}};
   if (!input.is_data()) op.inputs = {input.tensor};
@@ -44,8 +45,7 @@ Operator operator_on(const std::string& name, const Flow& input, const Flow& out
 
 }  // namespace
 
-/// He et al. 2015 (Delving Deep into Rectifiers): weights begin with a variance of 2 over the
-/// inputs of a result.
+/// Weights are initialized with variance 2 / fan_in [He et al. 2015, Delving Deep into Rectifiers].
 Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& layer) {
   if (input.form != Flow::Form::kPlanes)
     throw Error(ErrorKind::kInput,
@@ -100,7 +100,8 @@ Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& 
   op.wgrad = {call(KernelKind::kConvolutionWgrad, {value_of(input, x), gradient(output.tensor, y),
                                                    graph.gradient_of_weight(weight)})};
   if (layer.bias) {
-    // Its sum reads the result and writes it; its gradient reads that of the result.
+    // Adding the bias reads and writes the output, and the bias gradient reads the output's
+    // gradient.
     op.weights.push_back(held(".bias", {.columns = layer.channels, .initial = Initial::kZeros}));
     op.forward.push_back(
         graph.streaming(KernelKind::kCopy, y.elements(), 0, {absent(), value(output.tensor, y)}));
@@ -201,7 +202,8 @@ Flow add_squeeze_and_excite(GraphBuilder& graph, const std::string& name, const 
   return output;
 }
 
-/// The gradient of a mean over windows writes each number to all places of its window.
+/// Upsampling reuses the backward kernel of average pooling, which broadcasts each element to its
+/// window.
 Flow add_upsampling(GraphBuilder& graph, const std::string& name, const Flow& input,
                     std::int64_t height, std::int64_t width) {
   const Flow output =
@@ -230,7 +232,7 @@ Flow add_function(GraphBuilder& graph, const std::string& name, const Flow& inpu
   const Flow output = result_like(graph, name, input);
   const std::int64_t elements = graph.shape().batch * input.elements();
   const Layout all = rows_of(graph, input);
-  // The result of ReLU is positive just where its input is.
+  // ReLU can save its output instead of its input, since both are positive at the same elements.
   const TensorId kept = function == KernelArguments::Function::kRelu ? output.tensor : input.tensor;
   Operator op = operator_on(name, input, output);
   op.saved = {kept};

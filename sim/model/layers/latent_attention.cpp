@@ -1,7 +1,7 @@
-// Queries, keys and values made from short vectors [DeepSeek-V2, section 2.1]. The matrices that
-// make these vectors are whole on every tensor-parallel rank, and those behind them split by heads
-// [Megatron-LM, multi_latent_attention.py]. The part of a key that turns with the position is made
-// from the hidden state, and all heads share it.
+// Multi-head latent attention: queries, keys and values are projected from low-rank latent vectors
+// [DeepSeek-V2, section 2.1]. The down-projections are replicated on all tensor-parallel ranks, and
+// the up-projections are sharded by heads [Megatron-LM, multi_latent_attention.py]. The RoPE part
+// of the key is projected from the hidden state and shared by all heads.
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
@@ -17,12 +17,14 @@ class LatentProjections {
         tokens_(graph.shape().tokens()),
         packed_(heads.projection()) {}
 
-  /// (tokens, packed) as Heads says. In each head of queries and keys, what turns comes first.
+  /// Returns the packed QKV tensor in the layout of Heads. Within each query and key head, the RoPE
+  /// elements come first.
   TensorId add(TensorId input) {
     const std::int64_t still = latent_.head_dim, turning = latent_.rotary_head_dim;
     const std::size_t first = graph_.num_operators();
-    // Before the queries: where these are split by heads, a collective writes the gradient of the
-    // input in the backward pass, to which others then add.
+    // Add this projection before the queries, so that it follows them in the backward pass. If the
+    // query projection is sharded, its collective overwrites the input's gradient, and the other
+    // contributions must accumulate afterwards.
     const TensorId down = add_down("attention.latent", Projection::Kind::kKeyValueDown, input,
                                    latent_.key_value_rank + turning);
     const TensorId queries = add_rotary(
@@ -48,7 +50,7 @@ class LatentProjections {
                           .projection = kind});
   }
 
-  /// The parts of all heads that turn, then the others.
+  /// Returns the queries: the RoPE elements of all heads, followed by their other elements.
   TensorId add_queries(TensorId input) {
     const std::int64_t still = latent_.head_dim, turning = latent_.rotary_head_dim;
     GraphBuilder::Linear layer{.name = "attention.query",
@@ -70,7 +72,7 @@ class LatentProjections {
     return graph_.linear(layer);
   }
 
-  /// The keys' parts that don't turn of all heads, then all values.
+  /// Returns the non-RoPE key elements of all heads, followed by all values.
   TensorId add_keys_and_values(TensorId down) {
     const std::int64_t rank = latent_.key_value_rank, width = rank + latent_.rotary_head_dim;
     const TensorId latent = add_pieces(graph_, "attention.latent.content", local_ * rank,
@@ -88,7 +90,8 @@ class LatentProjections {
          .projection = Projection::Kind::kKeyValueUp});
   }
 
-  /// Each rank sees the gradient of its own heads only: it is summed over the ranks.
+  /// Returns the RoPE key that all heads share. Each tensor-parallel rank has only its own heads'
+  /// contribution to the gradient, so that is summed across ranks.
   TensorId add_shared_keys(TensorId down) {
     using enum SlotExchange::When;
     using enum CollectiveKind;
@@ -117,7 +120,8 @@ class LatentProjections {
     return all;
   }
 
-  /// Columns [first, first + side) of each head, whose next one lies `step` columns on.
+  /// Returns the layout of columns [first, first + side) of each head, with heads `step` columns
+  /// apart.
   Layout of_heads(std::int64_t first, std::int64_t side, std::int64_t step,
                   std::int64_t width) const {
     return {.offset = first,

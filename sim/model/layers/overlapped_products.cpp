@@ -1,6 +1,6 @@
-// Products in parts, each beside the collective of another part, as Transformer Engine's
-// userbuffers do them (ring_exchange and pipeline in module/base.py). Smaller products fill a GPU
-// worse: each part is priced by its own shape.
+// Overlaps tensor-parallel communication with GEMMs by splitting both into chunks, like Transformer
+// Engine's userbuffers (ring_exchange and pipeline in module/base.py). Smaller GEMMs utilize a GPU
+// less well, so each chunk is timed with its own shape.
 #include <algorithm>
 #include <utility>
 
@@ -11,15 +11,15 @@ namespace {
 
 using When = SlotExchange::When;
 
-/// Its splits of an output that is reduced and scattered.
+/// The number of chunks into which Transformer Engine splits a reduce-scattered GEMM output.
 constexpr std::int64_t kReducedParts = 4;
 
-/// Every product reads its rows from the first operand. Returns the one that it writes them to.
+/// Returns the index of a GEMM's output operand. Its input rows are always operand 0.
 std::size_t result_of(const KernelCall& product) {
   return product.kernel.kind == KernelKind::kGemmForward ? 3 : 2;
 }
 
-/// Returns the product on the rows of the rank that is `places` on from this one.
+/// Restricts a GEMM to the rows of the rank that is `places` positions after this one in the ring.
 KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t ranks) {
   const std::int64_t rows = product.kernel.dims[0] /= ranks;
   for (OperandRef* ref : {&product.operands.front(), &product.operands[result_of(product)]}) {
@@ -29,8 +29,8 @@ KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t
   return product;
 }
 
-/// Returns the product on one part of every rank's rows. Its results lie one behind the other, so
-/// that a reduce_scatter of them gives each rank that part of its own rows.
+/// Restricts a GEMM to chunk `part` of every rank's rows. The outputs are contiguous, so that a
+/// reduce-scatter gives each rank that chunk of its own rows.
 KernelCall on_part_of_all_ranks(KernelCall product, std::int64_t part, std::int64_t ranks) {
   const std::int64_t rows = (product.kernel.dims[0] /= kReducedParts) / ranks;
   Layout &x = product.operands.front().layout, &y = product.operands[result_of(product)].layout;
@@ -47,8 +47,8 @@ void leave_out(Operator& op, When when, CollectiveKind kind) {
   });
 }
 
-/// What all ranks have of `local` goes round them, a part at each step, while the products work on
-/// the part that came before. `is_read_again`: the gradient of the weights needs all of `full`.
+/// All-gathers `local` in a ring, one shard per step, while the GEMMs process the shard from the
+/// previous step. `is_read_again` means that the weight gradient needs the entire gathered tensor.
 void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot& local,
                     bool is_read_again) {
   std::vector<KernelCall>& calls = when == When::kAmidForward ? op.forward : op.backward;
@@ -57,7 +57,7 @@ void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot
   const auto ranks = static_cast<std::uint32_t>(shape.tp);
   const OperandRef own_place = on_rows_of_rank(products.front(), 0, ranks).operands.front();
   const OperandRef own{.source = own_place.source, .id = local.tensor, .layout = own_place.layout};
-  // Parts come from the rank before, so each step has the rows of one more place back.
+  // Shards arrive from the previous rank, so step s holds the rows of the rank s positions back.
   const auto part_at = [&](std::uint32_t step) {
     return SlotExchange::Part{.index = (ranks - step) % ranks, .count = ranks, .shifted = true};
   };
@@ -79,7 +79,8 @@ void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot
                             .to_part = part_at(step + 1),
                             .chained = step > 0});
   }
-  // A cast to few bits can write the rank's own part to its place at no cost.
+  // Copy the local shard into the gathered tensor. With FP8 or FP4, the cast writes it there for
+  // free.
   if (is_read_again && !shape.scales_products())
     calls.push_back({.kernel = {.kind = KernelKind::kCopy,
                                 .dtype = shape.storage(),

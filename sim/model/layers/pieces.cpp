@@ -1,4 +1,4 @@
-// Tensors that are put together from columns of others.
+// Assembles a tensor from column ranges of other tensors.
 #include <algorithm>
 
 #include "sim/model/layers/layers.h"

@@ -1,7 +1,6 @@
-// Prediction of further tokens [DeepSeek-V3, section 2.2]: each module joins what came out of the
-// last layer with the embedding of the next token, passes both through a layer of its own, and asks
-// the output matrix of the model once more. Word embedding and output matrix are those of the
-// model.
+// Multi-token prediction [DeepSeek-V3, section 2.2]. Each module concatenates the last layer's
+// output with the next token's embedding, runs its own transformer layer, and computes logits
+// again. The word embedding and the output projection are shared with the main model.
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {

@@ -1,5 +1,5 @@
-// Norms of queries and keys between their projection and what turns them by position
-// [Dehghani et al. 2023, ViT-22B, section 2].
+// QK normalization, applied between the QKV projection and RoPE [Dehghani et al. 2023, ViT-22B,
+// section 2].
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
@@ -15,7 +15,7 @@ TensorId add_qk_norm(GraphBuilder& graph, TensorId qkv, const Heads& heads) {
     const Layout dense = Layout::dense(tokens, columns);
     const TensorId own =
         add_pieces(graph, name, tokens * columns, {{.from = qkv, .at = at, .to = dense}});
-    // A rank has some of the heads, which share their weight.
+    // Each tensor-parallel rank holds only some heads, but the heads share the norm's weight.
     const TensorId normal = add_norm_of_rows(graph, name + "_norm", own,
                                              {.rows = by_head ? tokens * count : tokens,
                                               .width = by_head ? heads.dim : columns,

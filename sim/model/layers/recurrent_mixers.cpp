@@ -37,8 +37,8 @@ class RecurrentMixer {
 
   TensorId add_kda(TensorId input) {
     const std::int64_t k = keys(held_), v = values(held_);
-    // These come before the input projection, whose collective writes the gradient of the input in
-    // the backward pass, to which they then add.
+    // Add the low-rank gates before the input projection. In the backward pass, that projection's
+    // collective overwrites the input's gradient, and the gates must accumulate into it afterwards.
     const TensorId decay = low_rank("mixer.decay", input, k, Kind::kDecayDown, Kind::kDecayUp);
     std::vector sections = {k, k, v, held_.value_heads};
     TensorId gate = kNoTensor;
@@ -124,7 +124,8 @@ class RecurrentMixer {
          .projection = kind});
   }
 
-  /// Adds a gate of KDA, whose rank is the size of a head. Its first matrix is whole on every rank.
+  /// Adds a low-rank gate of KDA, whose inner dimension is the head size. Its down-projection is
+  /// replicated on all tensor-parallel ranks.
   TensorId low_rank(const std::string& name, TensorId input, std::int64_t outputs, Kind down,
                     Kind up) {
     const TensorId narrow = graph_.linear({.name = name + ".down",
@@ -211,7 +212,8 @@ class RecurrentMixer {
             .operands = std::move(operands)};
   }
 
-  /// Convolves the queries, which are `first`, and the keys and values that follow them.
+  /// Appends the causal convolution over the query columns `first` and the key and value columns
+  /// that follow them.
   TensorId convolve(const Columns& first, bool biased) {
     const Model& model = graph_.model();
     const std::int64_t window = is_mamba() ? model.mamba.conv_window : model.delta_rule.conv_window;

@@ -1,7 +1,7 @@
-// Attention that knows how far tokens are apart [Dai et al. 2019, Transformer-XL, section 3.3]:
-// beside the product of queries and keys stands one of queries and encoded distances, each with a
-// learned vector added to the queries. The second product has a column for each distance, which a
-// shift of its rows turns into one for each key. Conformers have the same without a memory, and see
+// Relative-position attention [Dai et al. 2019, Transformer-XL, section 3.3]. The score is the sum
+// of a query-key product and a product of the query with encoded distances, each with a learned
+// bias added to the query. The second product has one column per distance, and shifting its rows
+// gives one column per key. Conformers use the same scheme without segment memory, and with
 // distances in both directions.
 #include "sim/model/layers/attention_core.h"
 #include "sim/model/layers/heads.h"
@@ -56,7 +56,7 @@ class RelativeAttention {
   }
 
  private:
-  /// Keys or values of all tokens, memory included.
+  /// Returns the layout of the keys or values of all tokens, including the segment memory.
   Layout packed(std::int64_t section) const {
     return {.offset = section * width_,
             .rows = keys_,
@@ -65,7 +65,7 @@ class RelativeAttention {
             .outer = {.count = heads_.batch, .stride = keys_ * 3 * width_},
             .inner = {.count = heads_.query, .stride = heads_.dim}};
   }
-  /// Of this segment, in a tensor of its own.
+  /// Returns the layout of the current segment's queries, which are stored in a separate tensor.
   Layout queries(std::int64_t width) const {
     return {.rows = heads_.tokens,
             .columns = heads_.dim,
@@ -74,8 +74,8 @@ class RelativeAttention {
             .inner = {.count = heads_.query, .stride = heads_.dim}};
   }
 
-  /// The hidden states of the segment before stand before those of this one. They have no gradient,
-  /// and those of this segment are kept for the next: a copy as large as what it replaces.
+  /// Prepends the previous segment's hidden states (the memory) to the current ones. The memory has
+  /// no gradient. Updating it for the next segment costs a copy of the memory's size.
   TensorId join_memory(TensorId input) {
     const std::int64_t kept = heads_.batch * form_.memory * hidden_;
     const std::int64_t own = heads_.batch * heads_.tokens * hidden_;
@@ -104,7 +104,8 @@ class RelativeAttention {
     return joined;
   }
 
-  /// Queries of this segment plus a learned vector: a table of positions with one row.
+  /// Adds a learned bias to the current segment's queries, implemented as a position embedding with
+  /// one row.
   TensorId add_vector(TensorId qkv, const std::string& name) {
     const std::int64_t rows = heads_.batch * heads_.tokens, elements = rows * width_;
     const TensorId output = graph_.activation(name, elements);
@@ -137,7 +138,8 @@ class RelativeAttention {
     return output;
   }
 
-  /// (queries, distances) for each sequence and head, from one projection of encoded distances.
+  /// Returns the position scores, a (queries, distances) matrix per sequence and head, from one
+  /// projection of the distance encodings.
   TensorId score_distances(TensorId queries_moved) {
     using enum KernelKind;
     const TensorId codes = graph_.activation("attention.distance_codes", distances_ * hidden_);
@@ -152,7 +154,7 @@ class RelativeAttention {
                                               .rows = distances_,
                                               .inputs = hidden_,
                                               .outputs = width_});
-    // All sequences read the same codes.
+    // All sequences share the same distance encodings.
     const Layout q = queries(width_), square = raw();
     const Layout r{.rows = distances_,
                    .columns = heads_.dim,
@@ -185,8 +187,9 @@ class RelativeAttention {
             .inner = {.count = heads_.query, .stride = square}};
   }
 
-  /// Row i begins i columns further left: with rows one shorter than they are, each starts there by
-  /// itself. Software pads the scores for that and copies them out again.
+  /// Converts scores by distance into scores by key (the relative shift). Row i must start i
+  /// columns further left, which a row stride of one less than the row length achieves. Frameworks
+  /// implement this by padding the scores and copying them.
   TensorId shift(TensorId scores) {
     const std::int64_t elements = heads_.batch * heads_.query * heads_.tokens * keys_;
     const TensorId shifted = graph_.activation("attention.shifted", elements);
@@ -217,9 +220,9 @@ class RelativeAttention {
   const RelativePositions form_;
   const Heads heads_;
   const std::int64_t hidden_;
-  const std::int64_t width_;      ///< of the queries of this rank's heads
-  const std::int64_t keys_;       ///< that a sequence has, memory included
-  const std::int64_t distances_;  ///< that have a code
+  const std::int64_t width_;      ///< total query width of this rank's heads
+  const std::int64_t keys_;       ///< keys per sequence, including the segment memory
+  const std::int64_t distances_;  ///< number of encoded distances
 };
 
 }  // namespace

@@ -1,12 +1,14 @@
-// Attention where keys and values go round a ring of ranks that share sequences [Liu et al. 2023;
-// Transformer Engine's p2p]. A rank has two pieces of each sequence, so that a causal mask leaves
-// every step as much work: its own keys, then those of the rank before it, of the one before that.
-// Of ranks before it, all its queries see the first piece; of ranks behind it, its second piece of
-// queries sees both. A step's message travels beside its attention.
+// Ring attention: keys and values circulate among the context-parallel ranks [Liu et al. 2023;
+// Transformer Engine's p2p]. Each rank holds two chunks ("pieces") of every sequence, which
+// balances the work of all steps under a causal mask. A rank attends first to its own keys, then to
+// the previous rank's, and so on. For keys from a lower rank, all local queries attend to the first
+// chunk; for keys from a higher rank, the second query chunk attends to both chunks. Each step's
+// transfer overlaps with its attention.
 //
-// Backward, keys go round once more, and the sums of their gradients one step behind them, to end
-// where they belong: twice the bytes. For that the ring starts with what came first in the forward
-// pass, which is kept; Transformer Engine keeps what came last, and turns round.
+// In the backward pass the keys circulate again, followed one step later by their accumulated
+// gradients, which end at the owning rank. This doubles the traffic. The backward ring starts with
+// the keys that arrived first in the forward pass, which are saved. Transformer Engine instead
+// saves the last ones and reverses the direction.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
@@ -15,10 +17,10 @@ namespace {
 
 using When = SlotExchange::When;
 
-/// The traffic of PyTorch's eager ring, in sums of two 16-bit tensors (6 bytes an element). A merge
-/// casts to fp32, subtracts twice, multiplies and concatenates: 42 bytes. The queries' gradient is
-/// added in fp32, and half of the steps concatenate it: 12 to 18. That of the keys is added,
-/// concatenated twice and copied for the message: 30.
+/// The memory traffic of PyTorch's eager ring attention, in units of one addition of 16-bit tensors
+/// (6 bytes per element). A merge casts to fp32, subtracts twice, multiplies and concatenates: 42
+/// bytes. The queries' gradient is added in fp32, and half of the steps concatenate it: 12 to 18.
+/// The keys' gradient is added, concatenated twice and copied for the message: 30.
 constexpr std::int64_t kEagerMerge = 7, kEagerQuerySum = 3, kEagerKeySum = 5;
 
 class RingCore {
@@ -49,11 +51,11 @@ class RingCore {
   }
 
  private:
-  /// Some queries of this rank and the keys of one rank that they see, by pieces.
+  /// The query and key chunks that take part in one step of the ring.
   struct Seen {
-    bool first_queries = true;  ///< else those of the second piece only
-    bool second_keys = true;    ///< else those of the first piece only
-    bool masked = false;        ///< this rank's own keys, behind a causal mask
+    bool first_queries = true;  ///< false: only the second chunk's queries
+    bool second_keys = true;    ///< false: only the first chunk's keys
+    bool masked = false;        ///< the keys are this rank's own, so the causal mask applies
   };
   Seen seen_of(std::int64_t rank) const {
     if (!causal_) return {};
@@ -78,9 +80,10 @@ class RingCore {
   }
   TensorId inner_keys(const std::string& name) { return inner(name, rows_ * width_); }
 
-  // ---- layouts: sequence by sequence, this rank's two pieces one behind the other ----
+  // ---- Layouts: each sequence stores this rank's two chunks consecutively ----
 
-  /// The rows of `seen` among `held` tokens of each sequence, with heads of `side` columns.
+  /// Returns the layout of the queries that `seen` selects, in a tensor with `held` tokens per
+  /// sequence and `side` columns per head.
   Layout of_heads(const Seen& seen, std::int64_t width, std::int64_t held,
                   std::int64_t side) const {
     return {.offset = (held - queries(seen)) * width,
@@ -96,7 +99,8 @@ class RingCore {
   Layout of_results(const Seen& seen, std::int64_t held) const {
     return of_heads(seen, heads_.results_width(), held, heads_.value_dim);
   }
-  /// The keys, or values behind them, among rows of both.
+  /// Returns the layout of the keys or of the values, in a tensor whose rows hold keys followed by
+  /// values.
   Layout of_keys(const Seen& seen, bool values) const {
     const std::int64_t side = values ? heads_.value_dim : heads_.dim;
     return {.offset = values ? heads_.key * heads_.dim : 0,
@@ -110,7 +114,8 @@ class RingCore {
   Layout of_sums(const Seen& seen) const {
     return Layout::dense(heads_.batch * heads_.query, queries(seen));
   }
-  /// Rows of one piece of one sequence, `columns` of them from `first` on.
+  /// Returns the layout of one chunk of one sequence, restricted to `columns` columns starting at
+  /// `first`.
   Layout piece_of(std::int64_t sequence, std::int64_t piece, std::int64_t width, std::int64_t first,
                   std::int64_t columns) const {
     Layout layout = Layout::columns_of(piece_, width, first, columns);
@@ -164,7 +169,8 @@ class RingCore {
             .end = end};
   }
 
-  /// The first step writes the result, all others have one of their own that is merged at the end.
+  /// Appends the attention of one ring step. The first step writes the output directly; later steps
+  /// write partial outputs that are merged at the end.
   void attend(std::int64_t step, TensorId keys, std::vector<KernelCall>& merges) {
     const Seen seen = seen_of(rank_before(step));
     TensorId result = context_, sums = log_sum_;
@@ -225,7 +231,8 @@ class RingCore {
     }
   }
 
-  /// Kernels want the sums of their queries in one piece.
+  /// Returns the log-sum-exps of the second query chunk, copied if necessary, because kernels need
+  /// them contiguous.
   TensorId copy_second_sums() {
     if (!causal_ || ring_.index + 1 == ring_.size) return log_sum_;
     const std::int64_t rows = heads_.batch * heads_.query;
@@ -238,7 +245,7 @@ class RingCore {
     return copy;
   }
 
-  /// Those of this step alone, and adds that of the queries to their sum.
+  /// Computes the gradients of one ring step, and accumulates the query gradient.
   void find_gradients(const Seen& seen, TensorId keys) {
     const TensorId qkv = op_.inputs.front();
     const std::int64_t width = heads_.query * heads_.dim;
@@ -264,7 +271,8 @@ class RingCore {
         0, std::move(sums)));
   }
 
-  /// To the sum that has come with the keys; the first one begins it.
+  /// Adds this step's key and value gradients to the running `sum` that circulates with the keys.
+  /// The `first` step initializes the sum.
   void add_key_gradient(const Seen& seen, TensorId sum, bool first) {
     std::vector<OperandRef> sums;
     for (std::int64_t sequence = 0; sequence < heads_.batch; ++sequence)
@@ -282,7 +290,8 @@ class RingCore {
         std::move(sums)));
   }
 
-  /// The last step is that of this rank's own keys: their gradient is complete.
+  /// Writes the accumulated key and value gradients to the QKV gradient. They are complete after
+  /// the last step, which processes this rank's own keys.
   void hand_over(TensorId sum) {
     const TensorId qkv = op_.inputs.front();
     op_.backward.push_back(
@@ -294,15 +303,16 @@ class RingCore {
   }
 
   GraphBuilder& graph_;
-  const Heads heads_;  ///< `tokens` are this rank's of each sequence
+  const Heads heads_;  ///< `tokens` counts only this rank's part of a sequence
   const RingPlace ring_;
   std::int64_t piece_, rows_;
-  std::int64_t width_;  ///< of a token's keys and values
+  std::int64_t width_;  ///< elements of one token's keys and values
   bool causal_;
   Operator op_;
   TensorId context_ = kNoTensor, log_sum_ = kNoTensor;
-  TensorId kept_ = kNoTensor;  ///< the keys and values that came first
-  TensorId query_gradient_ = kNoTensor, key_gradient_ = kNoTensor;  ///< of one step
+  TensorId kept_ = kNoTensor;  ///< the first keys and values received; saved for backward
+  /// The gradients of a single ring step.
+  TensorId query_gradient_ = kNoTensor, key_gradient_ = kNoTensor;
   TensorId second_sums_ = kNoTensor;
 };
 

@@ -1,7 +1,7 @@
-// Products of 8 and 4 bits. What they read is cast first, an input is kept for the gradient of the
-// weights as it was cast, and ranks that split a sequence gather cast tensors: a current scale,
-// which all of them need to share, is agreed on before that. So does Transformer Engine
-// (transformer_engine/pytorch/module/linear.py). Results, and gradients of inputs, have 16 bits.
+// FP8 and FP4 GEMMs, following Transformer Engine (transformer_engine/pytorch/module/linear.py).
+// Operands are quantized first, and the input is saved in quantized form for the weight gradient.
+// Sequence-parallel ranks all-gather the quantized tensors; with current scaling, they first
+// all-reduce the amax so that they share one scale. Outputs and input gradients are 16-bit.
 #include <algorithm>
 #include <iterator>
 #include <utility>
@@ -14,7 +14,7 @@ namespace {
 using When = SlotExchange::When;
 using Source = OperandRef::Source;
 
-/// A tensor in 16 bits, and what stands for it in products.
+/// A 16-bit tensor, and the quantized tensor that GEMMs read instead.
 struct Replaced {
   Slot from, to;
 };
@@ -23,7 +23,7 @@ bool moves_parts(const SlotExchange& exchange) {
   return exchange.kind == CollectiveKind::kAllGather || exchange.kind == CollectiveKind::kSendRecv;
 }
 
-/// Operand `place` of the products reads the cast tensor.
+/// Redirects operand number `place` of each GEMM to the quantized tensor.
 void read_instead(std::vector<KernelCall>& products, std::size_t place,
                   const std::vector<Replaced>& replaced) {
   for (KernelCall& call : products) {
@@ -38,7 +38,7 @@ void read_instead(std::vector<KernelCall>& products, std::size_t place,
   }
 }
 
-/// The same for collectives that bring parts together.
+/// Redirects the collectives that gather shards to the quantized tensors.
 void exchange_instead(Operator& op, bool forward, const std::vector<Replaced>& replaced) {
   for (SlotExchange& exchange : op.exchanges) {
     const bool is_forward = exchange.when == When::kBeforeForward ||
@@ -54,14 +54,14 @@ void exchange_instead(Operator& op, bool forward, const std::vector<Replaced>& r
   }
 }
 
-/// The kernels that make numbers with scales of a tensor.
+/// The kernels that quantize a tensor into low-precision values and scales.
 struct Cast {
   std::vector<KernelCall> calls;
-  TensorId maximum = kNoTensor;  ///< where the scale comes from it
+  TensorId maximum = kNoTensor;  ///< the tensor's amax, if the scale is computed from it
 };
 
-/// Puts the cast before the products; what gathers `gathered` then comes between them, once all
-/// ranks have the scale.
+/// Inserts the quantization kernels before the GEMMs. The all-gather into `gathered` moves between
+/// the two, after the ranks have agreed on the scale.
 void put_first(Operator& op, bool forward, Cast cast, const Slot& gathered) {
   std::vector<KernelCall>& products = forward ? op.forward : op.backward;
   const When before = forward ? When::kBeforeForward : When::kBeforeBackward;
@@ -88,26 +88,26 @@ void put_first(Operator& op, bool forward, Cast cast, const Slot& gathered) {
                   std::make_move_iterator(cast.calls.end()));
 }
 
-/// Tensors and kernels for one operator.
+/// Creates the quantized tensors and the quantization kernels of one operator.
 class Casts {
  public:
   Casts(GraphBuilder& graph, Operator& op)
       : graph_(graph), op_(op), format_(format_of(graph.shape().recipe)) {}
 
-  /// Room for so many copies of a (rows, columns) tensor.
+  /// Returns a buffer for `copies` quantized copies of a (rows, columns) tensor.
   TensorId room(const std::string& name, std::int64_t rows, std::int64_t columns,
                 std::int64_t copies = 1) {
     const Bytes size = scaled_size(format_, rows, columns, false) * copies;
     return graph_.tensor(op_.name + name, size.value(), Dtype::kFp8);
   }
-  /// The same, while the operator works.
+  /// Returns a buffer like room(), which lives only while the operator runs.
   TensorId inner(const std::string& name, std::int64_t rows, std::int64_t columns,
                  std::int64_t copies = 1) {
     op_.inner.push_back(room(name, rows, columns, copies));
     return op_.inner.back();
   }
 
-  /// Fills the `rooms` from a tensor in 16 bits.
+  /// Returns the kernels that quantize the 16-bit tensor `from` into the buffers `rooms`.
   Cast cast(const OperandRef& from, std::initializer_list<TensorId> rooms) {
     const std::int64_t numbers = from.layout.elements();
     Cast cast;
@@ -140,10 +140,10 @@ class Casts {
 
 }  // namespace
 
-/// The input is cast for this product and, across, for the gradient of the weights; the gradient of
-/// the output for both of its products at once, each of which then has its own, so that gradients
-/// of weights that wait keep no more than they read. One copy serves all where tensor cores
-/// multiply it in any layout, and what ranks gather stays together.
+/// The input is quantized once for the forward GEMM and once, transposed, for wgrad. The output
+/// gradient is quantized for dgrad and wgrad together, but into separate buffers, so that a
+/// deferred wgrad retains only what it reads. A single copy suffices if the tensor cores accept any
+/// layout, and copies that are all-gathered share one buffer.
 void GraphBuilder::scale_products(Operator& op) {
   if (!graph_.recomputes || !shape_->scales_products()) return;
   const OperandRef x = op.wgrad.front().operands[0], dy = op.wgrad.front().operands[1];
@@ -155,7 +155,8 @@ void GraphBuilder::scale_products(Operator& op) {
   const std::int64_t input_rows = gathers_input ? rows / shape_->tp : rows;
   const std::int64_t gradient_rows = gathers_gradient ? rows / shape_->tp : rows;
   const bool two = shape_->keeps_two_copies();
-  // Ranks gather both only where one can't be made of the other.
+  // Ranks all-gather both layouts only with block scaling, where one cannot be derived from the
+  // other.
   const bool of_blocks = format_of(shape_->recipe).is_in_blocks();
   const std::int64_t copies = (gathers_gradient ? of_blocks : two) ? 2 : 1;
   for (const WeightId id : op.weights)

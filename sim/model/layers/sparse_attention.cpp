@@ -1,8 +1,8 @@
 // DeepSeek Sparse Attention [DeepSeek-AI 2025, DeepSeek-V3.2, section 2.1]. An indexer scores all
 // earlier tokens, and each query attends to the best of them. Attention runs on the latent vectors,
 // which all heads share: the key up-projection is applied to the queries, and the value
-// up-projection to the results. The indexer is whole on every tensor-parallel rank. It learns from
-// the attention probabilities, and passes no gradient to its inputs.
+// up-projection to the results. The indexer is replicated on every tensor-parallel rank. It learns
+// from the attention probabilities, and passes no gradient to its inputs.
 #include <algorithm>
 #include <cmath>
 #include <utility>
@@ -127,7 +127,7 @@ class SparseAttention {
                     norm("attention.index.key_norm", keys, indexer_.head_dim), indexer_.head_dim);
   }
 
-  /// Returns queries of the keys' width.
+  /// Returns the queries, projected to the width of the latent keys.
   TensorId add_queries(TensorId query_latent) {
     const std::size_t first = graph_.num_operators();
     const std::int64_t width = heads_.query * heads_.dim;

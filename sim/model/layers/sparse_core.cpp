@@ -14,7 +14,8 @@ namespace {
 /// The index scores are assumed to exist for at most this number of queries at a time.
 constexpr std::int64_t kScoredQueries = 4096;
 
-/// Returns the sizes of a kernel that scores as many pairs as `dims` has within documents.
+/// Shrinks `dims` so that its number of query-key pairs equals the number that the document mask
+/// leaves.
 SparseDims within_documents(const Heads& heads, SparseDims dims) {
   if (heads.document_share == 0) return dims;
   for (std::int64_t* const count : {&dims.queries, &dims.keys})
@@ -43,7 +44,8 @@ void add_sums_over_heads(const LocalShape& shape, Operator& op, TensorId keys, T
                             .to = {keys, true}});
 }
 
-/// Returns sizes with as many pairs as `pairs` has if one key stands for `ratio` tokens.
+/// Returns kernel sizes with 1 / `ratio` of the query-key pairs of `pairs`, for keys that each
+/// represent `ratio` tokens.
 SparseDims with_fewer_keys(SparseDims pairs, std::int64_t ratio) {
   pairs.batch *= ratio;
   pairs.queries = std::max<std::int64_t>(pairs.queries / ratio, 1);
@@ -145,7 +147,7 @@ TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCo
   }
   op.saved = op.inputs;
   op.saved.insert(op.saved.end(), op.outputs.begin(), op.outputs.end());
-  // These kernels are timed only, so their operands name whole tensors.
+  // These kernels are simulated but never executed, so their operands can be whole tensors.
   const auto of = [&](TensorId tensor) {
     const bool is_fp32 = tensor == log_sum || (core.index && tensor == indices) ||
                          tensor == target || tensor == scores;

@@ -1,5 +1,5 @@
-// Tokens from the spectrum of sound, by a few convolutions along time: Whisper's way in [Radford et
-// al. 2022, section 2.2].
+// Whisper's input stem, which converts an audio spectrogram into tokens with a few convolutions
+// over time [Radford et al. 2022, section 2.2].
 #include "sim/model/layers/audio.h"
 
 #include <array>

@@ -1,4 +1,4 @@
-// Blocks of convolutions along time on the spectrum of sound [Li et al. 2019, Jasper, figure 2;
+// Blocks of convolutions over time on an audio spectrogram [Li et al. 2019, Jasper, figure 2;
 // Kriman et al. 2019, QuartzNet, figure 1].
 #include <array>
 
@@ -12,18 +12,18 @@ namespace {
 constexpr IntegerRange kBlockChannels = {.min = 1, .max = 1'000'000};
 constexpr IntegerRange kFrames = {.min = 1, .max = 100'000};
 
-/// What a block adds to its result, through a convolution of one frame and a norm each.
+/// The residual connections of a block. Each passes through a pointwise convolution and a norm.
 enum class Residual : std::uint8_t {
   kNone,
   kInput,
-  kAllInputs,  ///< of this block and of all such blocks before it
+  kAllInputs,  ///< the inputs of this block and of all earlier blocks with this setting
 };
 
 struct Block {
   std::int64_t channels = 0, window = 1, stride = 1;
   std::int64_t repeat = 1, count = 1;
   Residual residual = Residual::kNone;
-  bool separable = false;  ///< a window for each channel, then one frame of all
+  bool separable = false;  ///< a depthwise convolution followed by a pointwise one
   bool dropout = false;
 };
 
@@ -90,7 +90,7 @@ class AudioBlocks {
     const Flow flow = add_function(graph_, "relu", input, KernelArguments::Function::kRelu);
     return block.dropout ? add_dropout(graph_, "dropout", flow) : flow;
   }
-  /// Clips are of unlike length: frames behind the end of one are set to zero.
+  /// Zeroes the frames past the end of each audio clip, since clips differ in length.
   Flow masked(const Flow& input) {
     if (!masked_ || input.is_data()) return input;
     const std::int64_t elements = graph_.shape().batch * input.elements();

@@ -1,4 +1,4 @@
-// A linear layer to classes, and the loss.
+// A classification head: a linear layer followed by the cross-entropy loss.
 #include <algorithm>
 
 #include "sim/model/layers/images.h"
@@ -8,21 +8,23 @@
 
 namespace stepcast {
 
-/// Classes are the vocabulary of a text of so many words.
+/// Reuses the language-model loss, with the classes as the vocabulary and `count` as the sequence
+/// length.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,
                          std::int64_t classes) {
   Model words = graph.model();
   words.vocab_size = classes;
   LocalShape shape = graph.shape();
   shape.tp = 1;
-  shape.loss_scale *= static_cast<double>(shape.seq_len);  // A text counts once, as an image does.
+  // The loss is averaged per sample, not per token.
+  shape.loss_scale *= static_cast<double>(shape.seq_len);
   shape.seq_len = count;
   shape.padded_vocab = classes;
   const GraphBuilder::Scope scope(graph, words, shape);
   add_loss(graph, logits, kNoTensor);
 }
 
-/// The first token of each sample: in an encoder it has seen all others.
+/// Selects the first token of each sample, which in an encoder has attended to all others.
 static Flow add_first_token(GraphBuilder& graph, const Flow& tokens) {
   const std::int64_t samples = graph.shape().batch;
   const Layout all = Layout::dense(samples, tokens.elements());
@@ -54,7 +56,7 @@ PartBuild read_classifier(Fields& fields, Problems&) {
   const std::int64_t classes = fields.integer("classes", {.min = 2, .max = 1'000'000'000});
   return [classes](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     const Flow input = only_input(graph, inputs);
-    std::int64_t& fewest = graph.notes().classes;  // all classifiers learn the same ones
+    std::int64_t& fewest = graph.notes().classes;  // all classifiers share the same labels
     fewest = fewest == 0 ? classes : std::min(fewest, classes);
     keep_whole(graph);
     graph.begin_stretch("head", false);

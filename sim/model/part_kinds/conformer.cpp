@@ -1,4 +1,4 @@
-// A Conformer encoder, from the spectrum of sound on.
+// A Conformer encoder whose input is an audio spectrogram.
 #include "sim/model/layers/conformer.h"
 
 #include "sim/model/layers/audio.h"

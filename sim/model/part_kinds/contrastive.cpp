@@ -1,6 +1,6 @@
-// CLIP's loss [Radford et al. 2021, figure 3]: two towers embed the halves of pairs, and each half
-// has to find its partner among those of all replicas. A replica computes its own rows of the
-// similarities, in both directions.
+// CLIP's loss [Radford et al. 2021, figure 3]: two towers embed the two sides of each pair, and
+// each embedding must identify its counterpart among the samples of all replicas. A replica
+// computes its own rows of the similarity matrix, in both directions.
 #include <array>
 
 #include "sim/model/part_kinds/text.h"
@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns (samples, width) rows of one length. `learns_scale`: that length is a weight.
+/// Normalizes the rows of x (samples, width) to a common L2 norm. With `learns_scale`, that norm is
+/// a trained parameter.
 TensorId add_unit_rows(GraphBuilder& graph, const std::string& name, TensorId x, std::int64_t width,
                        bool learns_scale) {
   const std::int64_t rows = graph.shape().batch;
@@ -30,7 +31,8 @@ TensorId add_unit_rows(GraphBuilder& graph, const std::string& name, TensorId x,
   return y;
 }
 
-/// Returns the rows of all replicas. Their gradients go back to those who made them.
+/// All-gathers the embeddings of all replicas. Their gradients are sent back to the replicas that
+/// computed them.
 TensorId add_rows_of_replicas(GraphBuilder& graph, const std::string& name, TensorId own,
                               std::int64_t width) {
   const LocalShape& shape = graph.shape();
@@ -53,7 +55,8 @@ TensorId add_rows_of_replicas(GraphBuilder& graph, const std::string& name, Tens
   return all;
 }
 
-/// Adds the loss of `own` rows that look for their partners among `others`.
+/// Appends the contrastive loss for one direction, in which each row of `own` must identify its
+/// counterpart among `others`.
 void add_search_for_partners(GraphBuilder& graph, const std::string& name, TensorId own,
                              TensorId others, std::int64_t width) {
   using enum KernelKind;

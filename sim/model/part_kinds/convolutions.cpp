@@ -1,4 +1,5 @@
-// Layers of convolutions, as "layers" lists them. Each kind of layer is a row of a table below.
+// A convolutional network whose layers are listed in the "layers" field. A table below registers
+// each layer type.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -10,18 +11,18 @@ namespace stepcast {
 namespace {
 
 using Function = KernelArguments::Function;
-/// What a layer is told when it is added.
+/// The context in which a layer is appended.
 struct Place {
-  bool first = true;         ///< of several in a row only this one has the stride
-  bool frozen_norm = false;  ///< of the whole part
+  bool first = true;         ///< first of several repeats; only the first applies the stride
+  bool frozen_norm = false;  ///< whether the component's batch norms are frozen
 };
 using LayerBuild = std::function<Flow(GraphBuilder&, const Flow&, const Place&)>;
 
 constexpr IntegerRange kChannels = {.min = 1, .max = 1'000'000};
 constexpr IntegerRange kWindow = {.min = 1, .max = 1'000};
 
-/// A model may be cut before the activation that ends a block: what it keeps is its result, which
-/// the next block reads.
+/// Appends the activation that ends a block, and allows a graph split just before it. The
+/// activation saves its output, so it belongs with the next block, which reads that output.
 Flow add_activation(GraphBuilder& graph, const std::string& name, const Flow& input,
                     Function function) {
   graph.begin_stretch("block");
@@ -39,7 +40,7 @@ Function read_function(Fields& fields) {
   return fields.choice("activation", kNames, 0) == 0 ? Function::kRelu : Function::kSilu;
 }
 
-/// Convolution, norm or bias, activation.
+/// Reads a layer that consists of a convolution, a norm or bias, and an activation.
 LayerBuild read_convolution(Fields& fields) {
   Convolution layer{.name = "conv", .channels = fields.integer("channels", kChannels)};
   layer.height = layer.width = fields.integer("window", kWindow);
@@ -69,7 +70,7 @@ LayerBuild read_pooling(Fields& fields, bool maximum) {
 LayerBuild read_max_pooling(Fields& fields) { return read_pooling(fields, true); }
 LayerBuild read_mean_pooling(Fields& fields) { return read_pooling(fields, false); }
 
-/// What a block adds to its result: its input, through a convolution where sizes change.
+/// Returns a block's residual shortcut: its input, projected by a convolution if the shape changes.
 Flow add_shortcut(GraphBuilder& graph, const Flow& input, std::int64_t channels,
                   std::int64_t stride, const Place& place) {
   if (stride == 1 && input.features == channels) return input;
@@ -79,10 +80,10 @@ Flow add_shortcut(GraphBuilder& graph, const Flow& input, std::int64_t channels,
       place);
 }
 
-/// He et al. 2015 (Deep Residual Learning), figure 5 right: 1 x 1 to `width` channels, 3 x 3, 1 x 1
-/// to `channels`. The stride is that of the middle one, as in torchvision (ResNet v1.5). With
-/// groups: Xie et al. 2016 (ResNeXt). With `squeeze`: Hu et al. 2017, the width in the middle over
-/// `channels`.
+/// Reads a ResNet bottleneck block [He et al. 2015, Deep Residual Learning, figure 5 right]: a 1 x
+/// 1 convolution to `width` channels, a 3 x 3, and a 1 x 1 to `channels`. The 3 x 3 has the stride,
+/// as in torchvision (ResNet v1.5). `groups` gives ResNeXt [Xie et al. 2016]. `squeeze` adds
+/// squeeze-and-excitation [Hu et al. 2017], and is its inner width divided by `channels`.
 LayerBuild read_bottleneck(Fields& fields) {
   const std::int64_t width = fields.integer("width", kChannels);
   const std::int64_t channels = fields.integer("channels", kChannels, 4 * width);
@@ -114,7 +115,7 @@ LayerBuild read_bottleneck(Fields& fields) {
   };
 }
 
-/// The same paper, figure 5 left: two convolutions of 3 x 3.
+/// Reads a ResNet basic block of two 3 x 3 convolutions [He et al. 2015, figure 5 left].
 LayerBuild read_basic_block(Fields& fields) {
   const std::int64_t channels = fields.integer("channels", kChannels);
   const std::int64_t first_stride = fields.integer("stride", kWindow, 1);
@@ -134,8 +135,9 @@ LayerBuild read_basic_block(Fields& fields) {
   };
 }
 
-/// Tan and Le 2019 (EfficientNet), after Sandler et al. 2018 (MobileNetV2): 1 x 1 to `expand` times
-/// the channels, a convolution of each channel by itself, squeeze and excite, 1 x 1 to `channels`.
+/// Reads an inverted bottleneck block [Tan and Le 2019, EfficientNet; Sandler et al. 2018,
+/// MobileNetV2]: a 1 x 1 convolution to `expand` times the channels, a depthwise convolution,
+/// squeeze-and-excitation, and a 1 x 1 convolution to `channels`.
 LayerBuild read_inverted_bottleneck(Fields& fields) {
   const std::int64_t channels = fields.integer("channels", kChannels);
   const std::int64_t window = fields.integer("window", kWindow);

@@ -1,5 +1,5 @@
-// Classes of every frame, and the loss over all ways to align them with a text [Graves et al.
-// 2006].
+// A CTC head: per-frame class logits, and the loss over all their alignments with the transcript
+// [Graves et al. 2006].
 #include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/part_kinds/text.h"

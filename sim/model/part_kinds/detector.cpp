@@ -1,5 +1,6 @@
-// Boxes at every place of several planes: what is in them, and where they really lie. Liu et al.
-// 2015 (SSD) has layers for each size of planes, Lin et al. 2017 (RetinaNet) the same for all.
+// An object detection head, which predicts the class and coordinates of anchor boxes at every
+// position of several feature maps. SSD [Liu et al. 2015] has separate layers for each feature map,
+// whereas RetinaNet [Lin et al. 2017] shares them.
 #include "sim/model/layers/images.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/part_kinds/part_kinds.h"
@@ -11,14 +12,16 @@ constexpr std::int64_t kCoordinates = 4;
 
 struct Detector {
   std::int64_t classes = 0;
-  std::vector<std::int64_t> boxes = {};  ///< at each place; by level, or one number for all
-  std::int64_t layers = 0;               ///< before the last one, of classes and of places each
+  /// Anchors per position: one count per level, or one for all.
+  std::vector<std::int64_t> boxes = {};
+  std::int64_t layers = 0;  ///< hidden layers in each of the class and box branches
   bool shared = false;
 
   std::int64_t boxes_of(std::size_t level) const { return boxes[boxes.size() == 1 ? 0 : level]; }
 };
 
-/// Convolutions of one purpose on one level; `results` for each place.
+/// Appends the convolutions of the class or box branch on one pyramid level, with `results` outputs
+/// per position.
 Flow add_tower(GraphBuilder& graph, const Detector& detector, const std::string& purpose,
                std::size_t level, Flow flow, std::int64_t results) {
   const std::string name = purpose + (detector.shared ? "" : std::to_string(level));
@@ -40,7 +43,7 @@ Flow add_tower(GraphBuilder& graph, const Detector& detector, const std::string&
   return flow;
 }
 
-/// The results of all levels in one tensor, a row for each box.
+/// Concatenates the outputs of all pyramid levels into one tensor with a row per anchor box.
 TensorId add_rows(GraphBuilder& graph, const std::string& name, const std::vector<Flow>& levels,
                   std::int64_t width) {
   std::int64_t elements = 0;
@@ -63,7 +66,7 @@ TensorId add_rows(GraphBuilder& graph, const std::string& name, const std::vecto
   return rows;
 }
 
-/// What the places of boxes are off by, for each coordinate.
+/// Appends the regression loss on the box coordinates.
 void add_loss_of_places(GraphBuilder& graph, TensorId places, std::int64_t elements) {
   const Layout all = Layout::dense(1, elements);
   const OperandRef targets{

@@ -1,4 +1,4 @@
-// From ids of words to tokens.
+// The "embedding" component, which maps token IDs to vectors.
 #include <algorithm>
 #include <memory>
 
@@ -38,8 +38,8 @@ std::shared_ptr<const WordClusters> read_clusters(Fields& fields, Problems& prob
 }
 
 /// Replaces the placeholders among the embedded `words` by the tokens of `images`, like
-/// masked_scatter in Transformers. Their places do not affect the cost, so they come first. A rank
-/// that holds a shard of the sequence takes as many as the shard holds.
+/// masked_scatter in Transformers. Their positions do not affect the cost, so they are placed
+/// first. A rank that holds a shard of the sequence takes as many as the shard holds.
 TensorId add_image_tokens(GraphBuilder& graph, TensorId words, const Flow& images) {
   const LocalShape& shape = graph.shape();
   const std::int64_t rows = shape.batch * images.positions(), width = images.features;
@@ -122,7 +122,8 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
     if (model.max_positions > 0 && tokens == 0)
       notes.max_seq_len =
           std::min(model.max_positions, notes.max_seq_len.value_or(model.max_positions));
-    if (shape.padded_vocab == 0) shape.padded_vocab = model.vocab_size;  // counted, not trained
+    // The padded size is unset if the graph is built only for counting, not for training.
+    if (shape.padded_vocab == 0) shape.padded_vocab = model.vocab_size;
     const GraphBuilder::Scope scope(graph, model, shape);
     Flow flow{.form = Flow::Form::kTokens, .features = model.hidden_size, .width = shape.seq_len};
     if (clusters) {

@@ -1,4 +1,4 @@
-// From tokens to words, and what they are off by.
+// The "lm_head" component: the projection to vocabulary logits, and the loss.
 #include "sim/model/layers/adaptive_softmax.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/part_kinds/text.h"
@@ -28,8 +28,9 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
     if (shape.padded_vocab == 0 || own.vocab_size != words)
       shape.padded_vocab = padded_vocabulary(own.vocab_size, 1, shape.tp);
     const GraphBuilder::Scope scope(graph, own, shape);
+    // Do not split here: the head must stay with the decoder that holds the tied embedding.
     if (own.tied_embeddings && graph.notes().words_inside)
-      graph.notes().stretches.pop_back();  // stays with the decoder that has the embedding
+      graph.notes().stretches.pop_back();
     else
       graph.begin_stretch("head", false);
     if (const auto clusters = graph.notes().clusters; clusters && own.tied_embeddings) {

@@ -1,5 +1,6 @@
-// Tokens from patches of an image [Dosovitskiy et al. 2020, section 3.1]: each is a row of numbers
-// for a linear layer; a learned token stands before them, and a table of positions is added.
+// The patch embedding of a vision transformer [Dosovitskiy et al. 2020, section 3.1]. Each patch is
+// flattened and projected by a linear layer, a learned class token is prepended, and position
+// embeddings are added.
 #include <algorithm>
 
 #include "sim/model/layers/images.h"
@@ -9,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// (patches, channels side side) of every image.
+/// Rearranges each image into a (patches, channels * side * side) matrix.
 Flow add_rows_of_patches(GraphBuilder& graph, const Flow& image, std::int64_t side) {
   const std::int64_t down = image.height / side, across = image.width / side;
   Flow rows{.form = Flow::Form::kTokens,
@@ -17,7 +18,8 @@ Flow add_rows_of_patches(GraphBuilder& graph, const Flow& image, std::int64_t si
             .width = down * across};
   rows.tensor = graph.activation("patches", graph.shape().batch * rows.elements());
   std::vector<OperandRef> copies;
-  for (std::int64_t line = 0; line < image.features * side; ++line) {  // of a channel of a patch
+  // Each iteration copies one pixel row of one channel of the patches.
+  for (std::int64_t line = 0; line < image.features * side; ++line) {
     const std::int64_t channel = line / side, y = line % side;
     const Layout::Batch images{.count = graph.shape().batch, .stride = image.elements()};
     const Layout from{.offset = (channel * image.height + y) * image.width,
@@ -43,7 +45,8 @@ Flow add_rows_of_patches(GraphBuilder& graph, const Flow& image, std::int64_t si
   return rows;
 }
 
-/// A table with more or fewer `positions` than tokens is interpolated, which is not timed.
+/// Adds the position embedding. If its number of `positions` differs from the number of tokens, it
+/// is interpolated, and the time for that is ignored.
 Flow add_places(GraphBuilder& graph, const Flow& tokens, std::int64_t positions) {
   if (positions != tokens.width)
     graph.notes().timing_only = "interpolated positions are only simulated; remove max_positions";

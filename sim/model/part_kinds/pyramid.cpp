@@ -1,13 +1,14 @@
-// Lin et al. 2016 (Feature Pyramid Networks), figure 3: planes of a backbone, largest first, are
-// brought to one number of channels, and each gets what the smaller ones have seen. Lin et al. 2017
-// (Focal Loss) adds smaller levels behind the last.
+// A feature pyramid network [Lin et al. 2016, figure 3]. The backbone's feature maps, largest
+// first, are projected to a common channel count, and each is summed with the upsampled smaller
+// levels. RetinaNet [Lin et al. 2017, Focal Loss] appends further, smaller levels.
 #include "sim/model/layers/images.h"
 #include "sim/model/part_kinds/part_kinds.h"
 
 namespace stepcast {
 namespace {
 
-/// Each number of a smaller level stands for 2 x 2 of the next larger one, but at odd edges.
+/// Checks that each level has half the height and width of the previous one, allowing for odd
+/// sizes.
 void check_levels(const std::vector<Flow>& levels) {
   const auto text = [](const Flow& planes) {
     return std::to_string(planes.height) + " x " + std::to_string(planes.width);

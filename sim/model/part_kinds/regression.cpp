@@ -1,4 +1,4 @@
-// A linear layer to numbers, and the mean of their squared errors. The targets come with the batch.
+// A regression head: a linear layer and the mean squared error. The targets are part of the batch.
 #include <cmath>
 
 #include "sim/model/part_kinds/text.h"
@@ -6,8 +6,8 @@
 namespace stepcast {
 namespace {
 
-/// With e = r (y - target), and r the root of a number's share of the mean, the loss is |e|^2 and
-/// its gradient 2 r e.
+/// With e = r (y - target), where r is the square root of one element's weight in the mean, the
+/// loss is |e|^2 and its gradient 2 r e.
 void add_squared_error(GraphBuilder& graph, TensorId results, std::int64_t values) {
   using enum KernelKind;
   const std::int64_t count = graph.shape().batch * values;

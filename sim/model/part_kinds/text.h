@@ -13,8 +13,8 @@ std::int64_t text_length(GraphBuilder& graph, std::int64_t tokens);
 
 Norm read_norm(Fields& fields);
 
-/// Returns the subset of model_fields() that describes layers, for a "transformer" component. Such
-/// a component accepts different position encodings than a plain model.
+/// Returns the subset of model_fields() that describes layers, for a "transformer" component. The
+/// position embedding is excluded, because a component accepts different values for it.
 FieldTable<Model> transformer_part_fields();
 
 /// Puts one learned token before the tokens of every sample.

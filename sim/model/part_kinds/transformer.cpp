@@ -1,5 +1,5 @@
-// Layers of attention and MLP on tokens of any origin: an encoder, a decoder, or a decoder that
-// asks an encoder.
+// The "transformer" component: attention and MLP layers on tokens of any modality. It is an
+// encoder, a decoder, or a decoder with cross-attention.
 #include <algorithm>
 #include <array>
 
@@ -76,7 +76,8 @@ TensorId add_layers(GraphBuilder& graph, TensorId stream, const LayerForm& form)
   return add_norm(graph, "final_norm", stream);
 }
 
-/// What layers know of positions: nothing, turned queries and keys, or distances.
+/// Reads the layers' position encoding: none, rotary or relative. Only the last has settings to
+/// return.
 std::optional<RelativePositions> read_positions(Fields& fields, Model& model) {
   constexpr std::array<std::string_view, 3> kPositions = {"none", "rotary", "relative"};
   const std::size_t choice = fields.choice("position_embedding", kPositions, 0);

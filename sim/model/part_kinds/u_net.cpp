@@ -1,7 +1,7 @@
-// Ronneberger et al. 2015 (U-Net), figure 1: planes get smaller and come to more channels, then
-// larger again, each time beside those of the same size on the way down. Every pixel gets a class.
-// With a stride in the first convolution of a level instead of pooling, and norms: Isensee et al.
-// 2018 (nnU-Net).
+// A U-Net [Ronneberger et al. 2015, figure 1], which classifies every pixel. The encoder shrinks
+// the feature maps and adds channels. The decoder upsamples them, and concatenates the encoder's
+// maps of the same size. As in nnU-Net [Isensee et al. 2018], it has norms, and a level's first
+// convolution is strided instead of pooling.
 #include <cmath>
 
 #include "sim/compute/dims.h"
@@ -13,12 +13,12 @@ namespace {
 
 struct UNet {
   std::optional<Flow> image;
-  std::vector<std::int64_t> widths = {};  ///< channels of each level, the largest planes first
+  std::vector<std::int64_t> widths = {};  ///< channels per level, highest resolution first
   std::int64_t classes = 0;
 };
 
-/// Two convolutions of 3 x 3, each with norm and activation. Before the activation of the first
-/// level alone the model may be cut: planes of every level are read again further on.
+/// Appends two 3 x 3 convolutions, each with a norm and an activation. The graph can be split
+/// before an activation only in the first level, because skip connections cross all later points.
 Flow add_level(GraphBuilder& graph, const std::string& name, Flow flow, std::int64_t width,
                std::int64_t stride) {
   for (const char* const number : {"1", "2"}) {
@@ -35,8 +35,8 @@ Flow add_level(GraphBuilder& graph, const std::string& name, Flow flow, std::int
   return flow;
 }
 
-/// Planes of twice the sides: a convolution with windows of 2 x 2 and as large a stride, taken the
-/// other way round. So its input's gradient is this one's result.
+/// Doubles the height and width with a transposed 2 x 2 convolution of stride 2. Its forward pass
+/// is the input-gradient kernel of the ordinary convolution.
 Flow add_enlarging(GraphBuilder& graph, const std::string& name, const Flow& input,
                    const Flow& like) {
   const std::int64_t batch = graph.shape().batch;
@@ -79,7 +79,7 @@ Flow add_enlarging(GraphBuilder& graph, const std::string& name, const Flow& inp
   return output;
 }
 
-/// The channels of both, one behind the other in each sample.
+/// Concatenates two feature maps along the channel dimension.
 Flow add_joined(GraphBuilder& graph, const std::string& name, const Flow& first,
                 const Flow& second) {
   const std::int64_t batch = graph.shape().batch;
@@ -102,7 +102,7 @@ Flow add_joined(GraphBuilder& graph, const std::string& name, const Flow& first,
   return output;
 }
 
-/// A row of logits for each pixel, as losses take them, of planes of logits.
+/// Transposes feature maps of logits into one row per pixel, the layout that the loss expects.
 TensorId add_rows_of_pixels(GraphBuilder& graph, const Flow& planes) {
   const std::int64_t batch = graph.shape().batch, elements = batch * planes.elements();
   const TensorId rows = graph.activation("classes.rows", elements);
