@@ -15,8 +15,8 @@ STEPCAST_VECTORIZED void sums_of_row(std::int64_t n, const T* student, const T* 
   float own = 0, taught = 0, apart = 0;
 #pragma omp simd reduction(+ : own, taught, apart)
   for (std::int64_t c = 0; c < n; ++c) {
-    // Differences come before products, which the compiler may fuse with them: equal logits differ
-    // by nothing at all.
+    // Subtract before scaling, so that equal logits differ by exactly 0 even if the compiler uses
+    // fused multiply-adds.
     const float s = widened(student[c]) - maximum, q = widened(teacher[c]) - teacher_maximum;
     const float weight = fast_exp(q * inverse);
     own += fast_exp(s * inverse);
@@ -28,7 +28,9 @@ STEPCAST_VECTORIZED void sums_of_row(std::int64_t n, const T* student, const T* 
   sums[2] = apart;
 }
 
-/// By divisions, for the same reason. `sum` of each model's exponentials.
+/// Computes the gradient of one token's logits. `sum` and `teacher_sum` are the softmax
+/// denominators. Dividing by them, rather than multiplying by reciprocals that could be fused,
+/// makes equal logits cancel exactly.
 template <typename T>
 STEPCAST_VECTORIZED void gradient_of_row(std::int64_t n, const T* student, const T* teacher,
                                          float maximum, float teacher_maximum, float inverse,

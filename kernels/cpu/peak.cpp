@@ -10,10 +10,10 @@
 namespace stepcast::cpu {
 namespace {
 
-/// More than two units with a latency of four cycles take; together with two factors they fit in
-/// sixteen registers.
+/// The number of independent FMA chains. It exceeds the eight that saturate two FMA units with a
+/// four-cycle latency, and still fits in sixteen registers together with the two constants.
 constexpr int kChains = 12;
-constexpr int kLength = 20'000;  // some 50 us
+constexpr int kLength = 20'000;  // iterations per run, which take about 50 us
 constexpr int kRuns = 200;
 
 template <int bytes>
@@ -21,10 +21,10 @@ struct Vector {
   using Type __attribute__((vector_size(bytes))) = float;
 };
 
-/// Read at run time, or the compiler would work the chains out.
+/// These are volatile so that the compiler cannot constant-fold the chains.
 volatile float g_factor = 0.999F, g_summand = 0.001F;
 
-/// Returns something that depends on every operation, so that none is left out.
+/// Runs the FMA chains. The result depends on every operation, so that none is optimized away.
 template <int bytes>
 inline __attribute__((always_inline)) float run_chains() {
   using V = typename Vector<bytes>::Type;

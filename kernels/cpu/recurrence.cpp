@@ -11,7 +11,7 @@ namespace {
 /// The backward pass keeps the state before each chunk, and the states within one chunk.
 constexpr std::size_t kRecurrenceChunk = 64;
 
-/// The matrix S, or its gradient.
+/// The recurrent state matrix S (key_dim, value_dim), or its gradient.
 class RecurrentState {
  public:
   using Vector = std::vector<double>;
@@ -26,19 +26,19 @@ class RecurrentState {
     }
   }
 
-  /// S += factor key value'
+  /// Adds a scaled outer product to the state: S += factor * key * value'.
   void add_outer(double factor, const Vector& key, const Vector& value) {
     for (std::size_t i = 0; i < rows_.size(); ++i) add_scaled(factor * key[i], value, rows_[i]);
   }
 
-  /// Returns S' key.
+  /// Returns the matrix-vector product transpose(S) * key.
   Vector read(const Vector& key) const {
     Vector value(rows_.front().size());
     for (std::size_t i = 0; i < rows_.size(); ++i) add_scaled(key[i], rows_[i], value);
     return value;
   }
 
-  /// Returns S value.
+  /// Returns the matrix-vector product S * value.
   Vector times(const Vector& value) const {
     Vector key(rows_.size());
     for (std::size_t i = 0; i < rows_.size(); ++i) key[i] = dot(rows_[i], value);
@@ -77,7 +77,8 @@ void advance_state(const RecurrenceInput& token, bool delta_rule, RecurrentState
   state.add_outer(token.gain, token.k, written_value(token, delta_rule, state));
 }
 
-/// Returns the gradients of a token's inputs, and takes `dstate` back from `after` to `before`.
+/// Returns the gradients of a token's inputs, and backpropagates `dstate` from the state `after`
+/// the token to the state `before` it.
 RecurrenceInput token_gradient(const RecurrenceInput& token, bool delta_rule,
                                const std::vector<double>& doutput, RecurrentState before,
                                const RecurrentState& after, RecurrentState& dstate) {

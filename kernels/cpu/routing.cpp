@@ -9,7 +9,7 @@
 namespace stepcast::cpu {
 namespace {
 
-/// Finds the `count` largest of n values, largest first, of equal ones the earlier first.
+/// Finds the `count` largest of n values, in descending order. Ties go to the lower index.
 void find_largest(std::int64_t n, const float* values, std::int64_t count, std::int32_t* places,
                   float* largest) {
   std::int64_t held = 0;
@@ -50,7 +50,7 @@ STEPCAST_VECTORIZED void find_scores(const RouteShape& shape, const T* logits, f
   for (std::int64_t e = 0; e < n; ++e) scores[e] *= inverse;
 }
 
-/// Scores and experts of one token after the other.
+/// Computes the router scores and selects the experts for one token at a time.
 class Choice {
  public:
   Choice(const RouteShape& shape, float* workspace)
@@ -61,7 +61,7 @@ class Choice {
         largest_(of_group_ + shape.groups),
         experts_(reinterpret_cast<std::int32_t*>(largest_ + held(shape))) {}
 
-  /// The k largest of a group, of groups, or of all.
+  /// Returns the size of the top-k buffers, which are used to select both experts and groups.
   static std::int64_t held(const RouteShape& shape) {
     return std::max(shape.chosen, shape.chosen_groups);
   }
@@ -84,7 +84,7 @@ class Choice {
   std::int64_t expert(std::int64_t j) const { return experts_[j]; }
   float score(std::int64_t j) const { return scores_[experts_[j]]; }
   const float* scores() const { return scores_; }
-  /// What scores are multiplied by before they are scaled to weights.
+  /// Returns the normalization factor of the selected scores, or 1 if they are not normalized.
   float share() const { return shape_.normalised ? 1 / (sum_ + kLeastScore) : 1; }
 
  private:
@@ -108,7 +108,7 @@ class Choice {
   float sum_ = 0;
 };
 
-/// What the logits of a softmax have in common: -dot times their scores.
+/// Writes the term of the softmax gradient that every logit has: -dot times its score.
 template <typename T>
 STEPCAST_VECTORIZED void store_common(std::int64_t n, const float* scores, float dot, T* dlogits) {
 #pragma omp simd
@@ -132,7 +132,7 @@ STEPCAST_VECTORIZED void add_row(std::int64_t n, float weight, const T* row, flo
   for (std::int64_t c = 0; c < n; ++c) sum[c] += weight * widened(row[c]);
 }
 
-/// Writes weight * dy, and returns the product of dy and the row.
+/// Writes drow = weight * dy, and returns the dot product of dy and `row`.
 template <typename T>
 STEPCAST_VECTORIZED float return_row(std::int64_t n, float weight, const T* dy, const T* row,
                                      T* drow) {
@@ -145,7 +145,7 @@ STEPCAST_VECTORIZED float return_row(std::int64_t n, float weight, const T* dy, 
   return dot;
 }
 
-/// Sums of a token's rows; without weights each counts once.
+/// Computes the weighted sum of each token's expert rows. If `weights` is null, all weights are 1.
 template <typename T>
 void combine(const DispatchShape& shape, const T* rows, const std::int32_t* slots,
              const float* weights, T* y, bool add, float* sum) {
@@ -158,7 +158,7 @@ void combine(const DispatchShape& shape, const T* rows, const std::int32_t* slot
   }
 }
 
-/// For each row the place in `slots` that names it, or -1.
+/// Inverts the permutation: places[row] is the index in `slots` that refers to the row, or -1.
 void invert(const DispatchShape& shape, const std::int32_t* slots, std::int32_t* places) {
   std::fill_n(places, shape.rows, -1);
   for (std::int64_t i = 0; i < shape.tokens * shape.chosen; ++i)
@@ -189,9 +189,9 @@ void route_forward(const RouteShape& shape, const T* logits, const float* bias, 
   }
 }
 
-/// Of weights w = scale s of scores s: ds = scale dw. Of w = scale s / S, with S the sum of the
-/// chosen scores: ds = scale (dw - sum of dw s / S) / S. Then dlogit = s (ds - sum of ds s) of a
-/// softmax, whose scores all depend on each logit, and s (1 - s) ds of a sigmoid.
+/// For scores s and weights w = scale s, ds = scale dw. For normalized weights w = scale s / S,
+/// where S is the sum of the selected scores, ds = scale (dw - sum(dw s) / S) / S. Then dlogit = s
+/// (ds - sum(ds s)) for a softmax, and dlogit = s (1 - s) ds for a sigmoid.
 template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const float* bias,
                     const std::int32_t* slots, const float* dweights, T* dlogits,

@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// Both are far larger than a launch and an L2 cache, and take under 1 GB together.
+/// The two benchmark kernels. They are large enough that launch overhead and the L2 cache do not
+/// matter, and need under 1 GB together.
 const Kernel kLargeGemm{
     .kind = KernelKind::kGemmForward, .dtype = Dtype::kBf16, .dims = {8192, 4096, 4096}};
 const Kernel kLargeCopy{.kind = KernelKind::kCopy, .dtype = Dtype::kBf16, .dims = {1 << 27}};
@@ -26,7 +27,8 @@ const Kernel kLargeCopy{.kind = KernelKind::kCopy, .dtype = Dtype::kBf16, .dims 
                   ". Write it to a file like those in topologies/devices/, and pass it with --as");
 }
 
-/// Returns the device of the GPU's generation that has its chip, or else the nearest number of SMs.
+/// Returns the known device of the same generation that has the same chip as `gpu`, or else the
+/// closest number of SMs.
 const Device& most_similar(const GpuFacts& gpu, const std::vector<Device>& devices) {
   const auto is_of_generation = [&](const Device& device) {
     const GpuGeneration& generation = find_generation(device.generation);
@@ -43,7 +45,7 @@ const Device& most_similar(const GpuFacts& gpu, const std::vector<Device>& devic
   return *found;
 }
 
-/// How many times as fast as a device the GPU runs a kernel.
+/// The measured GPU's speedups over the most similar known device.
 struct Speedups {
   double gemm = 0, copy = 0;
 };

@@ -12,7 +12,8 @@ namespace {
 constexpr std::int64_t kDelayBytes = 16 << 10;
 /// A calibrating delay is long enough if it outlasts its launch by this many seconds.
 constexpr double kClearLead = 1e-3;
-/// The calibration gives up at this many passes, or once a launch has blocked for so many seconds.
+/// The calibration gives up after kMaxCalibrationPasses passes, or once a launch has blocked for
+/// kLongestBlock seconds.
 constexpr int kMaxCalibrationPasses = 1 << 16;
 constexpr double kLongestBlock = 0.05;
 

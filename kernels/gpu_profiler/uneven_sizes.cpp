@@ -9,7 +9,7 @@ std::vector<std::int64_t> group_sizes(std::int64_t groups, std::int64_t mean, bo
   std::vector<std::int64_t> sizes;
   std::int64_t begin = 0;
   for (std::int64_t group = 0; group < groups; ++group) {
-    // The first expert of each pair gives tokens to the second, the more the later the pair.
+    // In each pair of experts, move tokens from the first to the second. Later pairs move more.
     const bool gives = unequal && group % 2 == 0 && group + 1 < groups;
     const std::int64_t given = gives ? mean * (group / 2 + 1) / (groups / 2 * 2) : 0;
     const std::int64_t end = ((group + 1) * mean - given) / multiple * multiple;

@@ -1,4 +1,4 @@
-// Optimizers and the norm of the gradients.
+// CPU launchers of the optimizer and gradient norm kernels.
 #include <algorithm>
 #include <cmath>
 
@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// What gradients are multiplied by, so that their norm is at most `clip`.
+/// Returns the gradient clipping factor, which limits the global norm to `clip`.
 float gradient_scale(const Launch& launch) {
   const LiveOperand& squares = launch.operands[0];
   if (!squares || launch.adam.clip <= 0) return 1;
@@ -21,7 +21,7 @@ float gradient_scale(const Launch& launch) {
   return static_cast<float>(std::min(1.0, launch.adam.clip / norm));
 }
 
-/// 16-bit weights, rounded from their fp32 copy.
+/// Rounds the fp32 master copy into the 16-bit weights.
 void round_weights(const LiveOperand& master, const LiveOperand& weight) {
   with_element_type(weight.dtype, [&]<typename T>() {
     cpu::cast(weight.layout.elements(), master.floats(), elements<T>(weight));
@@ -54,9 +54,9 @@ class UpdatedFloats {
   LiveOperand wide_;
 };
 
-/// Calls update(elements, gradient, weights, moments) in fp32 for every piece: on the weights
-/// themselves, or on the fp32 copy of 16-bit weights, which are then rounded from it. `moments` are
-/// the operands behind the gradient.
+/// Calls update(elements, gradient, weights, moments) in fp32 for each tensor of a multi-tensor
+/// launch. For 16-bit weights it updates the master copy and then rounds it. `moments` is the
+/// number of state operands that follow the gradient.
 template <typename Update>
 void for_pieces(const Launch& launch, std::size_t moments, Update update) {
   const std::size_t operands = 3 + moments;

@@ -22,7 +22,7 @@ void put_loss(const Launch& launch, double divergence) {
   *loss.floats() = static_cast<float>(loss.add ? *loss.floats() + own : own);
 }
 
-/// Of one model's logits.
+/// Returns (logit - maximum) / temperature for the student (`model` 0) or the teacher (1).
 double scaled_logit(const Launch& launch, std::size_t model, std::int64_t token,
                     std::int64_t word) {
   return (get(launch.operands[model], token, word) - get(launch.operands[2 + model], 0, token)) *

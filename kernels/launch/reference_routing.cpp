@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// An operand as a dense matrix; empty where it is left out.
+/// Returns an operand's values as a dense fp64 matrix, or an empty vector if the operand is absent.
 std::vector<double> read_all(const LiveOperand& operand) {
   std::vector<double> values;
   for (std::int64_t r = 0; operand && r < operand.layout.rows; ++r)
@@ -17,7 +17,7 @@ std::vector<double> read_all(const LiveOperand& operand) {
   return values;
 }
 
-/// A result that is computed as a dense matrix, before it is put, or added, where it belongs.
+/// A dense fp64 buffer for a result, which finish() writes or accumulates into the operand.
 class DenseResult {
  public:
   explicit DenseResult(const LiveOperand& result)

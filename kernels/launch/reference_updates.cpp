@@ -1,4 +1,4 @@
-// Optimizers, the norm of the gradients, and clipping.
+// Reference launchers of the optimizer, gradient norm and clipping kernels.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -12,15 +12,15 @@
 namespace stepcast {
 namespace {
 
-/// What gradients are multiplied by, so that their norm is at most `clip`.
+/// Returns the gradient clipping factor, which limits the global norm to `clip`.
 double gradient_factor(const Launch& launch) {
   const LiveOperand& squares = launch.operands[0];
   if (!squares || launch.adam.clip <= 0) return 1;
   return std::min(1.0, launch.adam.clip / std::sqrt(static_cast<double>(squares.floats()[0])));
 }
 
-/// The numbers that are updated, and what is read afterwards: the weights are both, unless they
-/// are rounded from a master copy.
+/// Accesses a weight during an update. If there is an fp32 master copy, reads use it and writes go
+/// to both copies.
 struct UpdatedWeight {
   const LiveOperand &weight, &master;
   double get(std::int64_t e) const { return master ? master.floats()[e] : read(weight, e); }
@@ -32,7 +32,7 @@ struct UpdatedWeight {
 
 }  // namespace
 
-/// Kingma and Ba 2015, algorithm 1, with the decay of weights taken out of the gradient.
+/// Applies Adam [Kingma and Ba 2015, algorithm 1] with decoupled weight decay.
 void reference_adam(const Launch& launch) {
   const AdamSettings& adam = launch.adam;
   const double factor = gradient_factor(launch);
@@ -94,7 +94,8 @@ double sum_of_squares(std::int64_t n, const float* x) {
 
 }  // namespace
 
-/// You et al. 2020, algorithm 2, up to the norms.
+/// Computes LAMB's update direction and the norms for its trust ratio [You et al. 2020, algorithm
+/// 2].
 void reference_lamb_direction(const Launch& launch) {
   const AdamSettings& adam = launch.adam;
   const auto t = static_cast<double>(launch.step);
@@ -121,7 +122,7 @@ void reference_lamb_direction(const Launch& launch) {
 
 namespace {
 
-/// LAMB's, or Adafactor's [Shazeer and Stern 2018, algorithm 4].
+/// Returns LAMB's trust ratio, or Adafactor's update scale [Shazeer and Stern 2018, algorithm 4].
 double ratio_of(const Launch& launch, const LiveOperand& norms) {
   const double weights = get(norms, 0, 0), direction = get(norms, 0, 1);
   if (const auto elements = static_cast<double>(launch.arguments.elements); elements > 0)
@@ -132,7 +133,7 @@ double ratio_of(const Launch& launch, const LiveOperand& norms) {
 
 }  // namespace
 
-/// And from the norms: w -= rate |w| / |direction| direction.
+/// Applies a LAMB update from the norms: w -= rate * (|w| / |direction|) * direction.
 void reference_lamb_apply(const Launch& launch) {
   for (std::size_t i = 0; i < launch.operands.size(); i += 4) {
     const LiveOperand &norms = launch.operands[i], &direction = launch.operands[i + 1],
@@ -141,7 +142,7 @@ void reference_lamb_apply(const Launch& launch) {
     const UpdatedWeight updated{weight, launch.operands[i + 3]};
     const double rate = launch.adam.learning_rate;
     const double ratio = norms ? ratio_of(launch, norms) : launch.arguments.scale;
-    // LAMB's direction has the decay of weights in it.
+    // LAMB's direction already includes the weight decay.
     const bool decays = !norms || launch.arguments.elements > 0;
     const double kept = decays ? 1 - rate * launch.adam.weight_decay : 1;
     for (std::int64_t e = 0; e < weight.layout.elements(); ++e)
@@ -149,7 +150,7 @@ void reference_lamb_apply(const Launch& launch) {
   }
 }
 
-/// Tang et al. 2021, algorithm 1: moments are not corrected for their beginning.
+/// Applies the update of 1-bit Adam, which has no bias correction [Tang et al. 2021, algorithm 1].
 void reference_frozen_adam(const Launch& launch) {
   const AdamSettings& adam = launch.adam;
   for (std::size_t i = 0; i < launch.operands.size(); i += 4) {
@@ -166,7 +167,7 @@ void reference_frozen_adam(const Launch& launch) {
 
 namespace {
 
-/// What a moment of bytes stands for, and back.
+/// Dequantizes and quantizes an 8-bit optimizer moment.
 class ByteMoment {
  public:
   ByteMoment(const LiveOperand& codes, const LiveOperand& scales, bool has_sign, std::int64_t block)
@@ -179,7 +180,7 @@ class ByteMoment {
   double get(std::int64_t e) const {
     return static_cast<double>(scales_[e / block_]) * static_cast<double>(values_[codes_[e]]);
   }
-  /// Of the block that begins there.
+  /// Quantizes `numbers` into the block that starts at element `begin`.
   void put(std::int64_t begin, const std::vector<double>& numbers) const {
     double largest = 0;
     for (const double number : numbers) largest = std::max(largest, std::abs(number));
@@ -206,7 +207,7 @@ class ByteMoment {
 
 }  // namespace
 
-/// Dettmers et al. 2022: as reference_adam, on what bytes stand for.
+/// Applies the update of reference_adam() to dequantized 8-bit moments [Dettmers et al. 2022].
 void reference_adam_8bit(const Launch& launch) {
   const AdamSettings& adam = launch.adam;
   const double factor = gradient_factor(launch);
@@ -255,7 +256,8 @@ void reference_factor_sums(const Launch& launch) {
   }
 }
 
-/// Shazeer and Stern 2018, algorithm 4, up to the root mean squares.
+/// Computes Adafactor's update direction, and the norms for its RMS scaling [Shazeer and Stern
+/// 2018, algorithm 4].
 void reference_factor_direction(const Launch& launch) {
   const std::int64_t height = launch.kernel.dims[0], width = launch.kernel.dims[1];
   const double kept = 1 - std::pow(static_cast<double>(launch.step), -0.8);
@@ -287,7 +289,7 @@ void reference_factor_direction(const Launch& launch) {
   put(launch.operands[6], 0, 1, of_direction);
 }
 
-/// Nesterov's rule, as torch.optim.SGD has it.
+/// Computes the Nesterov momentum direction, as in torch.optim.SGD.
 void reference_momentum(const Launch& launch) {
   const double factor = gradient_factor(launch), kept = launch.adam.momentum;
   for (std::size_t i = 1; i < launch.operands.size(); i += 3) {
@@ -308,7 +310,7 @@ void reference_normalize(const Launch& launch) {
   for (std::int64_t e = 0; e < count; ++e) write(y, e, sum > 0 ? read(x, e) / std::sqrt(sum) : 0);
 }
 
-/// torch.nn.utils.clip_grad_norm_.
+/// Clips the gradients like torch.nn.utils.clip_grad_norm_.
 void reference_clip_gradient(const Launch& launch) {
   if (launch.adam.clip <= 0) return;
   const double norm = std::sqrt(static_cast<double>(*launch.operands[0].floats()));

@@ -10,7 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// The largest number of a block becomes the largest that the bits hold (KernelArguments::scale).
+/// Fake-quantizes each block, mapping its largest magnitude to the highest quantization level
+/// (KernelArguments::scale).
 template <typename T>
 void fake_quantize(const Launch& launch) {
   const T* x = elements<T>(launch.operands[0]);
@@ -40,7 +41,8 @@ void reference_fake_quantize(const Launch& launch) {
     double largest = 0;
     for (std::int64_t i = begin; i < std::min(begin + block, count); ++i)
       largest = std::max(largest, std::abs(read(x, i)));
-    // In fp32, as on a device: a number half way between two would else go the other way.
+    // Compute in fp32 like the device kernels, or values halfway between two levels could round
+    // differently.
     const float scale = static_cast<float>(largest) / static_cast<float>(launch.arguments.scale);
     for (std::int64_t i = begin; i < std::min(begin + block, count); ++i) {
       const auto number = static_cast<float>(read(x, i));

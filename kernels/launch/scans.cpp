@@ -15,7 +15,7 @@
 namespace stepcast {
 namespace {
 
-/// flash-linear-attention adds it to the squared lengths of queries and keys.
+/// The epsilon that flash-linear-attention adds to the squared L2 norms of queries and keys.
 constexpr double kLengthEpsilon = 1e-6;
 
 double logistic(double x) { return 1 / (1 + std::exp(-x)); }
@@ -76,7 +76,7 @@ double dot_product(const std::vector<double>& x, const std::vector<double>& y) {
   return std::inner_product(x.begin(), x.end(), y.begin(), 0.0);
 }
 
-/// Returns `x` scaled to `length`.
+/// Returns `x` scaled to the L2 norm `length`.
 std::vector<double> with_length(std::vector<double> x, double length) {
   const double factor = length / std::sqrt(dot_product(x, x) + kLengthEpsilon);
   for (double& element : x) element *= factor;
@@ -92,7 +92,7 @@ std::vector<double> with_length_gradient(const std::vector<double>& x, double le
   return d;
 }
 
-/// One value head of one sequence, in either scan.
+/// Computes the gated delta rule or Mamba-2's scan for one value head of one sequence.
 class ScanHead {
  public:
   /// Both scans have their inputs in this order, and the gradients of those likewise. kOther is the

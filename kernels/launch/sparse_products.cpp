@@ -18,8 +18,8 @@ namespace {
 
 constexpr std::int64_t kFour = 4;
 
-/// Of a tile of 4 x 4, by magnitude: the largest that leave no more than two in any row and column,
-/// so that the weight is as sparse in either direction. A bit for each element.
+/// Returns a bit mask of the elements to keep in a 4 x 4 tile: the largest magnitudes, with at most
+/// two per row and column, so that both the weight and its transpose are 2:4 sparse.
 template <typename T>
 unsigned kept_in_tile(const T* tile, std::int64_t stride) {
   std::array<int, 16> order;
@@ -42,7 +42,8 @@ unsigned kept_in_tile(const T* tile, std::int64_t stride) {
   return kept;
 }
 
-/// `value(group, i)` is the i-th of a group of four, 0 where it was left out.
+/// Packs a 2:4 sparse weight. `value(group, i)` returns element i of a group of four, or 0 if it
+/// was pruned.
 template <typename T, typename Value>
 void pack(std::int64_t groups, const Value& value, T* packed) {
   auto* const places = reinterpret_cast<std::uint8_t*>(packed + 2 * groups);
@@ -71,7 +72,8 @@ void unpack(std::int64_t groups, const T* packed, const Put& put) {
     }
 }
 
-/// Element i of a group of four, in a matrix with so many columns and rows.
+/// These two functions return the dense index of element i of a group of four, for groups along
+/// rows and along columns.
 std::int64_t along_row(std::int64_t group, std::int64_t i) { return group * kFour + i; }
 std::int64_t along_column(std::int64_t group, std::int64_t i, std::int64_t rows,
                           std::int64_t columns) {
@@ -102,7 +104,7 @@ void prune(const Launch& launch) {
       elements<T>(launch.operands[2]));
 }
 
-/// Runs the dense product `kind` on the unpacked weight (rows, columns).
+/// Runs the dense GEMM `kind` on the unpacked weight (rows, columns).
 template <typename T>
 void multiply_unpacked(const Launch& launch, KernelKind kind, Launcher dense) {
   const auto [m, n, k, batch] = product_dims(launch.kernel);

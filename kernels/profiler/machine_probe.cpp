@@ -16,8 +16,8 @@ namespace {
 
 using enum KernelKind;
 
-/// Products bound by the vector units and by their overhead; streams within the second cache and
-/// beyond all of them.
+/// Returns the probe kernels: GEMMs that are compute-bound or overhead-bound, and memory-bound
+/// kernels that fit in L2 or exceed all caches.
 const std::vector<Kernel>& probe_kernels() {
   static const std::vector<Kernel> kernels = {
       {.kind = kGemmForward, .dtype = Dtype::kFp32, .dims = {384, 512, 512}},
@@ -31,7 +31,7 @@ const std::vector<Kernel>& probe_kernels() {
   return kernels;
 }
 
-/// Nothing for a kernel that the profile can't time.
+/// Returns each kernel's predicted time in seconds, or 0 if the profile does not cover it.
 std::vector<double> told(const DeviceProfile& profile, const Device& core,
                          const std::vector<Kernel>& kernels) {
   StackProfile live;
@@ -48,7 +48,8 @@ std::vector<double> told(const DeviceProfile& profile, const Device& core,
   return seconds;
 }
 
-/// The quietest rounds: who disturbs them is no matter of the machine.
+/// Times the kernels on this core. The least disturbed rounds count, because interference from
+/// other processes says nothing about the hardware.
 std::vector<Timing> timed_here(const std::vector<Kernel>& kernels) {
   std::vector<BenchCase> cases;
   for (const Kernel& kernel : kernels) cases.push_back(default_case(kernel));

@@ -24,8 +24,9 @@ MemoryKernelModel fit_memory_kernel_model(const std::vector<TimedKernel>& timed)
       sizes.push_back(measured[end].first), times.push_back(measured[end].second);
     knots.push_back({mean(sizes), median(times), static_cast<double>(times.size())});
     begin = end;
-    // A larger kernel that took no longer is noise: both count as one in the middle. A file has
-    // five digits of a time, and its times must still ascend.
+    // If a larger kernel was not slower, treat that as noise and merge both points at their
+    // midpoint. Times must differ enough to remain ascending when a profile stores them with five
+    // digits.
     constexpr double kLeastRatio = 1.0002;
     while (knots.size() > 1 &&
            knots.back().seconds <= kLeastRatio * knots[knots.size() - 2].seconds) {
@@ -69,7 +70,8 @@ void set_memory_defaults(const Device& device, const std::vector<TimedKernel>& t
       shares.push_back(bytes / one.time.value() / device.memory_bandwidth.value());
   }
   profile.memory_efficiency = std::clamp(median(shares), 1e-3, 1.5);
-  // The smallest kernel moves little: its time is what any kernel takes at the least.
+  // The smallest kernel moves almost no data, so its time indicates the fixed overhead of any
+  // kernel.
   profile.memory_overhead = Seconds(least_time / 2);
 }
 

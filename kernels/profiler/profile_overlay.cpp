@@ -36,7 +36,8 @@ void overlay_own_kernels(const DeviceProfile& measured, DeviceProfile& profile) 
   profile.points = measured.points;
 }
 
-/// The order of the models is kept, since the first is that of stacks that name no implementation.
+/// Replaces the profile's cuDNN attention models with the measured ones. The order is preserved,
+/// because the first model is the default for stacks that name no implementation.
 void overlay_cudnn(const DeviceProfile& measured, DeviceProfile& profile) {
   for (std::size_t d = 0; d < kNumDtypes; ++d) {
     if (measured.attention[d].empty()) continue;

@@ -10,7 +10,7 @@
 namespace stepcast::reference {
 namespace {
 
-/// Places in falling order of their values, equal ones as they come.
+/// Returns the indices that sort `values` in descending order. The sort is stable.
 std::vector<std::int32_t> falling(const std::vector<double>& values) {
   std::vector<std::int32_t> order(values.size());
   std::iota(order.begin(), order.end(), 0);
@@ -33,7 +33,7 @@ std::vector<double> scores_of(const RouteShape& shape, const std::vector<double>
   return scores;
 }
 
-/// Experts outside of the groups that are chosen can't be.
+/// Excludes the experts outside the selected groups from the top-k selection.
 void hide_other_groups(const RouteShape& shape, std::vector<double>& ranks) {
   const std::int64_t size = shape.experts / shape.groups;
   std::vector<double> of_group;
@@ -90,7 +90,7 @@ void route_forward(const RouteShape& shape, const T* logits, const T* bias, T* w
   }
 }
 
-/// By the chain rule through every step: weights, shares, scores.
+/// Applies the chain rule step by step, through the weights, the normalization and the scores.
 template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const T* bias,
                     const std::int32_t* slots, const T* dweights, T* dlogits) {
@@ -102,7 +102,7 @@ void route_backward(const RouteShape& shape, const T* logits, const T* bias,
       if (slots[from] < 0) continue;
       const double dshare = shape.scale * static_cast<double>(dweights[from]);
       at(dscores, choice.experts[static_cast<std::size_t>(j)]) += dshare * choice.share;
-      // d(s_j / S) / ds_i = -s_j / S^2 for every chosen i, beside 1 / S for i = j.
+      // d(s_j / S) / ds_i = -s_j / S^2 for every chosen i, plus 1 / S for i = j.
       for (std::int64_t i = 0; shape.normalised && i < shape.chosen; ++i)
         at(dscores, choice.experts[static_cast<std::size_t>(i)]) -=
             dshare * choice.score(j) * choice.share * choice.share;

@@ -12,7 +12,7 @@ std::uint8_t nearest(const ByteScale& scale, float value) {
                                    scale.middles.begin());
 }
 
-/// The largest magnitude, which the bytes of the block are parts of.
+/// Quantizes a block of n values into byte codes, and returns its scale: the largest magnitude.
 float round_block(const ByteScale& scale, bool keeps_above_zero, std::int64_t n, const float* x,
                   std::uint8_t* codes) {
   const float largest = cpu::largest_magnitude(n, x);

@@ -7,7 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Of the choice: a weight that is never trained, in the type of weights.
+/// Returns the router's expert-selection bias in fp32. It is an untrained weight, stored in the
+/// dtype of the other weights.
 const float* bias_of(const Launch& launch) {
   const LiveOperand& bias = launch.operands[1];
   if (!bias || size_of(bias.dtype) == sizeof(float)) return elements<float>(bias);

@@ -41,12 +41,12 @@ ncclDataType_t type_of(Element element) {
   STEPCAST_CHECK(false, "an element without a type");
 }
 
-/// The members of a communicator for messages.
+/// The NCCL ranks within a two-member point-to-point communicator.
 constexpr int kSender = 0, kReceiver = 1;
 
 ncclRedOp_t op_of(ReduceOp reduce) { return reduce == ReduceOp::kMax ? ncclMax : ncclSum; }
 
-/// Part i of `from` to member i, and member i's to part i of `to`.
+/// Sends chunk i of `part.from` to rank i, and receives chunk i of `part.to` from rank i.
 void all_to_all(const ExchangePart& part, ncclComm* communicator, StreamHandle stream) {
   int members = 0;
   check_nccl(ncclCommCount(communicator, &members));

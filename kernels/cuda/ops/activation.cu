@@ -7,9 +7,9 @@
 namespace stepcast::cuda {
 namespace {
 
-// The tanh form is x * sigmoid(2 u) with u = sqrt(2/pi) (x + 0.044715 x^3), since
-// (1 + tanh u) / 2 = sigmoid(2 u), which does not cancel where it is small. Exponents are in units
-// of log 2, and negative: e^-2u = 2^(x (kLinear + kCubic x^2)).
+// GELU's tanh approximation equals x * sigmoid(2 u) with u = sqrt(2/pi) (x + 0.044715 x^3), since
+// (1 + tanh u) / 2 = sigmoid(2 u), and this form avoids cancellation for small results. The
+// constants include the sign and the conversion to base 2: e^-2u = 2^(x (kLinear + kCubic x^2)).
 constexpr float kTwiceRootTwoOverPi = 1.5957691216f;
 constexpr float kLinear = -kTwiceRootTwoOverPi * kLog2E, kCubic = 0.044715f * kLinear;
 constexpr float kCubicOfSlope = 3 * 0.044715f * kTwiceRootTwoOverPi;
@@ -22,9 +22,10 @@ __device__ __forceinline__ float sigmoid(float exponent) {
 }
 
 struct Sigmoid {
-  float value, rest;  ///< rest = 1 - value, which does not cancel
+  float value, rest;  ///< rest = 1 - value, computed without cancellation
 };
-/// Beyond 2^126 the value would be 0, and the rest no number.
+/// Returns sigmoid(exponent) and its complement. The exponent is clamped to 126, above which
+/// `value` would become 0 and `rest` NaN.
 __device__ __forceinline__ Sigmoid sigmoid_and_rest(float exponent) {
   const float power = exp2_approximate(fminf(exponent, 126));
   const float value = reciprocal_approximate(1 + power);
@@ -33,7 +34,8 @@ __device__ __forceinline__ Sigmoid sigmoid_and_rest(float exponent) {
 
 __device__ __forceinline__ float normal_cdf(float x) { return 0.5f * erfcf(-x * kRootHalf); }
 
-// A kernel for each function: what the error function takes of registers, the others don't pay for.
+// Each activation function has its own kernel, so that the register usage of erf does not slow down
+// the others.
 using enum ActivationFunction;
 
 /// x becomes activation(x).
@@ -50,7 +52,7 @@ __device__ __forceinline__ void activate(float (&x)[N]) {
   }
 }
 
-/// The slope of the activation at x.
+/// Returns the derivative of the activation at x.
 template <ActivationFunction kKind>
 __device__ __forceinline__ float slope(float x) {
   const float square = x * x;
@@ -64,7 +66,7 @@ __device__ __forceinline__ float slope(float x) {
   }
 }
 
-/// run.operator()<kKind>()
+/// Calls run.operator()<kind>(), turning the run-time `kind` into a template argument.
 template <typename Run>
 void with_function(ActivationFunction kind, Run run) {
   switch (kind) {

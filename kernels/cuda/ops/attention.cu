@@ -1,4 +1,4 @@
-// Which kernels compute a fused attention, and what they share.
+// Selects the kernels for fused attention, and defines the helper kernels that they share.
 #include <algorithm>
 #include <cmath>
 #include <string>
@@ -17,7 +17,8 @@ namespace {
 constexpr const char* kOwnTensorCoreKernel = "stepcast's tensor-core kernel";
 constexpr const char* kOwnFp32Kernel = "stepcast's fp32 kernel";
 
-/// A warp per query and head.
+/// Computes the dot product of out and dout for the backward pass, with one warp per query and
+/// head.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     deltas_kernel(AttentionShape shape, HeadsView<const T> out, HeadsView<const T> dout,

@@ -6,7 +6,7 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Keys of the ten rounds, which are the same for all elements.
+/// The keys of Philox's ten rounds, precomputed because all elements use the same ones.
 struct PhiloxKeys {
   std::uint32_t first[10], second[10];
   explicit PhiloxKeys(std::uint64_t seed) {
@@ -17,7 +17,7 @@ struct PhiloxKeys {
   }
 };
 
-/// The generator of kernels/cpu/dropout.cpp.
+/// Four random 32-bit words from the same Philox generator as in kernels/cpu/dropout.cpp.
 struct PhiloxWords {
   std::uint32_t words[4];
   __device__ __forceinline__ PhiloxWords(std::uint64_t counter, const PhiloxKeys& keys) {
@@ -36,7 +36,7 @@ struct PhiloxWords {
   }
 };
 
-/// Which elements are kept; those are scaled.
+/// The dropout mask: decides which elements are kept, and scales them.
 struct Keep {
   DropoutShape shape;
   Divider by_block;
@@ -44,7 +44,7 @@ struct Keep {
   std::uint32_t threshold;
   float scale;
 
-  /// Rows are counted in 31 bits.
+  /// The number of rows must fit in 31 bits.
   explicit Keep(const DropoutShape& of_tensor, const Dropout& dropout)
       : shape(of_tensor),
         by_block(of_tensor.rows_per_block == 0 ? 1 : of_tensor.rows_per_block),
@@ -55,7 +55,8 @@ struct Keep {
     if (shape.global_cols == 0) shape.global_cols = shape.cols;
   }
 
-  /// DropoutShape::index_of_row, here.
+  /// Returns an element's index in the unsharded tensor; the device version of
+  /// DropoutShape::index_of_row().
   __device__ __forceinline__ std::uint64_t index(std::int64_t r, std::int64_t col) const {
     std::int64_t row = shape.first_row + r;
     if (shape.rows_per_block != 0)
@@ -63,8 +64,8 @@ struct Keep {
     return static_cast<std::uint64_t>(row * shape.global_cols + shape.first_col + col);
   }
 
-  /// Scales values that are kept, and clears the others. N > 1 begins at a multiple of 4
-  /// (whole_counters()).
+  /// Scales the kept values and zeroes the dropped ones. If N > 1, the first element's index must
+  /// be a multiple of 4 (see whole_counters()).
   template <int N>
   __device__ __forceinline__ void apply(std::int64_t row, std::int64_t col,
                                         float (&values)[N]) const {

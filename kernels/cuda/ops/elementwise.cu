@@ -155,7 +155,8 @@ struct ColumnBody {
   }
 };
 
-/// Warps of a block that adds slices: so many that none waits for more than a few.
+/// The number of warps per block in slices_kernel, large enough that each warp sums only a few
+/// slices.
 constexpr int kSlicesDown = 32;
 
 /// A block per 32 columns: each warp sums every 32nd slice, then their sums are added in order.

@@ -6,13 +6,13 @@
 namespace stepcast::cuda {
 namespace {
 
-/// ByteScale where threads of a block share it.
+/// A copy of the ByteScale quantization table in shared memory.
 struct SharedScale {
   float values[256];
   float middles[255];
 };
 
-/// How many middles lie below.
+/// Returns the index of the nearest codebook value, by binary search over the midpoints.
 __device__ __forceinline__ unsigned nearest(const float* middles, float value) {
   unsigned low = 0, high = 255;
   while (low < high) {
@@ -25,8 +25,8 @@ __device__ __forceinline__ unsigned nearest(const float* middles, float value) {
   return low;
 }
 
-/// A thread block for each block of elements that share a scale: it goes through them twice, and
-/// finds the same moments both times.
+/// Each thread block updates one quantization block. It computes the new moments twice: first to
+/// find their scales, and then to quantize them.
 template <typename G>
 __global__ void __launch_bounds__(kThreads)
     adam_8bit_kernel(AdamFactors step, Clip clip, QuantizeShape shape, const ByteScale* scales,
@@ -71,7 +71,7 @@ __global__ void __launch_bounds__(kThreads)
       const unsigned code = nearest(second.middles, v * inverse2);
       moments.codes2[i] = static_cast<std::uint8_t>(code == 0 && v > 0 ? 1 : code);
     }
-    __syncthreads();  // all have read the old scales
+    __syncthreads();  // all threads must read the old scales before they are replaced
     if (threadIdx.x == 0) {
       moments.scales1[b] = largest1;
       moments.scales2[b] = largest2;
@@ -79,7 +79,7 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-/// A thread block for each row.
+/// Sums the squared gradient over each row, with one thread block per row.
 __global__ void __launch_bounds__(kThreads)
     row_sums_kernel(FactoredShape shape, const float* gradient, float* row_sums) {
   for (std::int64_t row = blockIdx.x; row < shape.rows; row += gridDim.x) {
@@ -93,7 +93,7 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-/// A thread for each column, so that neighbours read side by side.
+/// Sums the squared gradient over each column, with one thread per column so that loads coalesce.
 struct ColumnSumBody {
   FactoredShape shape;
   const float* gradient;
@@ -108,7 +108,7 @@ struct ColumnSumBody {
   }
 };
 
-/// Moves moments towards their sums; the sum of all, in a double.
+/// Updates the moving averages `moments` with `sums`, and writes their fp64 sum to `total`.
 __global__ void __launch_bounds__(kThreads)
     move_kernel(std::int64_t n, float kept, const float* sums, float* moments, double* total) {
   double sum = 0;

@@ -7,7 +7,8 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Planes of (2 out_height, 4 across) elements. Block `at` of all has results 2 at and 2 at + 1.
+/// Divides input planes of (2 * out_height, 4 * across) elements into 2 x 4 tiles ("blocks"). Tile
+/// number `at` produces the outputs 2 * at and 2 * at + 1.
 template <int kAcross>
 struct Blocks {
   static constexpr int kWindow = kAcross, kPadding = kWindow - 2;
@@ -23,20 +24,20 @@ struct Blocks {
 
 template <int kWindow>
 struct Block {
-  int line;         ///< row of results, of all planes
-  int column, row;  ///< of the plane; a column is a block, a row one of results
+  int line;         ///< output row, counted across all planes
+  int column, row;  ///< the tile's coordinates within its plane
   __device__ __forceinline__ Block(const Blocks<kWindow>& s, int at)
       : line(s.by_across(at)),
         column(at - line * s.across),
         row(line - s.by_out_height(line) * s.out_height) {}
-  /// Of the first element of the block in x.
+  /// Returns the offset in x of the tile's first element.
   __device__ __forceinline__ int first(const Blocks<kWindow>& s) const {
     return line * 8 * s.across + column * 4;
   }
 };
 
-/// The elements under two windows side by side. What is outside is `outside`, but a row above the
-/// plane is the first row once more.
+/// The input elements under two adjacent pooling windows. Padding has the value `outside`, except
+/// that the row above the plane repeats the first row.
 template <int kWindow>
 struct Cells {
   static constexpr int kPadding = Blocks<kWindow>::kPadding;
@@ -59,7 +60,7 @@ struct Cells {
   __device__ __forceinline__ float get(int k, int i, int j) const { return cells[i][2 * k + j]; }
 };
 
-/// Two results, for every block.
+/// Computes the two max-pooling outputs of each tile.
 template <int kWindow>
 struct MaximumBody {
   Blocks<kWindow> s;
@@ -80,7 +81,7 @@ struct MaximumBody {
   }
 };
 
-/// Of an element in its average.
+/// The weight of one element in average pooling.
 template <int kWindow>
 inline constexpr float kShare = 1.0F / (kWindow * kWindow);
 
@@ -107,10 +108,10 @@ struct AverageBody {
   }
 };
 
-/// The place of element (i, j) in a window.
+/// Encodes the position (i, j) within a pooling window as one integer.
 __device__ __forceinline__ constexpr int place_of(int i, int j) { return 4 * i + j; }
 
-/// Of equal maxima the first.
+/// Finds the position of each window's maximum. Ties go to the first element.
 template <int kWindow>
 struct PlaceBody {
   Blocks<kWindow> s;
@@ -131,15 +132,16 @@ struct PlaceBody {
           const float value = cells.get(k, i, j);
           if (value > largest) best = place_of(i, j), largest = value;
         }
-      // The row above the plane is its first row.
+      // The padding row above the plane repeats the first row, so redirect the maximum there.
       if (kPadding == 1 && block.row == 0 && best < place_of(1, 0)) best += place_of(1, 0);
       places[2 * at + k] = static_cast<std::uint8_t>(best);
     }
   }
 };
 
-/// A block of dx from dy of the windows that have a part in it: a result's own row and the next,
-/// two results and the next. `places` is null of averages.
+/// Computes one tile of dx by gathering dy from the windows that overlap it: up to three outputs in
+/// each of the tile's own output row and the next. `places` holds the argmax positions, and is null
+/// for average pooling.
 template <int kWindow, bool kMaximum>
 struct GatherBody {
   Blocks<kWindow> s;

@@ -11,18 +11,20 @@ namespace {
 
 constexpr int kWarps = kThreads / kWarp;
 constexpr std::int64_t kMaxGroups = 64;
-/// Tokens whose experts are counted together, by a block with a thread for each expert.
+/// The number of tokens whose expert assignments one thread block counts, with one thread per
+/// expert.
 constexpr std::int64_t kChunk = 256;
 
 unsigned blocks_for(std::int64_t count, std::int64_t of_block) {
   return static_cast<unsigned>((count + of_block - 1) / of_block);
 }
 
-// ---- which experts a token goes to: a warp finds out ----
+// ---- Expert selection, with one warp per token ----
 
-/// An integer of the same order; 0 is below that of every number.
+/// Maps a float to an unsigned sort key with the same ordering. The key 0 is below that of any
+/// number.
 __device__ __forceinline__ unsigned in_order(float x) {
-  const auto bits = static_cast<unsigned>(__float_as_int(x + 0.0F));  // of -0, too, that of 0
+  const auto bits = static_cast<unsigned>(__float_as_int(x + 0.0F));  // adding 0 turns -0 into +0
   return bits >> 31 != 0 ? ~bits : bits | 0x80000000U;
 }
 __device__ __forceinline__ float from_order(unsigned order) {
@@ -34,8 +36,8 @@ struct Best {
   int place;
 };
 
-/// The largest of orders[first .. last), of equal ones the first, which is then taken out. All
-/// lanes of the warp call it and get it.
+/// Removes and returns the largest key in orders[first .. last); ties go to the lower index. All
+/// lanes of the warp must call it, and all get the result.
 __device__ __forceinline__ Best take_best(unsigned* orders, int first, int last) {
   const int lane = static_cast<int>(threadIdx.x % kWarp);
   std::uint64_t best = 0;
@@ -51,11 +53,11 @@ __device__ __forceinline__ Best take_best(unsigned* orders, int first, int last)
   return found;
 }
 
-/// Of the token of this warp, in shared memory.
+/// The routing state of this warp's token, in shared memory.
 struct Choice {
-  float* scores;     ///< of all experts
-  unsigned* orders;  ///< by which they are chosen
-  int* experts;      ///< the chosen ones, best first
+  float* scores;     ///< router scores of all experts
+  unsigned* orders;  ///< the experts' sort keys for top-k selection
+  int* experts;      ///< the selected experts, best first
   float share = 1;   ///< 1 over the sum of the chosen scores, where weights are normalised
 
   static __host__ __device__ std::size_t bytes(const RouteShape& shape) {
@@ -87,10 +89,10 @@ __device__ void find_scores(const RouteShape& shape, const T* logits, float* sco
   each_expert(shape, [&](int e) { scores[e] *= inverse; });
 }
 
-/// Experts outside of the chosen groups are taken out.
+/// Excludes the experts outside the selected groups from the top-k selection.
 __device__ void hide_other_groups(const RouteShape& shape, Choice& choice, const float* bias) {
   const int size = static_cast<int>(shape.experts / shape.groups);
-  // Every lane finds the same groups: a bit for each.
+  // Every lane selects the same groups, and records them in a bit mask.
   float sums[kMaxGroups];
   for (int g = 0; g < shape.groups; ++g) {
     sums[g] = 0;
@@ -136,7 +138,8 @@ __device__ __forceinline__ std::int64_t own_warp() {
   return static_cast<std::int64_t>(blockIdx.x) * kWarps + threadIdx.x / kWarp;
 }
 
-/// Leaves experts where slots will be.
+/// Selects each token's experts and weights. The expert indices are written to the slots array,
+/// where a later kernel replaces them with row indices.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     choose_kernel(RouteShape shape, const T* logits, const float* bias, float* weights,
@@ -151,7 +154,7 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-// ---- which row of its expert a token gets ----
+// ---- Assignment of tokens to rows of the experts' buffer ----
 
 /// The experts of a chunk of tokens, in shared memory.
 struct ChunkExperts {
@@ -179,7 +182,8 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-/// Counts become those of all chunks before. Some are on their way together.
+/// Replaces each expert's per-chunk counts with their exclusive prefix sum. Loads are issued in
+/// batches to overlap their latency.
 __global__ void __launch_bounds__(kThreads)
     add_up_kernel(std::int64_t experts, int chunks, int* counts) {
   constexpr int kTogether = 8;
@@ -235,7 +239,7 @@ __global__ void __launch_bounds__(kThreads)
   };
   for (std::int64_t j = 0; !shape.sigmoid && j < shape.chosen; ++j)
     dot += dscore(j) * choice.score(j);
-  // The orders are not needed any more.
+  // Reuse the memory of the sort keys, which are no longer needed.
   auto* const dscores = reinterpret_cast<float*>(choice.orders);
   each_expert(shape, [&](int e) { dscores[e] = 0; });
   __syncwarp();
@@ -246,7 +250,7 @@ __global__ void __launch_bounds__(kThreads)
     const float s = choice.scores[e];
     float slope = s;
     if (shape.sigmoid) {
-      // 1 - s without its cancellation.
+      // Compute the sigmoid's derivative s (1 - s) without cancellation in 1 - s.
       const float x = to_float(own[e]);
       slope = s * (x < 0 ? 1 - s : s * expf(-x));
     }
@@ -254,7 +258,7 @@ __global__ void __launch_bounds__(kThreads)
   });
 }
 
-// ---- rows there and back ----
+// ---- Token permutation and its inverse ----
 
 struct MarkBody {
   const std::int32_t* slots;
@@ -264,7 +268,7 @@ struct MarkBody {
   }
 };
 
-/// A warp looks at 32 rows, and writes zeros to those that nobody takes.
+/// Zeroes the rows to which no token is assigned. Each warp checks 32 rows.
 template <int N, typename T>
 __global__ void __launch_bounds__(kThreads)
     clear_kernel(std::int64_t rows, std::int64_t width, const std::uint8_t* taken, T* to) {
@@ -305,13 +309,14 @@ struct SpreadBody {
   }
 };
 
-/// Four rows are on their way together.
+/// Computes the weighted sum of each token's expert rows, loading four rows at a time to hide
+/// latency.
 template <typename T>
 struct CombineBody {
   std::int64_t width, chosen;
   const T* rows;
   const std::int32_t* slots;
-  const float* weights;  ///< null: 1 each
+  const float* weights;  ///< null: all weights are 1
   T* y;
   bool add;
   template <int N>
@@ -354,8 +359,8 @@ void combine(const DispatchShape& shape, const T* rows, const std::int32_t* slot
                            context.stream());
 }
 
-/// A warp for each slot: those of a token lie side by side, and find its gradient in the first
-/// cache.
+/// Computes the gradients of the unpermutation, with one warp per slot. A token's slots go to
+/// adjacent warps, so their reads of its gradient hit L1.
 template <int N, typename T>
 __global__ void __launch_bounds__(kThreads)
     return_kernel(DispatchShape shape, const T* dy, const T* rows, const std::int32_t* slots,
@@ -397,12 +402,13 @@ __global__ void __launch_bounds__(kThreads)
   if (lane == 0) dweights[choice] = dot;
 }
 
-/// Returns the shared memory of ChunkExperts.
+/// Returns the bytes of shared memory that ChunkExperts needs.
 std::size_t chunk_bytes_of(const RouteShape& shape) {
   return static_cast<std::size_t>(kChunk * shape.chosen) * sizeof(int);
 }
 
-/// The routing kernels have no static shared memory.
+/// Checks that `shape` fits the device's limits. Only dynamic shared memory counts, since the
+/// routing kernels have no static shared memory.
 void check(const RouteShape& shape, const DeviceFacts& device) {
   STEPCAST_CHECK(shape.groups <= kMaxGroups, "experts fall into more than 64 groups");
   const std::size_t bytes = std::max(kWarps * Choice::bytes(shape), chunk_bytes_of(shape));

@@ -5,10 +5,11 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Parts of a block of elements, which thread blocks add up side by side.
+/// The number of thread blocks that sum one quantization block in parallel.
 constexpr int kParts = 64;
 
-/// Each thread block leaves the sum of its part in `partial` (blocks of elements, kParts).
+/// Sums absolute values. Each thread block writes its partial sum to `partial`, whose shape is
+/// (quantization blocks, kParts).
 __global__ void __launch_bounds__(kThreads)
     magnitudes_kernel(QuantizeShape shape, const float* x, float* partial) {
   const std::int64_t first = static_cast<std::int64_t>(blockIdx.x) * shape.block;
@@ -34,7 +35,7 @@ struct MeanBody {
   }
 };
 
-/// A thread has the eight elements of a byte.
+/// Each thread packs the signs of eight elements into one byte.
 struct PackBody {
   std::int64_t n;
   const float* x;

@@ -10,11 +10,13 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Packs of a row that a thread holds in registers: one warp has rows of up to 256 packs forward,
-/// 128 backward, and waits for no other. What no block holds is read again from the first cache.
+/// The number of 16-byte vectors that each thread keeps in registers. A single warp handles rows of
+/// up to 256 vectors (128 in the backward pass) without block-level synchronization. Rows that do
+/// not fit in the block's registers are reloaded from L1.
 constexpr int kHeldForward = 8, kHeldBackward = 4;
 
-/// A row of scores, of which a causal query sees the first ones only.
+/// Locates one query's row of scores, and counts the leading scores that a causal mask leaves
+/// visible.
 struct SeenRow {
   std::int64_t first;
   int seen;
@@ -27,7 +29,7 @@ struct SeenRow {
   }
 };
 
-/// Scores that a thread holds become weights; a query that sees nothing has zeros.
+/// Computes the softmax of rows that fit in registers. A fully masked row gets zeros.
 template <int N, int kHeld, typename T>
 __global__ void __launch_bounds__(kMaxRowThreads)
     forward_kernel(SoftmaxShape shape, Divider by_queries, const T* scores, T* p) {
@@ -61,8 +63,9 @@ __global__ void __launch_bounds__(kMaxRowThreads)
   });
 }
 
-/// Of rows that no block holds: the sum follows the largest score as that grows [Milakov and
-/// Gimelshein 2018, Online normalizer calculation for softmax], so a row is read twice, not thrice.
+/// Computes the softmax of rows that do not fit in registers. The running sum is rescaled whenever
+/// the maximum grows [Milakov and Gimelshein 2018, Online normalizer calculation for softmax], so a
+/// row is read twice, not three times.
 template <int N, typename T>
 __global__ void __launch_bounds__(kMaxRowThreads)
     long_forward_kernel(SoftmaxShape shape, Divider by_queries, const T* scores, T* p) {
@@ -130,7 +133,8 @@ __global__ void __launch_bounds__(kMaxRowThreads)
   });
 }
 
-/// A block per row: kernels for rows of one pack a thread, of up to `held`, and for longer ones.
+/// Launches one thread block per row. `kernels` holds the variants for one vector per thread, for
+/// up to `held` vectors per thread, and for longer rows.
 template <typename Kernel, typename... Arguments>
 void over_rows(const std::array<Kernel, 3>& kernels, int width, int held, const SoftmaxShape& shape,
                DeviceContext& context, Arguments... arguments) {

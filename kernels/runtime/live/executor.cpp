@@ -12,7 +12,8 @@
 
 namespace stepcast {
 
-/// Runs one op. Visited over all alternatives, so that a new one is noticed here.
+/// A visitor that executes one op. It has an overload for each op type, so an unhandled new type
+/// fails to compile.
 struct OpRunner {
   Executor& executor;
   std::uint32_t microbatch;
@@ -21,7 +22,7 @@ struct OpRunner {
   const Program& program() const { return executor.program_; }
   const LiveRank& rank() const { return executor.rank_; }
 
-  /// The elements of `view` that are this rank's; no memory where there are none.
+  /// Returns this rank's elements of `view`, or an empty operand if it has none.
   LiveOperand live(const View& view) const {
     if (view.buffer == kNone) return {};
     if (view.first_only && rank().index(*view.first_only) != 0) return {};
@@ -97,7 +98,7 @@ struct OpRunner {
 
   void operator()(const Alloc& op) const { executor.arena_.alloc(op.buffer, microbatch); }
   void operator()(const Free& op) const { executor.arena_.free(op.buffer, microbatch); }
-  /// The two ends may differ in their type.
+  /// Runs a HostCopy, whose source and destination may differ in dtype.
   void operator()(const HostCopy& op) const {
     const std::array<LiveOperand, 2> ends = {live(op.from), live(op.to)};
     executor.host_copies_.push_back({.kind = KernelKind::kCopy,
@@ -178,7 +179,7 @@ Executor::Executor(const Program& program, const LiveRank& rank, const ExecutorO
   initialise_master_copies();
 }
 
-/// Nothing is left to what memory held before.
+/// Initializes all resident buffers, so that no result depends on uninitialized memory.
 void Executor::initialise_residents() {
   for (BufferId id = 0; id < program_.buffers.size(); ++id)
     if (program_.buffers[id].resident) {
@@ -208,7 +209,8 @@ void Executor::initialise_weights() {
   }
 }
 
-/// Where the CPU updates weights, it has a copy of them, which goes up to their place.
+/// Initializes the host copies of weights that the CPU updates, by running their host-to-device
+/// copies in reverse.
 void Executor::initialise_host_weights() {
   const OpRunner run{*this, 0, Stream::kCompute};
   for (const Block& block : program_.blocks)
@@ -224,8 +226,8 @@ void Executor::initialise_host_weights() {
   host_copies_.clear();
 }
 
-/// The update says which copy belongs to which weights: both stand in one piece, the weights before
-/// the copy.
+/// Initializes the fp32 master copies from the weights. The optimizer kernels' operands show which
+/// belong together: each "master" operand follows its "weight" operand.
 void Executor::initialise_master_copies() {
   for (const Block& block : program_.blocks)
     for (const Op& op : block.ops) {
@@ -241,7 +243,7 @@ void Executor::initialise_master_copy(const Compute& update) {
   const Signature& signature = signature_of(update.kernel.kind);
   for (std::size_t i = 0; i < update.operands.size(); ++i) {
     if (signature.slot(i).name != "master") continue;
-    std::size_t of = i;  // in front of it, in the same piece
+    std::size_t of = i;  // search backward for the matching weight operand
     while (signature.slot(of).name != "weight") --of;
     const View &weight = update.operands[of].view, &master = update.operands[i].view;
     if (!run.live(master)) continue;
@@ -289,7 +291,7 @@ std::int64_t Executor::sequences_per_step() const {
   return program_.num_microbatches * program_.batch.replicas * program_.batch.sequences;
 }
 
-/// The numbers of samples in a row, as the buffer holds them.
+/// Returns the input values of `count` consecutive samples, in the dtype of `buffer`.
 static std::vector<std::byte> numbers_of(const BatchSource& source, std::int64_t first,
                                          std::int64_t count, const Buffer& buffer) {
   const auto* const samples = dynamic_cast<const SampleSource*>(&source);
@@ -304,7 +306,8 @@ static std::vector<std::byte> numbers_of(const BatchSource& source, std::int64_t
   return bytes;
 }
 
-/// Program::batch says which sequences. Buffers of activations hold numbers, others ids.
+/// Fills an input buffer with the sequences that Program::batch assigns to this rank. A buffer with
+/// an activation dtype gets sample values, and any other gets token IDs.
 void Executor::fill_ids(BufferId buffer, const BatchSource& source, std::int64_t shift) {
   const Batch& batch = program_.batch;
   const Buffer& held = program_.buffers[buffer];
@@ -348,7 +351,8 @@ void Executor::run_step(const BatchSource& source) {
       left_out = true;
       continue;
     }
-    // Waits for memory lead from op to op, and may have led through one that was left out.
+    // Memory reuse relies on chains of waits between ops. A skipped op may break a chain, so
+    // synchronize all streams.
     if (left_out) device_.wait_for_all();
     left_out = false;
     for (std::uint32_t i = 0; i < ops.size(); ++i, ++flat) {
@@ -372,7 +376,7 @@ void Executor::run_step(const BatchSource& source) {
   sequences_ += sequences_per_step();
 }
 
-/// Of a call that this step does not have; returns how many ops those are.
+/// Skips the ops of a call that does not run in this step, and returns their number.
 std::uint32_t Executor::leave_out(const std::vector<Op>& ops) {
   for (const Op& op : ops)
     if (std::holds_alternative<Alloc>(op.what)) arena_.leave_out_alloc();

@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kPiece = 64 << 20;  ///< some 10 ms from a GPU to the host
+constexpr std::size_t kPiece = 64 << 20;  ///< about 10 ms to copy from a GPU to the host
 
 }  // namespace
 

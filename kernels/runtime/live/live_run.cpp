@@ -27,7 +27,7 @@ std::vector<bool> blocks_of_step(const Job& job, std::int64_t step) {
   return runs;
 }
 
-/// The life of one rank.
+/// Runs one rank of a live job from start to finish.
 class RankRun {
  public:
   RankRun(RankContext& context, const Job& job, const LiveOptions& options)
@@ -51,7 +51,8 @@ class RankRun {
       if (options_.make_hook) hook_ = options_.make_hook({job_, context_, rank_, executor_});
       for (std::int64_t i = 0; i < options_.steps; ++i) {
         if (hook_) hook_->before_step();
-        // Stamps take time of a device that would run on, so only the step that is shown has them.
+        // Timestamps slow down an asynchronous device, so record them only for the last step, which
+        // is the one reported.
         recorder_.record_times(!rank_.device->asynchronous() || i + 1 == options_.steps);
         step(-1, i >= kWarmUpSteps);
         if (options_.keeps_channels) keep_channels();
@@ -114,7 +115,8 @@ class RankRun {
                                             " is not finite; try a lower learning rate");
   }
 
-  /// Of the last step; when it did not end, the op at hand lasts until now.
+  /// Records the op timings of the last step. If that step was interrupted, the running op is
+  /// recorded as ending now.
   void keep_ops() {
     std::vector<TimedOp> ops = recorder_.ops();
     if (!ops.empty() && ops.back().end == 0) ops.back().end = wall_seconds();
@@ -127,7 +129,8 @@ class RankRun {
     return sum;
   }
 
-  /// Of the step that has ended. Behind a device that runs on by itself waits are not known.
+  /// Records each channel's wait time and bytes sent in the finished step. Wait times are unknown
+  /// (-1) on an asynchronous device.
   void keep_channels() {
     std::vector<ChannelUse> use;
     for (std::size_t c = 0; c < program_.channels.size(); ++c) {
@@ -191,12 +194,13 @@ class RankRun {
   StepRecorder recorder_;
   Executor executor_;
   LostTime lost_;
-  std::array<double, kMaxChannels> waited_before_{};  ///< by Channel, before the step
-  std::set<std::vector<bool>> kinds_of_steps_;        ///< that have run, as blocks_of_step()
+  std::array<double, kMaxChannels> waited_before_{};  ///< each channel's wait time before this step
+  std::set<std::vector<bool>> kinds_of_steps_;        ///< blocks_of_step() of all steps run so far
   std::unique_ptr<StepHook> hook_;
 };
 
-/// A neighbour may be a whole batch of messages behind.
+/// Returns the buffer size for point-to-point messages, allowing a receiver to lag by all the
+/// messages of a step.
 std::size_t room_for_messages(const Job& job) {
   std::size_t most = 0;
   for (const Program& program : job.programs) {
@@ -223,26 +227,28 @@ std::vector<double> losses_of(const RankRecords& rank) {
   return losses;
 }
 
-/// Of the steps that all ranks have done, from each rank's share.
+/// Returns the loss of each step that all ranks have completed, by summing the ranks'
+/// contributions.
 std::vector<double> mean_losses(const Job& job, const std::vector<std::vector<double>>& of_ranks) {
   std::size_t steps = of_ranks.empty() ? 0 : of_ranks.front().size();
   for (const std::vector<double>& losses : of_ranks) steps = std::min(steps, losses.size());
   std::vector<double> sums(steps);
-  // Tensor-parallel ranks of the last stage all know the loss.
+  // All tensor-parallel ranks of the last stage hold the same loss, so count only the first.
   for (std::size_t r = 0; r < of_ranks.size(); ++r)
     if (job.ranks[r].tp_index == 0)
       for (std::size_t s = 0; s < steps; ++s) sums[s] += of_ranks[r][s];
   return sums;
 }
 
-/// One more shows a comparison where memory lies.
+/// Returns the total number of steps. A comparison runs one extra step to record where the buffers
+/// are placed.
 std::size_t steps_of(const LiveOptions& options) {
   const std::int64_t compared =
       options.rounds > 0 ? 1 + options.rounds * options.steps_per_round : 0;
   return static_cast<std::size_t>(options.steps + compared);
 }
 
-/// Tells the caller of run_live() how far the ranks are.
+/// Reports the ranks' progress to the caller of run_live().
 class Meanwhile {
  public:
   Meanwhile(const Job& job, const LiveOptions& options)
@@ -308,7 +314,7 @@ static bool keeps_half_state(const Program& program, const Compute& compute) {
   return false;
 }
 
-/// Rejects what only the CPU kernels have, before any rank starts.
+/// Rejects features that only the CPU kernels support, before any rank starts.
 static void check_gpu_kernel(const Program& program, const Compute& compute) {
   if (keeps_half_state(program, compute))
     throw Error(

@@ -15,7 +15,7 @@ namespace {
 
 /// A collective, a send or a receive of one rank.
 struct TransferOp {
-  std::uint32_t op = 0;  ///< counted over all calls
+  std::uint32_t op = 0;  ///< the op's index, counted over all calls
   Channel channel{};
   ChannelKind kind{};
   Channel peer_channel{};  ///< the channel of the other participants
@@ -36,7 +36,7 @@ std::vector<TransferOp> transfers_of(const Program& program) {
   return transfers;
 }
 
-/// Plays a step through with ranks that block at each transfer.
+/// Simulates a step with ranks that block at each transfer.
 class BlockingRun {
  public:
   explicit BlockingRun(const Job& job) : job_(job), postponed_(job.ranks.size()) {
@@ -46,7 +46,8 @@ class BlockingRun {
 
   std::vector<std::vector<PostponedSend>> run() && {
     for (;;) {
-      // Postponed sends go out as early as they can: their receivers catch up first.
+      // Prefer transfers that delay no postponed send, so that those sends are issued as early as
+      // possible.
       if (finish_transfers_that_delay_no_send() || finish_any_transfer()) continue;
       const auto blocked =
           std::ranges::find_if(ranks_, [](const Progress& rank) { return !rank.ahead.empty(); });
@@ -57,8 +58,8 @@ class BlockingRun {
 
  private:
   struct Progress {
-    std::span<const TransferOp> ahead;    ///< the rank is blocked at the first of them
-    std::vector<TransferOp> unsent = {};  ///< sends that the rank has passed, oldest first
+    std::span<const TransferOp> ahead;    ///< remaining transfers; the rank is blocked at the first
+    std::vector<TransferOp> unsent = {};  ///< postponed sends that are still pending, oldest first
     std::uint32_t last_issued = 0;        ///< the latest op that it issued in program order
 
     bool is_at(Channel channel) const { return !ahead.empty() && ahead.front().channel == channel; }
@@ -87,7 +88,8 @@ class BlockingRun {
     return other;
   }
 
-  /// A message finishes in its receiver's turn.
+  /// Returns whether the rank's next transfer can complete. A point-to-point message is completed
+  /// from the receiver's side, so this is false for a send.
   bool can_finish(Rank rank) const {
     const std::span<const TransferOp> ahead = ranks_[rank].ahead;
     return !ahead.empty() && ahead.front().kind != ChannelKind::kSend && !awaited_by(rank);
@@ -113,7 +115,7 @@ class BlockingRun {
     return has_moved;
   }
 
-  /// Finishes the transfer of the rank that has got least far.
+  /// Finishes the transfer of the rank that has made the least progress.
   bool finish_any_transfer() {
     std::optional<Rank> first;
     for (Rank rank = 0; rank < ranks_.size(); ++rank)
@@ -182,9 +184,9 @@ class BlockingRun {
   }
 
   const Job& job_;
-  std::vector<std::vector<TransferOp>> transfers_;  ///< by program
+  std::vector<std::vector<TransferOp>> transfers_;  ///< indexed by program
   std::vector<Progress> ranks_;
-  std::vector<std::vector<PostponedSend>> postponed_;  ///< by rank
+  std::vector<std::vector<PostponedSend>> postponed_;  ///< indexed by rank
 };
 
 }  // namespace

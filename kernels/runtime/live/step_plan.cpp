@@ -12,14 +12,15 @@
 namespace stepcast {
 namespace {
 
-/// How far each stream has come: ops of it that are known to have ended. 0: none.
+/// A vector clock: for each stream, the number of its ops that are known to have finished.
 using Clock = std::array<std::uint32_t, kMaxStreams>;
 
 void join(Clock& clock, const Clock& other) {
   for (std::size_t s = 0; s < clock.size(); ++s) clock[s] = std::max(clock[s], other[s]);
 }
 
-/// Calls visit(buffer, is_written) for every buffer that the op reads or writes; some come twice.
+/// Calls visit(buffer, is_written) for every buffer that the op reads or writes; a buffer may be
+/// visited twice.
 template <typename Visit>
 struct Touched {
   Visit visit;
@@ -50,13 +51,14 @@ struct Touched {
 template <typename Visit>
 Touched(Visit) -> Touched<Visit>;  // clang before 17 does not deduce it
 
-/// Who was last at work on memory that has been given back.
+/// Tracks the ops that last used each freed memory range.
 class LastUses {
  public:
   void give_back(std::int64_t offset, std::int64_t size, const Clock& uses) {
     if (size > 0) ranges_[offset] = {size, uses};
   }
-  /// Of all that lies in the range, which is no longer given back then.
+  /// Marks a range as allocated again, and returns the combined last uses of the freed memory in
+  /// it.
   Clock take(std::int64_t offset, std::int64_t size) {
     Clock uses{};
     const std::int64_t end = offset + size;
@@ -80,7 +82,7 @@ class LastUses {
   static Range rest(std::int64_t first, const Range& range, std::int64_t end) {
     return {first + range.size - end, range.uses};
   }
-  std::map<std::int64_t, Range> ranges_;  ///< by offset
+  std::map<std::int64_t, Range> ranges_;  ///< freed ranges, keyed by offset
 };
 
 class Planner {
@@ -119,12 +121,12 @@ class Planner {
   }
 
  private:
-  /// An instance of a buffer that is taken and given back.
+  /// One allocation of a dynamically allocated buffer.
   struct Instance {
     std::int64_t offset = -1;
-    Clock before{};  ///< uses of what lay here before
+    Clock before{};  ///< last uses of this memory by earlier allocations
     Clock uses{};
-    int unsent = 0;  ///< sends of it that are not issued yet
+    int unsent = 0;  ///< postponed sends that still have to read this buffer
     /// The stream and the call that sent it to another pipeline stage.
     std::optional<std::pair<std::size_t, const Call*>> sent_by = {};
   };
@@ -134,7 +136,7 @@ class Planner {
     const Op* op = nullptr;
     const Call* call = nullptr;
     std::uint32_t flat = 0;
-    std::int64_t offset = -1;  ///< of its buffer
+    std::int64_t offset = -1;  ///< memory offset of the send's buffer
   };
 
   struct Memory {
@@ -247,7 +249,7 @@ class Planner {
     const Bytes size = program_.buffers[buffer].size;
     Memory& memory = memory_of(program_.buffers[buffer]);
     memory.placement.give_back(instance.offset, size);
-    // What was never waited for is still at work there.
+    // Uses by earlier allocations may still be running if no op waited for them, so pass them on.
     join(instance.uses, instance.before);
     memory.last.give_back(instance.offset, ArenaPlacement::rounded(size), instance.uses);
   }
@@ -263,14 +265,16 @@ class Planner {
   Mark marks_ = 0;
   std::uint32_t flat_ = 0;
   Clock host_{};
-  std::array<Clock, kMaxStreams> known_{};                     ///< by stream
-  std::array<std::vector<std::uint32_t>, kMaxStreams> ops_{};  ///< by stream, in its order
-  std::vector<Clock> events_;                                  ///< by mark
+  std::array<Clock, kMaxStreams> known_{};  ///< each stream's vector clock
+  /// Each stream's ops, in issue order.
+  std::array<std::vector<std::uint32_t>, kMaxStreams> ops_{};
+  std::vector<Clock> events_;  ///< each event's vector clock, indexed by Mark
   std::vector<std::vector<Instance>> buffers_;
-  std::vector<std::pair<BufferId, Instance>> freed_;    ///< and not given back yet
-  std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< by op
+  /// Freed buffers whose memory is not released yet.
+  std::vector<std::pair<BufferId, Instance>> freed_;
+  std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< keyed by op index
   std::array<const Call*, kMaxStreams> last_sender_{};  ///< by stream: the call of its latest send
-  std::map<std::uint32_t, Mark> marked_;                ///< by op
+  std::map<std::uint32_t, Mark> marked_;  ///< the event recorded after an op, keyed by op index
 };
 
 }  // namespace

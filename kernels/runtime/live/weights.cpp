@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-/// Box and Muller 1958.
+/// Returns a standard normal sample that depends only on the arguments [Box and Muller 1958].
 double hashed_normal(std::uint64_t a, std::uint64_t b, std::uint64_t c) {
   constexpr double kPi = 3.14159265358979323846;
   const double u = 1 - hashed_unit(a, b, 2 * c), v = hashed_unit(a, b, 2 * c + 1);
@@ -25,8 +25,8 @@ float normal_value(const WeightTensor& weight, std::uint64_t name, std::int64_t 
                             hashed_normal(seed, name, static_cast<std::uint64_t>(element)));
 }
 
-/// Weights of a teacher or a reference begin as those of the same model would that is trained
-/// alone.
+/// Returns the hash that seeds a weight's initialization. The prefix of a teacher or reference
+/// model is ignored, so its weights match those of the same model trained alone.
 std::uint64_t origin_of(const WeightTensor& weight) {
   const std::string_view name = weight.name;
   for (const std::string_view prefix : {std::string_view("teacher."), kReferencePrefix})
@@ -34,8 +34,8 @@ std::uint64_t origin_of(const WeightTensor& weight) {
   return fingerprint(name);
 }
 
-/// Calls part(begin, end) on as many threads as this rank has cores, which are more than one where
-/// it computes on a GPU. Models of billions of parameters take minutes on one.
+/// Splits [0, count) into ranges and calls part(begin, end) on one thread per usable core. A GPU
+/// rank has several cores, and initializing billions of parameters on just one takes minutes.
 template <typename Part>
 void in_parts(std::size_t count, const Part& part) {
   constexpr std::size_t kLeast = std::size_t{1} << 16;
@@ -46,7 +46,7 @@ void in_parts(std::size_t count, const Part& part) {
   part(0, count / parts);
 }
 
-/// Where position `at` of a shard lies along the split axis.
+/// Maps index `at` along a shard's split axis to the index in the unsharded tensor.
 std::int64_t along_axis(const WeightShape& shape, std::int64_t ranks, std::int64_t index,
                         std::int64_t at) {
   std::int64_t before = 0;
@@ -57,7 +57,7 @@ std::int64_t along_axis(const WeightShape& shape, std::int64_t ranks, std::int64
   return at;
 }
 
-/// Where the section of position `at` ends, along the split axis of a shard.
+/// Returns the end of the section that contains index `at` along a shard's split axis.
 std::int64_t section_end(const WeightShape& shape, std::int64_t at) {
   std::int64_t end = 0;
   for (const std::int64_t section : shape.sections)
@@ -82,7 +82,7 @@ std::int64_t global_elements(const WeightShape& shape, const ShardPlace& place) 
 }
 
 std::int64_t global_element(const WeightShape& shape, const ShardPlace& place, std::int64_t local) {
-  const std::int64_t held = shape.rows * shape.columns;  // of a matrix
+  const std::int64_t held = shape.rows * shape.columns;  // elements per matrix on this rank
   const std::int64_t matrix = place.dealt_index * shape.matrices + local / held;
   local %= held;
   std::int64_t row = local / shape.columns, column = local % shape.columns;

@@ -20,7 +20,8 @@ std::map<std::string, BufferId> buffers_of_weights(const Program& program) {
   return buffers;
 }
 
-/// Returns those of a rank that all sites have: heads of their own tasks are not compared.
+/// Returns the rank's weight buffers that exist at every site. Task-specific heads are thus not
+/// compared.
 std::map<std::string, BufferId> common_buffers(const Job& job, std::size_t rank,
                                                std::size_t places) {
   auto common = buffers_of_weights(job.programs[job.ranks[rank].program]);
@@ -41,7 +42,8 @@ void read_widened(const Executor& executor, BufferId buffer, Dtype dtype, std::s
 
 }  // namespace
 
-// Sites that gossip have no group, so sums go over all ranks, for one place of a site at a time.
+// Gossiping sites have no common process group, so the all-reduces span all ranks, and handle one
+// rank position within a site at a time.
 double disagreement(const RankAtWork& work, std::int64_t sites) {
   const auto reduce = [&](std::span<double> numbers, ReduceOp how) {
     const auto bytes = std::as_writable_bytes(numbers);

@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Times that `number` can be divided by kKept before it is below one.
+/// Returns the logarithm of `number` to base kKept, rounded down.
 int thirds_of(std::int64_t number) {
   int times = 0;
   for (; number >= kKept; number /= kKept) ++times;

@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns what a folder holds in the order of names, without what is hidden.
+/// Returns a folder's entries sorted by name, excluding hidden ones.
 std::vector<std::filesystem::path> entries_of(const std::filesystem::path& folder) {
   std::vector<std::filesystem::path> entries;
   std::error_code error;
@@ -56,7 +56,8 @@ struct PixelRange {
   std::int64_t first = 0, last = 0;
 };
 
-/// Returns what pixel i of `count` covers of the `used` pixels in the middle of `side`.
+/// Returns the source pixels that output pixel i of `count` covers, when the central `used` pixels
+/// of a side of length `side` are resized.
 PixelRange covered_by(std::int64_t i, std::int64_t count, std::int64_t used, std::int64_t side) {
   const std::int64_t margin = (side - used) / 2, first = margin + i * used / count;
   return {first, std::max(first + 1, margin + (i + 1) * used / count)};

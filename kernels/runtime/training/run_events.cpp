@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// Adds to the scalar of that tag, which may be new.
+/// Adds `value` to the scalar named `tag`, creating it if necessary.
 void add_to(std::vector<EventScalar>& scalars, const std::string& tag, double value) {
   const auto found =
       std::ranges::find_if(scalars, [&](const EventScalar& scalar) { return scalar.tag == tag; });
@@ -19,7 +19,7 @@ void add_to(std::vector<EventScalar>& scalars, const std::string& tag, double va
     found->value += value;
 }
 
-/// What to add to wall_seconds() for seconds since 1970.
+/// Returns the offset that converts wall_seconds() to Unix time.
 double wall_begin() {
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
   return now.count() - wall_seconds();
@@ -44,7 +44,7 @@ std::vector<EventScalar> scalars_of_step(const Job& job, std::span<const RankRec
       add_to(channels, bytes_tag(rows[c]), share * use.sent);
     }
   }
-  // Channels that nobody uses are no curves.
+  // Omit unused channels, so that they do not appear as charts in TensorBoard.
   std::erase_if(channels, [](const EventScalar& scalar) { return scalar.value == 0; });
   std::vector<EventScalar> scalars = {{"loss", loss},
                                       {"step_time_s", wall},

@@ -36,7 +36,8 @@ std::string header_of(const RegularFile& file, const std::string& path) {
   return text;
 }
 
-/// Elements of such a shape; nothing where that is no number of bytes that a file can have.
+/// Returns the number of elements of `shape`, or nothing if a dimension is negative or the size is
+/// too large for a file.
 std::optional<std::int64_t> elements_of(const std::vector<std::int64_t>& shape) {
   constexpr std::int64_t kMost = std::int64_t{1} << 60;
   std::int64_t product = 1;
@@ -52,7 +53,8 @@ struct Read {
   std::uint64_t end = 0;
 };
 
-/// A member of the header. `data` is where offsets begin, `size` the bytes of the file.
+/// Parses one tensor entry of the header. `data` is the file offset of the data section, and `size`
+/// is the file size.
 Read read_tensor(const std::string& name, const JsonValue& value, std::uint64_t data,
                  std::uint64_t size) {
   const auto wrong = [&](const std::string& message, ErrorKind kind = ErrorKind::kInput) {

@@ -16,7 +16,7 @@ namespace {
 /// Elements that are gathered at once: 12 MiB of sums and counts.
 constexpr std::int64_t kPiece = 1 << 20;
 
-/// A vector is one row.
+/// Returns a weight's dimensions in the checkpoint. A single row is stored as a 1D tensor.
 std::vector<std::int64_t> shape_of(const WeightShape& shape) {
   std::vector<std::int64_t> sides;
   if (shape.matrices > 1) sides.push_back(shape.matrices);
@@ -25,7 +25,7 @@ std::vector<std::int64_t> shape_of(const WeightShape& shape) {
   return sides;
 }
 
-/// The model on one rank, with no word more than it has.
+/// Returns the program of the unsharded model on one rank, without vocabulary padding.
 Program undivided(const Scenario& scenario) {
   Traits traits = scenario.traits;
   traits.vocab_divisor = 1;
@@ -65,13 +65,14 @@ ModelLayout::Entry::Otherwise fallback_of(const WeightTensor& tensor) {
   return is_adapter(tensor.name) ? kInitial : kMissing;
 }
 
-/// Returns the name of the weight that a checkpoint without `weight` or its state starts it from.
+/// Returns the name of the weight from which `weight` or its state is initialized if the checkpoint
+/// lacks it.
 std::string origin_of(const std::string& weight) {
   return weight.starts_with(kReferencePrefix) ? weight.substr(kReferencePrefix.size()) : weight;
 }
 
-/// Calls visit(run) for elements that this rank holds and the whole tensor has: padding of a
-/// vocabulary stands behind all others.
+/// Calls visit(run) for each contiguous range that this rank holds within the first `elements`
+/// elements of the unsharded tensor. This excludes vocabulary padding, which comes last.
 template <typename Visit>
 void for_runs(const StateSlice& held, const RankAtWork& work, std::int64_t elements, Visit visit) {
   const WeightTensor& weight = program_of(work).weights[held.tensor];
@@ -87,10 +88,10 @@ std::byte* place_of(const StateSlice& held, const RankAtWork& work) {
   return work.executor.memory(held.buffer).data() + held.at * size;
 }
 
-/// Numbers of one entry that this rank has, in memory of the host.
+/// This rank's values of one checkpoint tensor, in host memory.
 struct Contribution {
   std::vector<float> values;
-  std::vector<ElementRun> runs;  ///< `local` counts in `values`
+  std::vector<ElementRun> runs;  ///< ElementRun::local is an index into `values`
 };
 
 Contribution contribution_of(const StateSlice& held, const RankAtWork& work,
@@ -109,7 +110,8 @@ Contribution contribution_of(const StateSlice& held, const RankAtWork& work,
   return mine;
 }
 
-/// Adds what lies between two elements of the whole tensor.
+/// Accumulates this rank's values for the elements [begin, end) of the unsharded tensor into `sums`
+/// and `counts`.
 void add(const Contribution& mine, std::int64_t begin, std::int64_t end, std::span<double> sums,
          std::span<std::int32_t> counts) {
   for (const ElementRun& run : mine.runs)
@@ -121,8 +123,8 @@ void add(const Contribution& mine, std::int64_t begin, std::int64_t end, std::sp
     }
 }
 
-/// The file as rank 0 writes it. What goes wrong is kept: the other ranks go on, and so does the
-/// training.
+/// The checkpoint file that rank 0 writes. Write errors are stored instead of thrown, so that the
+/// other ranks and the training continue.
 class Output {
  public:
   Output(const std::string& path, bool writes) {
@@ -150,8 +152,9 @@ class Output {
   std::string wrong_;
 };
 
-/// Each piece is a sign of life of the rank. Sums of n equal fp32 numbers are exact in fp64, so the
-/// mean of ranks that agree is what they have.
+/// Averages one tensor across ranks and writes it, in chunks that each count as a heartbeat. The
+/// sum of n equal fp32 values is exact in fp64, so identical replicas are saved without rounding
+/// error.
 void write_entry(const ModelLayout::Entry& entry, const std::vector<Contribution>& mine,
                  const RankAtWork& work, Output& output) {
   Communicator& world = *work.rank.world;
@@ -257,7 +260,7 @@ SavedProgress check_saved(const Safetensors& file, const std::string& path,
     if (found == file.tensors().end() && entry.otherwise != ModelLayout::Entry::Otherwise::kMissing)
       continue;
     if (found == file.tensors().end() && entry.what != kWeightItself) {
-      if (entry.what == lacks) continue;  // once for all weights
+      if (entry.what == lacks) continue;  // report a missing state once, not per weight
       lacks = entry.what;
       problems.push_back(
           {.file = path,
@@ -299,7 +302,7 @@ void load_model(const Safetensors& file, const ModelLayout& layout, const SavedP
   const Program& program = program_of(work);
   std::vector<float> values;
   for (const StateSlice& held : held_numbers(program, work.rank)) {
-    if (held.what == kUpdated) continue;  // it is among the weights
+    if (held.what == kUpdated) continue;  // the kWeightItself slices already cover it
     const std::string& name = program.weights[held.tensor].name;
     work.context.begin_operation("reading " + name);
     const std::string what = held.what == kMasterCopy ? std::string(kWeightItself) : held.what;

@@ -15,13 +15,15 @@ bool hands_on(const Program& program, const View& view) {
          program.buffers[view.buffer].at_start == AtStart::kKept;
 }
 
-/// Not a number for each weight: these aren't saved.
+/// Returns whether an optimizer state is quantized. Such a state is not one float per weight, so
+/// checkpoints do not store it.
 bool is_in_codes(std::string_view name) {
   return name.starts_with("codes") || name.starts_with("scales");
 }
 
-/// Calls visit(name, numbers, weights) for all numbers that a kernel keeps beside a piece of
-/// weights, both views of as many elements; and, as kUpdated, for the weights that it changes.
+/// Calls visit(name, state, weights) for each per-weight state that an optimizer kernel keeps; both
+/// views have the same number of elements. Also calls it with the name kUpdated for the weights
+/// that the kernel updates.
 template <typename Visit>
 void for_kept_numbers(const Program& program, Visit visit) {
   for (const Block& block : program.blocks)
@@ -53,13 +55,14 @@ void for_kept_numbers(const Program& program, Visit visit) {
     }
 }
 
-/// "sites.velocity3" is that of one of several fragments.
+/// Returns a buffer's name without its fragment number: "sites.velocity" for "sites.velocity3".
 std::string name_by_sites(const Buffer& buffer) {
   return buffer.name.substr(0, buffer.name.find_last_not_of("0123456789") + 1);
 }
 
-/// Calls visit(numbers, weights, copied) for all numbers that sites keep beside a piece of
-/// weights: the weights are copied there, or changed by what is there.
+/// Calls visit(state, weights, copied) for each per-weight state of the outer optimizer that
+/// synchronizes sites. `copied` is true if the state is a copy of the weights, and false if it is
+/// used to update them.
 template <typename Visit>
 void for_numbers_of_sites(const Program& program, Visit visit) {
   std::vector<bool> holds_weights(program.buffers.size(), false);
@@ -91,7 +94,7 @@ struct Stretch {
   std::int64_t first = 0, count = 0;  ///< elements of the buffer
 };
 
-/// Of a view, what belongs to this rank.
+/// Returns the range of `view` that belongs to this rank.
 Stretch own(const View& view, const LiveRank& rank) {
   Stretch all{.first = view.layout.offset, .count = view.layout.elements()};
   if (!view.own_part) return all;
@@ -114,7 +117,8 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
                       .first = part.first,
                       .count = part.count});
   }
-  // Moments may stand beside the fp32 copy of weights, so that one is found first.
+  // Moments may be paired with the fp32 master copy instead of the weights, so locate master copies
+  // first.
   std::size_t known = held.size();
   const auto find = [&](std::string_view name, const View& view, const View& of) {
     const Stretch numbers = own(view, rank), updated = own(of, rank);
@@ -140,7 +144,7 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
   for_kept_numbers(program, [&](std::string_view name, const View& view, const View& of) {
     if (name != kMasterCopy) find(name, view, of);
   });
-  std::vector<std::pair<BufferId, std::int64_t>> found;  // several ops read the same numbers
+  std::vector<std::pair<BufferId, std::int64_t>> found;  // avoids duplicates if ops share a state
   for_numbers_of_sites(program, [&](const View& view, const View& of, bool) {
     const std::pair place(view.buffer, view.layout.offset);
     if (std::ranges::find(found, place) != found.end()) return;

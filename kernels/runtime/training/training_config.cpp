@@ -44,8 +44,8 @@ class TrainingHook final : public StepHook {
  private:
   const Program& program() const { return work_.job.programs[work_.rank.place.program]; }
 
-  /// A step's loss is that of the weights before it, so an evaluation is a step on other data whose
-  /// changes are taken back.
+  /// Evaluates the model by running training steps on held-out data and undoing their updates. This
+  /// works because a step's loss is computed before its update.
   void evaluate() {
     const Executor::Position position = work_.executor.position();
     if (!kept_) kept_.emplace(program(), work_.executor, *work_.rank.device, work_.context);
@@ -65,7 +65,8 @@ class TrainingHook final : public StepHook {
     keep_record(work_.context, RecordKind::kEvaluation, std::as_bytes(std::span(&record, 1)));
   }
 
-  /// Each tensor-parallel rank of the last stage knows its replica's share.
+  /// Returns the loss summed over all replicas. The tensor-parallel ranks of a last stage hold the
+  /// same value, so only the first contributes.
   double shared_loss() const {
     double loss = work_.rank.place.tp_index == 0 ? work_.executor.loss() : 0;
     const auto bytes = std::as_writable_bytes(std::span(&loss, 1));

@@ -141,7 +141,7 @@ class AttentionBuilder {
   Tensor condition(cudnnPointwiseMode_t mode, Tensor x, Tensor b) {
     return apply("condition", mode, x, b, scores(), CUDNN_DATA_BOOLEAN);
   }
-  /// Returns the query (axis 2) or the key (axis 3) of each score.
+  /// Returns the query index (axis 2) or the key index (axis 3) of each score.
   Tensor index(std::int64_t axis, Tensor x, cudnnDataType_t type = CUDNN_DATA_INT32) {
     const Tensor result = g_.between("index", scores(), type);
     g_.index(axis, x, result, type);
@@ -202,7 +202,8 @@ class AttentionBuilder {
     return result;
   }
 
-  /// Writes by_query' operand to `to`, summed over the query heads that share a KV head.
+  /// Writes transpose(by_query) * operand to `to`, summed over the query heads that share a KV
+  /// head.
   void sum_over_queries(const std::string& name, Tensor by_query, Tensor operand,
                         std::int64_t width, const HeadsView<const void>& to) {
     const Tensor by_key = g_.between(name + " by key", transposed(scores()),

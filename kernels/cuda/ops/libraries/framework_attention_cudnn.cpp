@@ -17,7 +17,7 @@ constexpr std::array<std::string_view, 8> kTensorNames = {"q",    "k",  "v",  "o
 
 bool holds_keys(std::string_view name) { return name.ends_with('k') || name.ends_with('v'); }
 
-/// Returns everything that selects a plan.
+/// Returns the cache key of a call: all values on which cuDNN's execution plan depends.
 Numbers plan_key(const FrameworkAttentionCall& call) {
   const AttentionShape& s = call.shape;
   Numbers key = {s.batch,
@@ -87,7 +87,7 @@ class PlannedAttention {
 
   /// Makes each document of the batch a sequence of shape_.
   PackedDocuments describe_documents(const FrameworkAttentionCall& call) {
-    std::array<std::vector<std::int32_t>, 2> lengths;  // of queries, of keys
+    std::array<std::vector<std::int32_t>, 2> lengths;  // [0]: query lengths, [1]: key lengths
     for (std::int64_t sequence = 0; sequence < call.shape.batch; ++sequence)
       for (std::size_t i = 0; i < call.document_keys.size(); ++i) {
         lengths[0].push_back(static_cast<std::int32_t>(call.document_queries[i]));

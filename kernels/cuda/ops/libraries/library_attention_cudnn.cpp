@@ -11,8 +11,9 @@
 namespace stepcast::cuda {
 namespace {
 
-/// On GPUs before Hopper cuDNN's kernels are built as ours are. Other lengths are masked by cuDNN
-/// only if it is told of them, up to 9.15. The cache's key has no window or value size.
+/// Returns whether to use cuDNN for `shape`. Before Hopper, its kernels use the same design as
+/// stepcast's. Up to version 9.15, it needs explicit sequence lengths to mask a partial tile of
+/// keys. Sliding windows and a separate value size are excluded because the cache key omits them.
 bool suits(const AttentionShape& shape, const DeviceFacts& device) {
   return device.major >= 9 && shape.queries == shape.keys && shape.keys % 128 == 0 &&
          shape.window == 0 && shape.values() == shape.head_dim;
@@ -23,7 +24,7 @@ HeadsView<const void> untyped(const HeadsView<T>& view) {
   return {view.data, view.sequence, view.token, view.head};
 }
 
-/// All that selects a kernel.
+/// The cache key: all values on which cuDNN's choice of kernel depends.
 using Key = std::array<std::int64_t, 19>;
 Key key_of(const AttentionShape& s, const AttentionTensors& x) {
   return {s.batch,          s.heads,        s.kv_heads,   s.queries,    s.head_dim,
@@ -47,7 +48,7 @@ std::optional<CudnnGraph> planned(const AttentionShape& shape, const AttentionTe
 
 struct LibraryAttention::State {
   DeviceContext& context;
-  /// The scale is a number of the graph.
+  /// The cache is also keyed by the softmax scale, which is a constant in the graph.
   std::map<std::pair<Key, float>, std::optional<CudnnGraph>> graphs = {};
 };
 
