@@ -17,7 +17,7 @@
 namespace stepcast {
 namespace {
 
-/// The name "0" would mean all ranks.
+/// Group names start at "1", because "0" denotes the group of all ranks.
 std::string group_name(std::size_t group) { return std::to_string(group + 1); }
 
 /// Turns the streams and events of a rank's program into dependencies between nodes.
@@ -52,7 +52,7 @@ class RankTracer {
       node.name = short_name(program_, op);
       for (const auto& before : latest) node.after.push_back(before.second);
       nodes_.push_back(std::move(node));
-      stream += kMaxStreams;  // Two nodes of one op run beside each other.
+      stream += kMaxStreams;  // An op's nodes run concurrently, so use distinct streams.
     }
     if (!made.empty()) latest = std::move(made);
     if (op.signals != kNone) event(op.signals) = latest;

@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMaxDependencies = 20'000'000;  ///< of one file
+constexpr std::size_t kMaxDependencies = 20'000'000;  ///< limit per trace file
 constexpr std::size_t kMaxNameBytes = 256;  ///< longer names of nodes and groups are truncated
 
 enum NodeField : std::uint32_t {
@@ -40,12 +40,13 @@ enum AttributeField : std::uint32_t {
 };
 constexpr std::uint32_t kValues = 1;  ///< the first field of IOInfo and BoolList
 
-/// Other readers want each attribute in the very type that stands here.
+/// An integer attribute of a Chakra node. Other Chakra readers require exactly the protobuf type in
+/// `field`.
 struct NumberAttribute {
   const char* key;
   std::int64_t ChakraNode::*value;
   AttributeField field;
-  ChakraNode::Type first, last;  ///< of the types of node that have it
+  ChakraNode::Type first, last;  ///< the range of node types that have this attribute
 };
 using NodeType = ChakraNode::Type;
 constexpr NumberAttribute kNumberAttributes[] = {
@@ -102,7 +103,7 @@ std::string values_of(protozero::pbf_reader reader) {
 
 void read_attribute(protozero::pbf_reader reader, ChakraNode& node) {
   std::string key, text;
-  std::int64_t number = -1;  // What is no whole number is refused where it counts.
+  std::int64_t number = -1;  // stays -1 for a non-integer, which is rejected if it is used
   while (reader.next())
     if (reader.tag_and_type() == bytes_field(kKey))
       key = reader.get_string();
@@ -172,7 +173,7 @@ ChakraNode node_of(const std::string& message) {
   return node;
 }
 
-/// Returns false behind the last message.
+/// Reads the next length-prefixed message. Returns false at the end of the file.
 bool next_message(ByteStream& reader, std::string& message) {
   constexpr std::uint64_t kLongest = 16 << 20;
   std::string digits, digit;

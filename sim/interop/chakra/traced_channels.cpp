@@ -46,7 +46,7 @@ void TracedChannels::add_pytorch_groups(const std::string& text) {
   try {
     entries = parse_json(text.substr(begin, end + 2 - begin), "").root().elements();
   } catch (const Error&) {
-    return;  // A collective of a group that stays unknown is an error that asks for --groups.
+    return;  // Ignore the list. Using an unknown group later fails with a hint at --groups.
   }
   for (const JsonValue& entry : entries) {
     const auto name = entry.member("pg_name"), ranks = entry.member("ranks");
@@ -80,7 +80,7 @@ Channel TracedChannels::free_channel(ChannelKind kind, IsFree is_free) {
     rows_.push_back({"a peer", ChannelKind::kSend, next, "messages", "messages"});
     rows_.push_back({"a peer", ChannelKind::kReceive, own, "messages", "messages"});
   }
-  // Each has a stream, beside that of kernels.
+  // Each channel needs its own stream, in addition to the compute stream.
   if (rows_.size() >= kMaxStreams)
     throw Error(ErrorKind::kUnsupported,
                 "needs more than " + std::to_string(kMaxStreams - 1) +

@@ -14,10 +14,11 @@
 namespace stepcast {
 namespace {
 
-/// Has only what the engine needs of a node, so that ranks which do the same compare equal.
+/// A trace node reduced to the fields that the engine needs, so that ranks with identical work
+/// compare equal.
 struct OrderedOp {
   TracedOp op;
-  std::vector<std::uint32_t> after = {};  ///< ops of other streams
+  std::vector<std::uint32_t> after = {};  ///< dependencies on ops of other streams
   auto operator<=>(const OrderedOp&) const = default;
 };
 
@@ -57,7 +58,8 @@ What what_of(const TracedOp& op) {
   return Collective{.kind = op.kind, .channel = op.channel, .size = size, .dtype = Dtype::kBf16};
 }
 
-/// An event serves again once its last wait is written, since the engine's state grows with them.
+/// Builds a rank's program from its ordered ops. An event is reused after its last wait, because
+/// the engine's state grows with the number of events.
 Program program_of(const std::vector<OrderedOp>& traced, const std::vector<ChannelRow>& channels) {
   Program program;
   program.name = "a traced rank";
@@ -90,7 +92,7 @@ Program program_of(const std::vector<OrderedOp>& traced, const std::vector<Chann
   return program;
 }
 
-/// Gives `traced` its programs. `graphs` has the graph of each rank.
+/// Builds the programs of `traced` from `graphs`, which holds one graph per rank.
 void add_programs(std::vector<const TracedGraph*> graphs, const std::vector<ChannelRow>& channels,
                   TracedJob& traced) {
   Job& job = traced.job;

@@ -34,7 +34,8 @@ bool leaves_optimizer_to_trainer(const Scenario& scenario) {
 void write_zero_buffers(JsonWriter& json, const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const Traits& traits = scenario.traits;
-  // The stack has a bucket size of its own if the imported file did not overlap the reduction.
+  // An imported config without overlap_comm stores its bucket size in the traits instead of the
+  // plan.
   const bool has_own_bucket = traits.reduce_bucket_size > 0 && plan.replicas.bucket_elements == 0 &&
                               !plan.overlap_grad_reduce;
   const bool overlaps =
@@ -120,7 +121,8 @@ void write_fsdp_arguments(JsonWriter& json, const Scenario& scenario) {
 
 void write_ddp_arguments(JsonWriter& json, const Scenario& scenario) {
   constexpr std::int64_t kMebibyte = 1 << 20;
-  // A bucket that holds all gradients is reduced after the backward pass.
+  // To disable overlap, use a single bucket for all gradients, which is reduced after the backward
+  // pass.
   const std::int64_t elements = scenario.plan.overlap_grad_reduce
                                     ? gradient_bucket_elements(scenario)
                                     : count_parameters(scenario.model).total;
@@ -216,7 +218,7 @@ std::string trainer_arguments(const Scenario& scenario, const LaunchOptions& opt
 std::string trainer_config(const Scenario& scenario, const LaunchOptions& options) {
   if (!embeds_images(scenario.model)) return transformers_config(scenario, options.model_config);
   Scenario text = with_text_model(scenario);
-  text.training.adapters.reset();  // Its targets may be modules of the tower.
+  text.training.adapters.reset();  // The adapters may target modules of the vision tower.
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
@@ -254,7 +256,8 @@ void check_trainer_files(const Scenario& scenario, const LaunchOptions& options)
                                                    "padded batches; remove --dataset and --packing",
                                         .unsupported = true}});
   } else {
-    trainer_config(scenario, options);  // The mock images, too, suit only the known towers.
+    // Throws for an unknown vision tower, for which mock images cannot be generated either.
+    trainer_config(scenario, options);
   }
   if (!options.dataset.empty() && is_dpo(scenario.training) &&
       dpo_reference(scenario.training) == DpoReference::kPrecomputed)

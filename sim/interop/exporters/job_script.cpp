@@ -19,7 +19,7 @@ constexpr std::int64_t kGpusOfTray = 4;
 
 /// The machines on which torchrun is started.
 struct JobHosts {
-  std::vector<std::int64_t> gpus;   ///< by node rank
+  std::vector<std::int64_t> gpus;   ///< GPUs per host, indexed by node rank
   std::int64_t trays_per_rack = 0;  ///< 0: every node of the topology is one host
 
   std::int64_t max_gpus() const { return std::ranges::max(gpus); }
@@ -73,7 +73,7 @@ std::string job_heading(const Scenario& scenario, const TrainingJob& job, const 
     lines.insert(lines.end(), section.begin(), section.end());
   std::string text;
   for (std::string& line : lines) {
-    // Names from the scenario must not end the comment.
+    // Replace line breaks, so that a name from the scenario cannot break out of the comment.
     std::ranges::replace_if(
         line, [](char letter) { return letter == '\n' || letter == '\r'; }, ' ');
     text += "# " + line + "\n";

@@ -62,8 +62,8 @@ void add_model(Flags& flags, const Model& model, std::int64_t seq_len) {
   flags.add("--null-tokenizer-eod-id", model.vocab_size - 1);
 }
 
-/// Returns whether only a layout can give the stages their layers. Megatron-LM's other flags leave
-/// no pipeline rank without layers, and have no equivalent of two of the stage balances.
+/// Returns whether the stages need --pipeline-model-parallel-layout. Megatron-LM's other flags
+/// cannot express a stage without layers, or the uneven splits of kBalanced and kByComputeCost.
 bool needs_layout(const Scenario& scenario, const std::vector<PartLayers>& stages) {
   const Plan& plan = scenario.plan;
   if (std::ranges::any_of(stages, [](const PartLayers& s) { return s.layers == 0; })) return true;
@@ -105,7 +105,7 @@ void add_context(Flags& flags, const Plan& plan) {
 
 void add_recompute(Flags& flags, const Model& model, const Plan& plan) {
   RecomputeDetail detail = plan.recompute_detail;
-  // Megatron-LM's `mlp` leaves out MoE blocks, which a plan's includes.
+  // Megatron-LM's recompute module `mlp` excludes MoE blocks, whereas stepcast's includes them.
   if (model.experts.are_used() && detail.modules.contains(LayerModule::kMlp))
     detail.modules.insert(LayerModule::kMoe);
   std::string modules = recompute_text(plan.recompute, detail);
@@ -136,7 +136,7 @@ void add_sharding(Flags& flags, const Scenario& scenario) {
   flags.add_if(plan.overlap_grad_reduce || plan.zero_stage > 1, "--overlap-grad-reduce");
   flags.add_if(plan.replicas.overlap_param_gather || plan.zero_stage == 3,
                "--overlap-param-gather");
-  // The default grows with dp, whereas the plan's does not.
+  // Set the bucket size explicitly: Megatron-LM's default grows with dp, and stepcast's does not.
   if (plan.overlap_grad_reduce) flags.add("--ddp-bucket-size", gradient_bucket_elements(scenario));
 }
 

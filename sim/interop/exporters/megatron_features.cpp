@@ -31,7 +31,8 @@ std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
   if (experts.shared_ffn_hidden_size > 0)
     add("--moe-shared-expert-intermediate-size", experts.shared_ffn_hidden_size);
   if (experts.shared_gate) flags.emplace_back("--moe-shared-expert-gate");
-  // megatron_layer_flags() lists the MoE layers of a model that names its dense ones.
+  // If individual layers are marked as dense, megatron_layer_flags() writes the MoE pattern
+  // instead.
   if ((experts.dense_layers > 0 || experts.every > 1) &&
       std::ranges::all_of(model.layer_runs, &LayerRun::experts)) {
     std::string period;

@@ -50,8 +50,8 @@ void add_megatron_constants(const Model& model, const ModelConstants& constants,
     job.to_set.emplace_back("--norm-epsilon (default 1e-5), if the model has another value.");
 }
 
-/// Without a coefficient in config.json, the loss is that of the Switch Transformer or, next to an
-/// expert bias, that of DeepSeek-V3.
+/// Adds the flags of the MoE load-balancing loss. If config.json has no coefficient, uses
+/// DeepSeek-V3's for a model with an expert bias, and the Switch Transformer's otherwise.
 void add_megatron_balancing(const Experts& experts, const ModelConstants& constants,
                             TrainingJob& job) {
   const double coefficient =
@@ -91,10 +91,11 @@ void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, Tr
   if (std::string origin = rope_origin_text(constants);
       !origin.empty() && !options.checkpoint.empty())
     job.comments.push_back(std::move(origin));
-  // No constant matters to random weights on mock data.
+  // With random weights and mock data, the user need not set any model constants.
   if (is_mock && options.checkpoint.empty()) job.to_set.clear();
   if (model.experts.are_used() && !is_mock) add_megatron_balancing(model.experts, constants, job);
-  // An untrained router is far less even than the prediction's.
+  // Force balanced routing, since an untrained router is far less balanced than the prediction
+  // assumes.
   if (model.experts.are_used() && is_mock && !scenario.training.expert_load)
     job.arguments.emplace_back("--moe-router-force-load-balancing");
   if (!options.checkpoint.empty())

@@ -11,7 +11,7 @@ std::string attention_backend(const Scenario& scenario) {
   const std::string& kernel = scenario.stack.attention_implementation;
   const Model& model = scenario.model;
   const Plan& plan = scenario.plan;
-  // Transformer Engine fails if the named backend lacks a feature, so it chooses in these cases.
+  // Transformer Engine fails if the named backend lacks a feature, so let it choose in these cases.
   if (size_of(scenario.training.precision) == 4) return "auto";
   if (kernel == "cuDNN") return model.layer_runs.empty() ? "fused" : "auto";
   if (model.latent_attention.is_used() || model.attention_sinks ||
@@ -53,7 +53,7 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
   add_if(traits.vocab_divisor != Traits().vocab_divisor,
          "--make-vocab-size-divisible-by " + std::to_string(traits.vocab_divisor));
   add_if(!traits.grad_norm_clip, "--clip-grad 0");
-  // The kernels that add a bias exist neither for experts nor for every activation.
+  // Fused bias kernels are not available for MoE layers or for some activations.
   const Model& model = scenario.model;
   const bool has_bias_kernels =
       !model.experts.are_used() &&
@@ -75,8 +75,9 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
 
 std::vector<std::string> megatron_environment(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
-  // One connection starts collectives in the order of their launch, which the overlap of tensor and
-  // context parallelism relies on. FSDP and EP overlap need streams that run independently.
+  // CUDA_DEVICE_MAX_CONNECTIONS=1 starts collectives in the order of their launch, which the
+  // overlap of tensor and context parallelism relies on. FSDP and EP overlap need streams that run
+  // independently.
   const bool independent_streams = plan.zero_stage > 1 || plan.experts.overlap;
   std::vector<std::string> environment = {independent_streams ? "CUDA_DEVICE_MAX_CONNECTIONS=32"
                                                               : "CUDA_DEVICE_MAX_CONNECTIONS=1"};

@@ -30,8 +30,8 @@ void normalize_recompute(Plan& plan, const Model& model) {
     plan.recompute = Recompute::kFull;
 }
 
-/// Returns `plan` with one spelling for each run. The layers of the stages are removed, because
-/// they are compared separately.
+/// Returns `plan` in a canonical form, so that equivalent plans compare equal. The assignment of
+/// layers to stages is removed, because it is compared separately.
 Plan normalized_plan(Plan plan, const Scenario& scenario) {
   ReplicaPlan& replicas = plan.replicas;
   StagePlan stages;
@@ -47,7 +47,8 @@ Plan normalized_plan(Plan plan, const Scenario& scenario) {
     replicas.bucket_elements = gradient_bucket_elements(scenario);
   plan.bucket_size = Plan().bucket_size;
   replicas.reshard_root &= replicas.reshard_after_forward;
-  // The rules accept these fields only with the framework's behavior, which no setting changes.
+  // Ignore these fields: the framework has no settings for them, and its plan rules have already
+  // checked that they match its behavior.
   replicas.grad_buckets = GradBuckets::kEveryChunk;
   replicas.defer_grad_sync.reset();
   replicas.reshard_after_backward.reset();
@@ -55,7 +56,8 @@ Plan normalized_plan(Plan plan, const Scenario& scenario) {
   return plan;
 }
 
-/// Returns `model` with one spelling for each model that trains on sequences of `seq_len` tokens.
+/// Returns `model` in a canonical form, so that models that are equivalent at sequence length
+/// `seq_len` compare equal.
 Model normalized_model(Model model, std::int64_t seq_len) {
   model.name.clear();
   model.vision.reset();

@@ -61,7 +61,8 @@ TrainingJob titan_job(const Scenario& scenario, TitanVersion version,
   return job;
 }
 
-/// Makes the release read `config_file`, after a module that adds the sizes and data that it lacks.
+/// Adds the command that runs torchtitan's release with `config_file`, preceded by a module that
+/// registers any model sizes and data sets that the release lacks.
 void add_release_command(TrainingJob& job, const Scenario& scenario, const LaunchOptions& options,
                          const std::string& config_file) {
   job.arguments = {"-m torchtitan.train --job.config_file " + config_file};
@@ -86,7 +87,8 @@ void add_release_command(TrainingJob& job, const Scenario& scenario, const Launc
   job.arguments.emplace_back("--experimental.custom_import stepcast_flavor");
 }
 
-/// Returns the statements that give the main branch the user's tokenizer, data and variables.
+/// Returns the statements that give torchtitan's main branch the user's tokenizer, data and
+/// variables.
 std::string python_files_of_user(const LaunchOptions& options) {
   std::string text;
   if (!options.checkpoint.empty())
@@ -121,8 +123,8 @@ std::string model_registry_arguments(const Scenario& scenario, const TitanModel&
   return text + "    ]";
 }
 
-/// Returns Python statements that assign the settings which are plain attributes on the main
-/// branch.
+/// Returns Python statements that assign the settings which are plain attributes on torchtitan's
+/// main branch.
 std::string python_assignments(const std::vector<TitanSetting>& settings) {
   std::string text;
   for (const TitanSetting& setting : settings) {

@@ -66,7 +66,8 @@ std::string release_moe_arguments(const Experts& experts) {
       .text();
 }
 
-/// The release describes a model by one dataclass, so a flavor is a changed copy of another.
+/// Returns the code of a custom flavor for torchtitan's release. There a model is one dataclass, so
+/// the code copies and modifies an existing flavor.
 std::string release_flavor(const Model& model, const std::string& family) {
   Keywords sizes(4);
   add_attention_sizes(sizes, model, family);
@@ -94,7 +95,7 @@ std::string release_flavor(const Model& model, const std::string& family) {
          "\"]," + sizes.text() + "\n)\n";
 }
 
-/// Returns the call that builds the configurations of the layers on the main branch.
+/// Returns the call that builds the configurations of the layers on torchtitan's main branch.
 std::string main_layers(const Model& model, const std::string& family) {
   Keywords sizes(8);
   add_attention_sizes(sizes, model, family);
@@ -120,8 +121,8 @@ std::string main_layers(const Model& model, const std::string& family) {
   return "_build_dsv3_layers(" + sizes.text();
 }
 
-/// On the main branch a flavor is a function. This one resizes the result of a flavor that has the
-/// same kind of embeddings.
+/// Returns the code of a custom flavor for torchtitan's main branch, where a flavor is a function.
+/// The function resizes an existing flavor with the same embedding tying.
 std::string main_flavor(const Model& model, const std::string& family, std::int64_t seq_len) {
   const bool is_deepseek = family == "deepseek_v3";
   const std::string flavors =

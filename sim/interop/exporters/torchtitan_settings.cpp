@@ -37,7 +37,8 @@ class TitanSettingsWriter {
     table_ = "lr_scheduler";
     number("warmup_steps", options_.dataset.empty() ? 2 : warmup_steps(scenario_, options_));
     write_saving();
-    // An untrained router is far less even than the prediction's.
+    // Force balanced routing, since an untrained router is far less balanced than the prediction
+    // assumes.
     table_ = "debug";
     if (has_experts() && !training_.expert_load && options_.dataset.empty())
       boolean("moe_force_load_balance", true);
@@ -158,7 +159,7 @@ class TitanSettingsWriter {
     if (options_.dataset.empty()) return;
     // A restart fails if the last checkpoint has only the weights.
     boolean("last_save_model_only", false);
-    // A folder that cannot be written then stops the run at once.
+    // Save after the first step, so that an unwritable folder stops the run immediately.
     boolean("enable_first_step_checkpoint", true);
   }
 
@@ -190,14 +191,14 @@ class TitanSettingsWriter {
   TitanModel model_;
   const LaunchOptions& options_;
   bool is_main_;
-  std::string table_;  ///< to which settings are added
+  std::string table_;  ///< the TOML table to which settings are currently added
   std::vector<TitanSetting> settings_;
 };
 
 void check_titan_read_back(const Scenario& scenario, const std::vector<TitanSetting>& settings,
                            TitanVersion version) {
   FlagList flags = read_settings(torchtitan_toml(settings), "config.toml", {});
-  // find_titan_model() has compared the model.
+  // The model needs no round-trip check, because find_titan_model() has already matched it.
   FrameworkRun imported = read_torchtitan_run(flags, {.model = "the scenario's"});
   imported.model = scenario.model;
   const Plan& plan = scenario.plan;
@@ -207,7 +208,8 @@ void check_titan_read_back(const Scenario& scenario, const std::vector<TitanSett
     imported.plan.overlap_grad_reduce = plan.overlap_grad_reduce;
     imported.plan.replicas = plan.replicas;
   }
-  // The importer does not tell the two per-tensor recipes apart, or the losses.
+  // The importer cannot recover the per-tensor scaling recipe or the loss implementation, so take
+  // them from the scenario.
   Training& training = imported.training;
   if (scenario.training.formats.recipe == ScaleRecipe::kCurrent)
     training.formats.recipe = ScaleRecipe::kCurrent;

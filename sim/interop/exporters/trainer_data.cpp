@@ -21,7 +21,8 @@ Batching batching_of(const Training& training) {
   return has_lengths(training) ? training.lengths->batching : Batching::kConcatenated;
 }
 
-/// Returns the statements that define `lengths`: evenly spaced quantiles of a list, or draws.
+/// Returns the statements that define `lengths`: evenly spaced quantiles of the listed lengths, or
+/// random samples.
 std::string drawn_lengths(const Training& training) {
   if (batching_of(training) == Batching::kConcatenated)
     return "lengths = [SEQ_LEN] * " +

@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-/// The sizes of a tower whose parts are named as the reader of config.json names them.
+/// Looks up the sizes of a vision tower by the component names that the config.json reader assigns.
 class TowerSizes {
  public:
   explicit TowerSizes(const Model& model) : parts_(model.vision->member("parts")) {}

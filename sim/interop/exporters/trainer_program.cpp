@@ -270,13 +270,14 @@ bool uses_liger(const Scenario& scenario) {
 
 std::string trainer_attention(const Scenario& scenario) {
   const Model& model = text_model_of(scenario.model);
-  // Transformers has ALiBi only in eager attention, and sinks besides only in FlexAttention, which
-  // has no backward pass on CPUs.
+  // Transformers supports ALiBi only in eager attention. Attention sinks also work in
+  // FlexAttention, but that has no backward pass on CPUs.
   if (model.position_embedding == PositionEmbedding::kAlibi) return "eager";
   if (!scenario.traits.flash_attention)
     return scenario.traits.efficient_attention && !model.attention_sinks ? "sdpa" : "eager";
   if (model.attention_sinks) return runs_on_cpus(scenario) ? "eager" : "flex_attention";
-  // Gemma 3 attends in both directions within an image.
+  // Some models need an explicit mask. Gemma 3, for example, attends bidirectionally within an
+  // image.
   const bool needs_mask =
       (embeds_images(scenario.model) && model.post_norms) || model.indexer.is_used() ||
       std::ranges::any_of(model.layer_runs, [](const LayerRun& run) { return run.chunk > 0; });
@@ -284,8 +285,8 @@ std::string trainer_attention(const Scenario& scenario) {
   if (scenario.stack.attention_implementation == "FA3") return "flash_attention_3";
   if (tower_has_windows(scenario.model) && !scenario.traits.tower_window_loop)
     return "flash_attention_2";
-  // PyTorch's own operator has the kernels of FlashAttention-2 and cuDNN, but computes the scores
-  // of padding and between joined samples before it masks them.
+  // PyTorch's SDPA has the kernels of FlashAttention-2 and cuDNN, but computes the scores of
+  // padding and between joined samples before it masks them.
   const Training& training = scenario.training;
   return has_lengths(training) && training.lengths->masks_documents() ? "flash_attention_2"
                                                                       : "sdpa";

@@ -19,7 +19,7 @@ struct ConfigClass {
   std::string_view model_type;
   /// Names in config_values(), or "key=name" if the class has another key for that value.
   std::string_view keys;
-  /// Its linear modules if they are not named like Llama's, separated by spaces.
+  /// The model's linear modules if they are not named like Llama's, separated by spaces.
   std::string_view modules = {};
   /// The keys that it has in common with other classes.
   std::string_view common_keys =
@@ -45,7 +45,7 @@ constexpr std::string_view kQwenNextKeys =
 constexpr std::string_view kFusedModules =
     "qkv_proj gate_up_proj query_key_value c_attn c_proj c_fc in_proj_qkvz in_proj_ba";
 
-// Of several classes with the same layers, the best known comes first.
+// If several classes can describe a model, the first is used, so better-known classes come first.
 constexpr ConfigClass kConfigClasses[] = {
     {"llama", "head_dim hidden_act attention_bias mlp_bias"},
     {"mistral", "head_dim sliding_window"},
@@ -168,7 +168,7 @@ void add_layer_values(ConfigValues& values, const Scenario& scenario) {
     window = std::max(window, layer.window);
     chunk = std::max(chunk, layer.chunk);
   }
-  // A window that is as long as the context would count as none.
+  // Make the context longer than the sliding window, or the window would be read as disabled.
   const std::int64_t positions = std::max(scenario.training.seq_len, 2 * window);
   values.insert({{"layer_types", json_list(types, true)},
                  {"layers_block_type", json_list(blocks, true)},

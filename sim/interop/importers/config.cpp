@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the key `name` switches off a feature that a run lacks by default. A key that
-/// names a usual part of a model or a run may switch that part off.
+/// Returns whether the key `name` merely disables an optional feature that is off by default. Keys
+/// that name a standard feature, such as a bias or a norm, are excluded because disabling it
+/// changes the run.
 bool is_unused_extension(const std::string& name, const Flag& flag) {
   constexpr std::string_view kUsualParts =
       "bias* *norm rope rotary pos position* embed* *glu gate* gqa causal dropout flash* sdpa fus* "

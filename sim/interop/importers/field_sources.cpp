@@ -34,7 +34,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
                                           &FieldSource::field);
     if (source == sources.end()) continue;
-    // The message continues the field's name, and has the value in the field's terms.
+    // Keep the field's name after the setting's, because the message refers to the field and its
+    // value.
     problem.path = source->setting + ": " + problem.path.substr(problem.path.rfind('.') + 1);
     problem.line = source->line;
   }

@@ -13,7 +13,7 @@ namespace {
 enum class ForeignKind : std::uint8_t { kRl, kFsdp, kMegatron, kDiffusion };
 
 struct ForeignProgram {
-  std::string_view signs;  ///< in lower case, separated by commas
+  std::string_view signs;  ///< lowercase strings that identify the program, comma-separated
   std::string_view name;
   ForeignKind kind;
 };

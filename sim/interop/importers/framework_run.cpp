@@ -88,7 +88,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
                              " shard groups must divide the " + std::to_string(plan.dp * plan.cp) +
                              " data-parallel ranks (dp * cp); change it or --gpus"}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
-  // A secondary partition over all ranks is the primary one.
+  // A secondary ZeRO partition that spans all sharding ranks equals the primary one, so disable it.
   if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;
   if (run.training.global_batch_size == 0 &&
       __builtin_mul_overflow(plan.dp * plan.micro_batch_size, run.microbatches,

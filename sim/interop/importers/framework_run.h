@@ -28,18 +28,20 @@ struct FrameworkRun {
   std::string launch;
   /// On/off options of the training software `stack`, as pairs of JSON key and value.
   std::vector<std::pair<std::string, bool>> switches;
-  /// Its options that have named values, and overrides of its traits, in the same form.
+  /// The stack's options that take named values, followed by overrides of its traits, as pairs of
+  /// JSON key and value.
   std::vector<std::pair<std::string, std::string>> choices;
   std::vector<std::pair<std::string, bool>> traits;
   std::vector<std::pair<std::string, std::int64_t>> integer_traits;
-  double samples = 0;  ///< of one epoch; 0 if the length of the run is not known
+  double samples = 0;  ///< samples per epoch; 0 if the length of the run is unknown
   double epochs = 1;
   bool has_only_mean_length =
       false;  ///< The longest samples, which decide the memory, are unknown.
-  /// The options that would replace guesses on which the step time depends.
+  /// The command-line options with which the user can replace guessed values that affect the step
+  /// time.
   std::vector<std::string> guessed;
   std::int64_t num_gpus = 0;          ///< 0 if the files do not specify it
-  std::vector<Problem> gpu_problems;  ///< why it is 0, if a launch script has a reason
+  std::vector<Problem> gpu_problems;  ///< why a launch script does not determine `num_gpus`
   /// Microbatches per replica. If training.global_batch_size is 0, it is derived from this and the
   /// number of GPUs.
   std::int64_t microbatches = 1;
@@ -51,8 +53,8 @@ struct FrameworkRun {
   std::vector<std::string> left_out;
   /// The settings that the reader neither used nor knows to be harmless.
   std::vector<UnknownSetting> unknown;
-  Published measured;  ///< from the run's log; none if its source is empty
-  /// The settings that errors about the scenario's fields name.
+  Published measured;  ///< figures from the run's log; absent if its `source` is empty
+  /// The framework setting that each scenario field came from, so that errors can name it.
   std::vector<FieldSource> sources;
 };
 
@@ -68,7 +70,8 @@ struct FrameworkOptions {
   std::int64_t length_sd = -1;   ///< standard deviation of their lengths; -1: not known
   std::string lengths = {};      ///< a data set, or a file of lengths; empty: the files' data set
   std::string tokenizer = {};    ///< a tokenizer.json for the data set; empty: the model's
-  /// The data set's size by a log, which counts packed sequences as samples; 0: not known.
+  /// The data set's size according to the log, which counts packed sequences as samples; 0: not
+  /// known.
   std::int64_t logged_samples = 0;
   LoggedWork logged_work = {};
   LoggedModel logged_model = {};

@@ -119,7 +119,7 @@ void refuse_foreign_format(const FlagList& settings) {
 std::string_view format_of(const std::string& text, const std::string& file) {
   const bool is_named = is_listed(lower_case(file), "*.yaml *.yml *.toml *.json");
   refuse_python_program(text, file);
-  // The comments of a configuration may have any words.
+  // Keyword matches are unreliable for a configuration file, whose comments may contain anything.
   const std::string_view by_words = format_by_words(text);
   if (!is_named && !by_words.empty()) return by_words;
   if (!is_named) {

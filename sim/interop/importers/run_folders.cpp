@@ -17,7 +17,7 @@ void add_folder_log(const std::string& file, const ReadLog& read_log, RunInput& 
   if (!file.empty()) input.add_log(read_log(file));
 }
 
-/// ms-swift saves its arguments in `file`, which may be "".
+/// Throws if ms-swift's saved arguments in `file` select an RL method. An empty path is ignored.
 void reject_swift_rl(const std::string& file) {
   if (file.empty()) return;
   const std::string text = read_text_file(file, kMaxRunFileBytes);
@@ -33,7 +33,7 @@ TrainingLog summary_of_wandb_run(const std::string& file, WandbRun& run, const R
   Config& config = run.config;
   const std::string strategy = config.word(config.first_of("eval_strategy evaluation_strategy"));
   const double interval = config.number("eval_steps", 0);
-  double per_step = 0;  // evaluations
+  double per_step = 0;  // evaluations per training step
   if (strategy == "steps" && interval >= 1)
     per_step = 1 / interval;
   else if (strategy == "epoch")

@@ -129,7 +129,8 @@ std::vector<std::string> open_guesses(const DescribedRun& described, const RunIn
   return guessed;
 }
 
-/// Returns whether nothing shows how a run that trains all weights on several GPUs shards them.
+/// Returns whether the sharding has to be guessed: the run is a multi-GPU full fine-tuning, and no
+/// input specifies FSDP or DeepSpeed.
 bool is_sharding_guessed(const DescribedRun& described, const RunInput& input,
                          const std::map<std::string, std::string>& settings,
                          const FrameworkRun& run) {
@@ -185,7 +186,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
         ", and if you know them --mean-length N and --set deepspeed=FILE or fsdp=full_shard|false";
     throw Error(error.kind(), std::move(problems));
   }
-  // ZeRO-3 may still offload, which nothing shows, so the sharding remains a guess.
+  // Even if the FLOP count reveals ZeRO-3, offloading is unknown, so the sharding remains a guess.
   const bool guesses_sharding = is_sharding_guessed(described, input, settings, run);
   if (guesses_sharding && shows_zero_3(options.logged_work, run.model)) {
     settings["deepspeed"] = "zero3";
@@ -251,8 +252,9 @@ std::string adopt_own_log(RunInput& input, TrainingLog log) {
   return std::string(format_of_configuration(*input.own_log, has_model));
 }
 
-/// Returns the measurements of the run's log. The user's `options` may turn the configuration in a
-/// log into another run, which has none. Any other contradiction is an error.
+/// Returns the measurements in the run's log. There are none if the user's `options` change the
+/// logged configuration into a different run. Any other mismatch between log and scenario is an
+/// error.
 LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions& options,
                                   const Scenario& scenario) {
   const TrainingLog& log = *input.log();
@@ -316,7 +318,7 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
 
 std::vector<Note> import_notes(const FrameworkRun& run, const LogMeasurement& measurement) {
   std::vector<Note> notes = setting_notes(run.assumed, run.left_out);
-  // The scenario has the model's sizes, and no longer the config.json that these concern.
+  // Report the config.json's warnings now, because the scenario stores only the model's sizes.
   for (const Problem& problem : run.model.warnings) {
     const Note warning = warning_note(problem);
     notes.push_back(omission_note(warning.code, warning.text, warning.fields));

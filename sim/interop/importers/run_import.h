@@ -21,16 +21,17 @@ struct RunInput {
   std::string file = {};
   std::vector<std::string> command = {};             ///< a Megatron-LM command, instead of `file`
   std::vector<std::string> further_files = {};       ///< only for fine-tuning
-  std::map<std::string, std::string> settings = {};  ///< those of --set
+  std::map<std::string, std::string> settings = {};  ///< the values given with --set
   FrameworkOptions options = {};
-  std::optional<TrainingLog> own_log = {};    ///< `file`, if that is a log
-  std::optional<TrainingLog> given_log = {};  ///< the log of a configuration
+  std::optional<TrainingLog> own_log = {};    ///< the parsed `file`, if it is a log
+  std::optional<TrainingLog> given_log = {};  ///< a log that accompanies the configuration
 
-  /// The GPUs of the run's machines, which count if nothing gives those that it used; 0: not known.
+  /// The number of GPUs installed in the run's machines. It is the fallback if no file states how
+  /// many the run used; 0: unknown.
   std::int64_t machine_gpus = 0;
   std::vector<Note> assumed = {};  ///< what recognize_input() has assumed
 
-  /// Makes `log` the given log. What only an earlier one states remains.
+  /// Stores `log` as `given_log`, keeping any facts that only the previous log had.
   void add_log(TrainingLog log);
   /// Returns the log whose measurements the scenario gets, or null.
   const TrainingLog* log() const { return given_log ? &*given_log : own_log ? &*own_log : nullptr; }

@@ -13,8 +13,8 @@ namespace {
 constexpr Micros kClockTolerance = 2;
 /// CUDA graphs use hundreds of streams. Only those that were used last are searched.
 constexpr std::size_t kStreamsSearched = 16;
-/// A shorter pause of the CPU is not taken for a wait that the trace does not record. A trace with
-/// stream waits is not filtered, and lacks only rare waits.
+/// The shortest CPU pauses from which an unrecorded wait is inferred. The higher threshold applies
+/// to traces that contain stream waits: they are unfiltered, and rarely miss a wait.
 constexpr Micros kShortestInferredWait = 20, kShortestWaitIfUnfiltered = 1000;
 /// The longest time that the CPU needs to notice the end of a wait.
 constexpr Micros kLatestWakeUp = 200;
@@ -60,7 +60,8 @@ class DependencyFinder {
     if (wait.end <= wait.begin) return;
     infer_wait(wait.begin);
     for (const Stream* stream : recent_) keep_later(wait.awaited, last_ended(*stream, wait.end));
-    // A call that lasts longer than the GPU's work, as cudaFree may, is slow in itself.
+    // If a call such as cudaFree outlasts the GPU's work, the excess is CPU time rather than
+    // waiting.
     if (wait.awaited != kNoIndex)
       wait.end = std::min(wait.end, std::max(wait.begin, ops_[wait.awaited].end) + kLatestWakeUp);
     wait.next_op = next_;
@@ -75,8 +76,8 @@ class DependencyFinder {
   }
 
   /// Returns the op of `stream` for which the CPU waited in a pause that ends at `resumed`. With
-  /// launches in the trace, that is one that fills the pause and empties its stream. Without them,
-  /// and for Gloo, whose waits are not recorded, it is any that ends in the pause.
+  /// launches in the trace, the op must fill the pause and be the last on its stream. Without them,
+  /// and for Gloo, whose waits are not recorded, any op that ends in the pause qualifies.
   std::uint32_t awaited_in_pause(const Stream& stream, Micros resumed) const {
     const std::uint32_t index =
         timeline_.has_launches ? stream.back() : last_ended(stream, resumed);
@@ -101,8 +102,8 @@ class DependencyFinder {
     host_ = end;
   }
 
-  /// Returns when the stream of `op` was last told to wait, if that was since the previous kernel.
-  /// A collective uses up one such call, that of its own stream.
+  /// Returns the time of the latest stream-wait call between the previous compute kernel and the
+  /// launch of `op`, if any. A collective consumes only one such call, the one for its own stream.
   std::optional<Micros> last_stream_wait(const DeviceOp& op) {
     const std::vector<Micros>& times = calls_.stream_waits;
     for (; stream_wait_ < times.size() && times[stream_wait_] <= op.launch; ++stream_wait_)
@@ -130,10 +131,10 @@ class DependencyFinder {
     if (recent_.size() > kStreamsSearched) recent_.erase(recent_.begin());
   }
 
-  /// Of the ops that were launched before `op` and ended before it began, it waited for those that
-  /// held it up, and for those before a stream wait. A collective waits for the kernels that
-  /// produce its input. In a trace without stream waits, a kernel waits for a collective that
-  /// nothing overlapped.
+  /// Infers the cross-stream dependencies of `op` among the ops that were launched before it and
+  /// ended before it began. It depends on those that delayed its start, and on those launched
+  /// before a stream wait. A collective also depends on the kernels that produce its input. In a
+  /// trace without stream waits, a kernel depends on any collective that nothing overlapped.
   void find_other_streams(DeviceOp& op, const Stream& own) {
     const std::optional<Micros> told = last_stream_wait(op);
     const Micros ready = own.empty() ? op.launch : std::max(op.launch, ops_[own.back()].end);

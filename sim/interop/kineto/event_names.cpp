@@ -91,7 +91,7 @@ EventRole role_of_event(std::string_view name) {
 }
 
 KernelClass class_of_kernel(std::string_view name) {
-  // The arguments of a kernel name types of other libraries.
+  // Ignore the kernel's parameter list, whose type names could match the wrong rule.
   const std::size_t arguments = name.ends_with(')') ? name.rfind('(') : std::string_view::npos;
   return meaning_of(lower_case(std::string(name.substr(0, arguments))), kKernelRules,
                     KernelClass::kOther);

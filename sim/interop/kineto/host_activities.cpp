@@ -5,11 +5,12 @@
 namespace stepcast {
 namespace {
 
-/// A pause between launches is a stall if it exceeds both this and kStallFactor usual pauses.
+/// A pause between launches is a stall if it exceeds both this and kStallFactor times the typical
+/// pause.
 constexpr Micros kShortestStall = 1000;
 constexpr double kStallFactor = 10;
-/// After a synchronization the GPU's queue is empty, so that it waits for a few launches in any
-/// program. A run of this many is launch-bound in itself.
+/// After a synchronization the GPU's queue is empty, so any program waits for a few launches. A
+/// sequence of at least this many such ops counts as launch-bound anyway.
 constexpr std::uint32_t kLaunchesToRefill = 16;
 /// On a CPU, a run of this many operators that are each shorter than kTinyOperator, or than the
 /// pause before them, spends its time in Python and the dispatcher.
@@ -22,7 +23,7 @@ Micros stall_threshold(const std::deque<DeviceOp>& ops) {
   for (std::size_t i = 1; i < ops.size(); ++i)
     if (ops[i].launch > ops[i - 1].launch)
       pauses.push_back(static_cast<float>(ops[i].launch - ops[i - 1].launch));
-  // Too few launches do not show what is usual.
+  // With so few launches, the typical pause cannot be estimated.
   if (pauses.size() < kLaunchesToRefill) return kShortestStall;
   const auto quartile = pauses.begin() + std::ssize(pauses) / 4;
   std::ranges::nth_element(pauses, quartile);
@@ -160,12 +161,13 @@ class HostClassifier {
   const HostCalls& calls_;
   const Micros stall_;
   Micros now_;
-  Micros busy_until_;   ///< the end of the kernels launched so far
-  Micros blocked_ = 0;  ///< the time that the CPU was blocked, less the runs excused by that
+  Micros busy_until_;  ///< the end of the kernels launched so far
+  /// The time that the CPU was blocked, minus the launch time already attributed to that blocking.
+  Micros blocked_ = 0;
   bool follows_wait_ = false;
   std::uint32_t run_begin_ = 0;
   std::deque<HostSpan> pending_;       ///< the CPU's time in the current run
-  std::size_t pending_before_op_ = 0;  ///< how many of them precede the last op's launch
+  std::size_t pending_before_op_ = 0;  ///< entries of `pending_` before the last op's launch
   std::size_t loading_ = 0, event_ = 0;
   std::vector<HostSpan> open_;
 };

@@ -88,7 +88,8 @@ class CallWalk {
       calls_.launches.back().context.cataloged = index;
   }
 
-  /// Ranks the events around a collective's launch by how much they say of it.
+  /// Scores an event that encloses a collective's launch by how much information it has about the
+  /// collective.
   int facts_about_collective(std::uint32_t index) const {
     if (index == kNoIndex) return 0;
     const TraceEvent& event = trace_.host[index];
@@ -154,7 +155,7 @@ class CallWalk {
   bool trains_ = false;
   std::vector<OpenEvent> open_;
   std::map<std::int64_t, TracedStep> steps_;
-  std::map<std::uint32_t, std::int64_t> optimizers_;  ///< calls by name
+  std::map<std::uint32_t, std::int64_t> optimizers_;  ///< number of optimizer calls, by event name
   HostCalls calls_;
 };
 

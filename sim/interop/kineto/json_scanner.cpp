@@ -81,7 +81,7 @@ void JsonScanner::string(std::string* out) {
     at_ = at;
     keep(out, from);
     if (at < size) break;
-    if (!refill()) peek();  // It reports the end of the file.
+    if (!refill()) peek();  // peek() throws at the end of the file
   }
   ++at_;
 }

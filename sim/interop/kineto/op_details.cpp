@@ -12,7 +12,7 @@ namespace stepcast {
 namespace {
 
 constexpr double kLargestCollective = 1e12;
-/// A larger group is listed only if the trace lists it, too.
+/// The largest process group whose ranks are inferred when the trace does not list them.
 constexpr std::int64_t kLargestImpliedGroup = 1 << 17;
 
 bool has_part(const std::string& name, std::string_view part) {
@@ -48,8 +48,8 @@ std::uint32_t CollectiveTable::add(const TraceEvent& transfer, const TraceEvent*
   return known->second;
 }
 
-/// The profiler shortens long lists of ranks with "...". Older traces name no groups, and the
-/// collectives of those with a single group are among all ranks.
+/// Returns the ranks of a collective's group. The profiler shortens long lists of ranks with "...".
+/// Older traces name no groups, so if there is only one, their collectives span all ranks.
 std::vector<std::uint32_t> CollectiveTable::members(const EventArguments& arguments) const {
   const TracedProcess& process = timeline_.process;
   const auto size = static_cast<std::int64_t>(count_in(arguments.group_size));
@@ -74,7 +74,7 @@ TracedCollective CollectiveTable::describe(const TraceEvent& transfer,
   TracedCollective result{
       .operation = {}, .group = arguments.group.substr(0, 64), .ranks = members(arguments)};
   if (has_control_characters(result.group)) result.group = "?";
-  // NCCL runs an all-to-all as a SendRecv kernel, so the kernel's name counts last.
+  // NCCL runs an all-to-all as a SendRecv kernel, so the kernel's name is tried last.
   for (const std::string* name :
        {&arguments.collective, &trace_.names[call.name].text, &trace_.names[transfer.name].text})
     if (result.operation.empty()) {
@@ -126,7 +126,8 @@ std::uint32_t OperatorTimes::add(const TraceEvent& kernel, const CallContext& co
   return event;
 }
 
-/// Returns why the call is left out, or an empty string.
+/// Records the kernel times of one operator call. Returns the reason if the call is skipped, or
+/// else an empty string.
 std::string_view OperatorTimes::record(Call& call, std::vector<Kernel> kernels, bool is_timed,
                                        RankTimeline& timeline) {
   if (call.time <= 0) return "no GPU time";

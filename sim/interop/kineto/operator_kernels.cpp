@@ -50,7 +50,8 @@ OperatorKernels one_kernel(KernelKind kind, KernelDims dims, bool causal = false
   return {.kernels = {{.kind = kind, .causal = causal, .dims = dims}}};
 }
 
-/// Autograd computes a weight's gradient from the transposed gradient of the output.
+/// Translates a matmul. In the backward pass, a transposed first operand identifies wgrad, since
+/// autograd computes it from the transposed output gradient.
 OperatorKernels traced_gemm(const OperatorInputs& inputs) {
   const Shape a = inputs.shape(0), b = inputs.shape(1);
   if (a.size() != 2 || b.size() != 2 || a[1] != b[0]) return {};
@@ -87,7 +88,7 @@ OperatorKernels traced_attention(const OperatorInputs& inputs) {
   return one_kernel(kKind, {q[0], q[1], k[1], q[2], k[2], q[3]}, causal == "True");
 }
 
-/// Returns the number that a list has for both rows and columns.
+/// Returns the common value of a [height, width] list, or nothing if the two differ.
 std::optional<std::int64_t> same_for_both(std::string_view list) {
   const Shape pair = integers_in(list);
   if (pair.size() != 2 || pair[0] != pair[1]) return {};
@@ -166,7 +167,8 @@ std::optional<Dtype> dtype_in_trace(std::string_view type) {
   return {};
 }
 
-/// Returns whether `kernel` has work, and not more than can be counted.
+/// Returns whether the dimensions of `kernel` are positive, and small enough that its work does not
+/// overflow.
 bool has_plausible_dims(const Kernel& kernel) {
   const KernelFamily family = info(kernel.kind).family;
   const std::size_t required = family == KernelFamily::kConvolution   ? 8

@@ -15,14 +15,15 @@ namespace stepcast {
 namespace {
 
 constexpr Micros kNever = std::numeric_limits<Micros>::infinity();
-/// A launch that takes this long, while its kernel has kQueueDelay to wait, found the queue full.
+/// A launch is considered blocked by a full queue if it takes kBlockedLaunch and its kernel then
+/// waits for kQueueDelay.
 constexpr Micros kBlockedLaunch = 30, kQueueDelay = 1000;
 
 /// Measures the union of intervals that are added in the order of their beginnings.
 struct Coverage {
   Micros until = -kNever, total = 0;
 
-  /// Returns the time that `op` adds.
+  /// Adds the interval of `op`, and returns the time that was not covered before.
   Micros add(const DeviceOp& op) {
     const Micros more = std::max(op.end - std::max(op.begin, until), 0.0);
     until = std::max(until, op.end);
@@ -31,7 +32,8 @@ struct Coverage {
   }
 };
 
-/// `ops` are ordered by their beginnings, and one of them is a kernel.
+/// Returns the breakdown of device time. `ops` must be sorted by start time and include at least
+/// one kernel.
 TimeSplit split_of(const std::deque<DeviceOp>& ops) {
   TimeSplit split{.begin = kNever};
   Coverage compute, kernels, anything;
@@ -96,7 +98,8 @@ class TimelineBuilder {
                                                                                           : nullptr;
   }
 
-  /// The operator tells what a kernel is for better than the kernel's name does.
+  /// Classifies a kernel. The operator that launched it is more reliable for this than the kernel's
+  /// name.
   KernelClass class_of(const TraceEvent& kernel, const CallContext& context) const {
     const KernelClass own = trace_.names[kernel.name].kernel_class;
     if (kernel.kind == EventKind::kMemoryCopy) return KernelClass::kMemoryCopy;
@@ -178,7 +181,7 @@ class TimelineBuilder {
       }
       if (earlier != nullptr) op.launch = std::max(op.launch, earlier->launch);
       last = op.launch;
-      op.after[1] = position++;  // It makes the sort stable without the memory of stable_sort().
+      op.after[1] = position++;  // a tie-breaker that avoids the memory of stable_sort()
     }
     std::ranges::sort(ops_, {},
                       [](const DeviceOp& op) { return std::pair(op.launch, op.after[1]); });

@@ -17,7 +17,8 @@ namespace {
 constexpr std::size_t kMaxTextBytes = std::size_t{192} << 20;
 constexpr std::size_t kLongestName = 1024;
 constexpr Micros kLatestTime = 1e17;
-/// Shorter Python functions explain no stall, and are most of a trace with stacks.
+/// Shorter Python function events are dropped: they cannot explain a stall, and make up most of a
+/// trace recorded with stacks.
 constexpr Micros kShortestPythonFunction = 500;
 
 /// The categories that are read. The capitalized ones are those of PyTorch 1.8 to 1.12.

@@ -69,7 +69,8 @@ class FlagList {
   std::vector<Note> assumed;          ///< what the reader of a script assumed
   std::vector<std::string> left_out;  ///< the options that did not change the flags
   std::map<std::string, std::string> environment;  ///< the variables that a script exports
-  /// The names of those that the script does not use itself, so that they are meant for a program.
+  /// The exported variables that the script never reads itself, and that must therefore be meant
+  /// for a program.
   std::set<std::string> exported_for_programs;
   /// The texts of the JSON files that flags name, by path, as far as they are available.
   std::map<std::string, std::string> config_files;

@@ -18,8 +18,8 @@ constexpr std::size_t kMaxSettingMebibytes = 32;
 /// The YAML and TOML libraries build a whole tree first, with several hundred bytes for each node.
 constexpr std::size_t kMaxParsedBytes = std::size_t{1} << 20;
 
-/// One way to write each value. "5e8" and "1.0" are whole numbers, too, and frameworks take them
-/// for such.
+/// Returns the canonical spelling of a value. "5e8" and "1.0" become integers, since frameworks
+/// accept them as such.
 std::string plainly(std::string text) {
   if (text == "True") return "true";
   if (text == "False") return "false";
@@ -70,8 +70,8 @@ void parse_settings(const std::string& text, SettingList& settings) {
   const std::string& file = settings.file();
   const bool is_yaml = has_extension(file, ".yaml") || has_extension(file, ".yml");
   const std::size_t begin = text.find_first_not_of(" \t\r\n\xef\xbb\xbf");
-  // A slash begins a comment, which the JSON parser explains. YAML may be written with braces too,
-  // and then has comments and trailing commas.
+  // Text that starts with a C-style comment goes to the JSON parser, which reports a helpful error.
+  // Text in braces may also be YAML, which allows comments and trailing commas.
   const bool begins_as_json =
       begin != std::string::npos && (text[begin] == '{' || text.compare(begin, 2, "//") == 0 ||
                                      text.compare(begin, 2, "/*") == 0);

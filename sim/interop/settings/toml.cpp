@@ -14,7 +14,7 @@ namespace stepcast {
 
 namespace {
 
-/// As it stands in the file, but without the quotes of text.
+/// Returns a TOML value as text, without quotes if it is a string.
 std::string text_of(const toml::node& node) {
   if (const auto text = node.value_exact<std::string>()) return *text;
   std::ostringstream out;

@@ -93,7 +93,8 @@ void require_one_document(std::string_view text, const SettingList& settings) {
 }  // namespace
 
 void read_yaml(const std::string& text, SettingList& settings) {
-  // A single comma is a node of a list, and the tree is built before any node can be counted.
+  // yaml-cpp builds the entire tree before its nodes can be counted, so first limit the commas,
+  // each of which can create a node.
   settings.check_nodes(static_cast<std::size_t>(std::ranges::count(text, ',')), 0);
   try {
     read_yaml_node(YAML::Load(text), "", 0, settings);

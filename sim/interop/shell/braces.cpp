@@ -8,7 +8,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns the items of {inside}: none if bash leaves it alone, and nothing if it is not modeled.
+/// Returns the items of the brace expansion {inside}: an empty list if bash does not expand it, and
+/// nullopt if the form is not modeled.
 std::optional<std::vector<std::string>> brace_items(const std::string& inside, Budget& budget) {
   std::vector<std::string> items;
   if (inside.find(',') != std::string::npos) {
@@ -26,7 +27,7 @@ std::optional<std::vector<std::string>> brace_items(const std::string& inside, B
   const std::size_t more = inside.find("..", dots + 2);
   const auto last = number_of<int>(inside.substr(dots + 2, more - dots - 2));
   const auto step = more == std::string::npos ? 1 : number_of<int>(inside.substr(more + 2));
-  // Leading zeros would pad the numbers.
+  // Ranges with leading zeros, which bash pads, are not modeled.
   if (!first || !last || step.value_or(0) < 1 ||
       inside.substr(0, more) != std::to_string(*first) + ".." + std::to_string(*last))
     return std::nullopt;

@@ -170,7 +170,8 @@ void Interpreter::run_jump(const Fields& words) {
     result_.exit_line = budget_.line;
     result_.exit_message = distance >= 0 && distance <= kNearLines ? last_printed_.text : "";
   }
-  // Merging with the other exits assumes nothing about the commands that go on.
+  // Discard any assumptions made while merging with other exits, since they do not affect the
+  // commands that still run.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   jump(*scope_.exited);
   environment_.assumed_unset = std::move(assumed_unset);
@@ -263,7 +264,8 @@ void Interpreter::run_shift(const Fields& words) {
     return;
   }
   if (*count > arguments.size()) {
-    // The script's own arguments are unknown if it requires some, and otherwise all given.
+    // If the script requires arguments, more may exist than the user gave. Otherwise assume that
+    // there are no more.
     const bool has_more = is_open && environment_.caller.required.contains(kArgumentCount);
     if (is_open && !has_more) environment_.assumed_unset.insert(kArgumentCount);
     if (!has_more) return set_status(false);

@@ -49,13 +49,14 @@ std::size_t program_index(const Fields& words, const std::string& marker) {
     const std::string flag = flag_name(words[i].text);
     if (flag == marker || (is_bare_list && !flag.empty() && !is_launcher_option(flag))) break;
     const bool is_module = i > 0 && words[i - 1].text == "-m" && !is_launcher(words[i]);
-    // Without a launcher, the module may be one that starts the program.
+    // Without a preceding launcher, this module may itself launch the program, so keep it only as a
+    // fallback.
     if (is_module && std::none_of(words.data(), &words[i], is_launcher)) {
       if (is_python_module(words, i)) python_module = i;
       continue;
     }
     if (!flag.empty() || (!words[i].text.ends_with(".py") && !is_module)) continue;
-    // An earlier program is a launcher.
+    // Prefer a pretrain* program; any Python program before it is a launcher.
     if (base_name(words[i].text).starts_with("pretrain")) return i;
     found = std::min(found, i);
   }
@@ -84,7 +85,7 @@ class CommandReader {
         return !flag.empty() && !is_launcher_option(flag);
       };
       first = std::ranges::find_if(words_, begins_arguments) - words_.begin();
-      // Any unknown word may be the program and its first flags.
+      // No program was found, so any unknown word may hide the program and its first flags.
       read_launcher(first, result_.problems);
     }
     read_arguments(first);
@@ -92,7 +93,7 @@ class CommandReader {
   }
 
  private:
-  /// What a word that is not a flag would be at some point of the command.
+  /// The role that a non-flag word would have at the current position in the command.
   enum class Place : std::uint8_t {
     kFreeValue,  ///< the first value of a flag that takes any value
     kHarmless,   ///< a further value of such a flag, or one of a harmless flag
@@ -151,8 +152,8 @@ class CommandReader {
     if (sizes.empty() && !has_launcher) read_process_count(end);
   }
 
-  /// Adds a flag that no reader knows for a Python program or module that starts the program at
-  /// `end` and has custom options. They may decide the plan, as Varuna's do.
+  /// Detects a Python wrapper with custom options that starts the program at index `end`, and
+  /// records it as an unknown flag. Its options may determine the parallelism, as Varuna's do.
   void read_wrapper(std::size_t end) {
     const Field* wrapper = nullptr;
     for (std::size_t i = 1; i < end; ++i) {
@@ -194,7 +195,7 @@ class CommandReader {
   }
 
   void add_size(const std::string& flag, Field value) {
-    // An elastic range may have equal ends.
+    // An elastic range MIN:MAX with equal bounds is a fixed number.
     if (const std::string least = value.text.substr(0, value.text.find(':'));
         value.text == least + ":" + least)
       value.text = least;
@@ -282,7 +283,8 @@ class CommandReader {
       const bool is_first_value = has_flag && flags.back().values.empty() && !may_be_flags;
       const bool follows_relevant = place == Place::kRelevant;
       const bool is_safe_alone = !has_unknowns || is_safe(word.text, /*is_optional=*/false, place);
-      // A value after flags that only some branches have may belong to the flag before them.
+      // A value that follows conditional flags is ambiguous: if they are absent, it belongs to the
+      // preceding flag.
       const bool splits_values = name.empty() && may_be_flags && place == Place::kRelevant &&
                                  i + 1 < words_.size() && is_known(words_[i + 1].text) &&
                                  flag_name(words_[i + 1].text).empty();
@@ -290,7 +292,8 @@ class CommandReader {
       if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);
-      // Words that only some branches have are no values, nor are blanks that differ among them.
+      // Conditional words, and whitespace that differs between branches, are not values of the
+      // current flag.
       const bool is_no_value =
           !is_known(word.text) && (may_be_flags || (is_safe_alone && follows_relevant));
       if (!has_flag || (name.empty() ? is_no_value : equals == std::string::npos)) continue;

@@ -284,7 +284,8 @@ ParsedScript parse_script(std::string_view text, int line, Budget& budget) {
   ParsedScript parsed;
   budget.spend(text.size());
   parsed.commands = Parser(text, line, budget, parsed.flag_variables).script();
-  // A list of flags that is commented out is the script's own too.
+  // A commented-out assignment of flags also marks its variable as the script's own, rather than an
+  // input from the environment.
   for (const std::string& row : split_at(text, "\n")) {
     const std::size_t begin = row.find_first_not_of("# \t"), equals = row.find('=');
     if (row.find('#') > begin || equals == std::string::npos) continue;

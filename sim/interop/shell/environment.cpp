@@ -70,7 +70,7 @@ std::string Environment::either(const std::string& one, const std::string& other
                  .alternatives = {one.substr(common), other.substr(common)}};
   choice.has_flags = unknowns.has_flags(one.substr(common) + " " + other.substr(common));
   choice.is_nonempty = is_empty(one) == false && is_empty(other) == false;
-  // The space keeps the last common word known.
+  // The space separates the last common word from the unknown suffix, so that the word stays known.
   return one.substr(0, common) + (common > 0 ? " " : "") + unknowns.marker(choice, budget);
 }
 
@@ -96,7 +96,8 @@ Variable Environment::absent(const std::string& name, const State& from) {
   if (!from.unread.empty())
     return {.values = {{.text = unknown("$" + name, from.unread, ""), .is_spread = true}}};
   if (!is_name(name)) return {};
-  // A list of flags that the script fills only under some conditions is not the caller's.
+  // A variable to which the script conditionally assigns flags is assumed unset, not inherited from
+  // the caller.
   if (flag_variables.contains(name) && !caller.required.contains(name)) {
     assumed_unset.insert(name);
     return {};
@@ -273,7 +274,8 @@ void Environment::merge(State other, const std::string& cause) {
   for (const auto& [name, variable] : other.variables)
     if (!state.variables.contains(name))
       state.variables.emplace(name, merged(absent(name, state), variable, cause_of_absence(state)));
-  // A function that only one side defines cannot be called on the other.
+  // Keep a function that only one branch defines, since the other cannot call it. Conflicting
+  // definitions become unknown.
   for (const auto& [name, body] : other.functions)
     if (const auto [entry, is_new] = state.functions.emplace(name, body); entry->second != body)
       entry->second = nullptr;

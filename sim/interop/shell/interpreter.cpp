@@ -109,7 +109,7 @@ void Interpreter::branch(const Action& yes, const Action& no) {
 
 void Interpreter::run_if(const Command& command, std::size_t first) {
   const std::vector<Command>& children = command.children;
-  // Decided conditions take no recursion, however many `elif` there are.
+  // Loop over the conditions with known results, so that a long `elif` chain does not recurse.
   for (; first + 1 < children.size(); first += 2) {
     run(children[first]);
     if (is_known(state().status) && state().status != "0") continue;
@@ -182,7 +182,7 @@ void Interpreter::repeat(Loop& loop, const Action& iteration, std::string_view c
   const std::size_t invocations = result_.invocations.size();
   std::set<std::string> widened;
   for (bool is_changing = state().is_reached; is_changing;) {
-    // The last pass covers all iterations.
+    // Discard the calls found by earlier passes, because the final pass covers all iterations.
     result_.invocations.resize(invocations);
     State after = environment_.snapshot();
     iteration();
@@ -260,7 +260,7 @@ void Interpreter::run_subshell(const Action& action) {
   action();
   land(exited);
   scope_ = std::move(scope);
-  // Only the status, the output and the files remain.
+  // Only the exit status, the output and written files outlive the subshell.
   outer.status = state().status;
   for (auto& [name, variable] : state().variables)
     if (name[0] == '>') outer.variables[name] = std::move(variable);

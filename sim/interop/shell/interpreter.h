@@ -53,7 +53,8 @@ class Interpreter {
 
  private:
   using Action = std::function<void()>;
-  /// Collects the states in which exit, return, break or continue jump to one place.
+  /// The target of an exit, return, break or continue. It holds the merged state of all paths that
+  /// jump there.
   using Landing = std::optional<State>;
   struct Loop {
     Landing broken = {}, continued = {};
@@ -158,13 +159,13 @@ class Interpreter {
   Scope scope_;
   std::string condition_;       ///< the innermost undecided condition around the current command
   std::string last_condition_;  ///< the undecided condition that was met last
-  std::string output_;          ///< the name under which standard output is stored, if it is
+  std::string output_;          ///< the internal variable that captures standard output, if any
   std::string input_;           ///< standard input
   Fields launcher_;     ///< the words of torchrun or mpirun, if that has started the current shell
-  Fields printed_;      ///< the texts with the wanted flag that were printed
+  Fields printed_;      ///< printed text that contains the `wanted_` flag
   Field last_printed_;  ///< the beginning of the latest output
   int serial_ = 0;      ///< makes the names of outputs and shadowed variables unique
-  std::set<std::string> exported_;  ///< the names that `export` has met
+  std::set<std::string> exported_;  ///< the names that were passed to `export`
   int eval_depth_ = 0;
 };
 

@@ -14,7 +14,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Names that are taken for programs even after code that was not read has defined functions.
+/// Commands that are assumed to be ordinary programs, even if an unreadable sourced file may have
+/// defined functions.
 constexpr std::string_view kCommonPrograms =
     "apt* awk basename bash bc cat chmod clear conda cp curl cut date deepspeed df dirname docker "
     "ds_report ds_ssh echo env expr find free git grep head hostname huggingface-cli ibstat "

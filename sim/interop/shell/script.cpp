@@ -70,7 +70,8 @@ void Interpreter::run_main(const std::string& text) {
   scope_.exited = &exited;
   run_text(text, 0);
   if (state().is_reached) result_.exit_line = 0;
-  // What the branches that exit early have not set yet is no assumption about the environment.
+  // Variables that an early exit left unset must not be reported as assumptions about the
+  // environment.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   land(exited);
   environment_.assumed_unset = std::move(assumed_unset);

@@ -22,20 +22,22 @@ namespace stepcast::shell {
 struct Invocation {
   Fields words = {};
   int line = 0;
-  int caller_line = 0;         ///< of the outermost call of a function that leads to it; 0: none
+  int caller_line = 0;         ///< line of the outermost enclosing function call; 0: none
   std::string condition = {};  ///< the marker of an undecided condition that it depends on, if any
-  /// The exported variables with known values, if the call has the wanted flag.
+  /// The exported variables with known values. Recorded only if the call contains
+  /// evaluate_script()'s `wanted` flag.
   std::map<std::string, std::string> environment = {};
   /// The texts of the files after --deepspeed-config and --hostfile, by path, if they are
   /// available.
   std::map<std::string, std::string> config_files = {};
-  std::string folder = {};  ///< the one that `cd` has selected, if the call has the wanted flag
+  std::string folder = {};  ///< the directory set by `cd`; recorded only with the `wanted` flag
 };
 
 struct EvaluatedScript {
   Unknowns unknowns = {};
   std::vector<Invocation> invocations = {};
-  /// The commands in text that the script prints or writes to files, if it has the wanted flag.
+  /// The commands found in text that the script prints or writes to files. Only text that contains
+  /// evaluate_script()'s `wanted` flag is searched.
   std::vector<Invocation> printed = {};
   /// The variables that hold flags at the end, as the words that they expand to.
   std::map<std::string, Fields> flag_variables = {};

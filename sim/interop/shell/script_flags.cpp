@@ -201,7 +201,7 @@ FlagList flags_with_known_values(const CommandFlags& command, const std::string&
   return {file, std::move(flags)};
 }
 
-/// Returns the error of the first of `calls` if all of them are runs of another kind.
+/// If all `calls` are kinds of runs that cannot be imported, returns the error of the first.
 std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
                                          const EvaluatedScript& script, const FlagRules& rules,
                                          const std::string& file) {
@@ -239,7 +239,8 @@ struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
   std::vector<Problem> problems = {};
-  std::vector<Invocation> calls = {};  ///< Without problems, the last is that of the command.
+  /// If there are no problems, the last is the training command.
+  std::vector<Invocation> calls = {};
 };
 
 Problem second_command(const Invocation& first, const Invocation& second,
@@ -293,7 +294,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     if (!has_command)
       std::ranges::copy_if(script.invocations, std::back_inserter(calls),
                            [](const Invocation& call) { return has_word(call, "*.py"); });
-    // The user should not have to supply values only to learn that the run is of another kind.
+    // The user should not have to supply values only to learn that the run cannot be imported
+    // anyway.
     if (const std::optional<Error> other = error_of_other_runs(calls, script, rules, file)) {
       const bool is_unsupported = other->kind() == ErrorKind::kUnsupported;
       if (has_command && is_unsupported) throw Error(*other);

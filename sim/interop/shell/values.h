@@ -30,7 +30,7 @@ std::string_view base_name(std::string_view path);
 struct Field {
   std::string text = {};
   int line = 0;
-  bool is_spread = false;  ///< It has an unquoted unknown piece, so it may be any number of words.
+  bool is_spread = false;  ///< has an unquoted unknown value, so may split into several words
 
   bool operator==(const Field& other) const {
     return text == other.text && is_spread == other.is_spread;
@@ -50,7 +50,7 @@ struct Unknown {
   std::string setting = {};  ///< the variable whose value the user can give to make it known
   /// All possible values, if they are known: those of the branches of an undecided condition.
   std::vector<std::string> alternatives = {};
-  bool has_flags = false;  ///< It was made from text with flags, so it is not just one value.
+  bool has_flags = false;  ///< derived from text with flags, so it may be more than one value
   bool is_nonempty = false;
 };
 
@@ -119,7 +119,7 @@ struct Variable {
   bool operator==(const Variable&) const = default;
 };
 
-/// The status of a command that failed with an unknown number.
+/// The status of a command that failed with an unknown exit code.
 inline constexpr const char* kSomeFailure = "failure";
 
 struct Command;

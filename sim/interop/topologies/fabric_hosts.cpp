@@ -30,7 +30,8 @@ std::vector<std::string> remove_unlinked_hosts(FabricSketch& sketch) {
 std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& complete) {
   std::vector<HostPort> aligned = complete.ports, rest = host.ports;
   for (HostPort& port : aligned) port.speed = 0;
-  // A port goes where its leaf and its name agree, or else its leaf, or else anywhere.
+  // Match ports to positions by leaf and name first, then by leaf alone, and then to any free
+  // position.
   for (int agreements = 2; agreements >= 0; --agreements)
     for (HostPort& position : aligned) {
       const auto port = std::ranges::find_if(rest, [&](const HostPort& own) {
@@ -44,8 +45,8 @@ std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& co
   return aligned;
 }
 
-/// Returns the parts of the fabric to keep: the one with the most ports, and those that have about
-/// as many ports of its hosts. A separate network for storage has fewer.
+/// Returns the connected components to keep: the one with the most ports, and any others in which
+/// its hosts have about as many ports. A separate storage network has fewer.
 std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch) {
   std::vector<double> bandwidths(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -65,7 +66,8 @@ std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch
   return kept;
 }
 
-/// Makes one leaf of the leaves of each `each` consecutive ports, if they are always that many.
+/// Merges the leaf switches of every `each` consecutive host ports, which are the planes of one
+/// NIC. Returns false without merging unless every such set has exactly `each` leaves.
 bool join_planes(std::size_t each, FabricSketch& sketch) {
   DisjointSets joined(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -178,7 +180,7 @@ void keep_connected_hosts(FabricSketch& sketch) {
 }
 
 void equalize_ports(std::size_t usual, FabricSketch& sketch) {
-  std::map<std::size_t, const HostSketch*> complete_on;  // by leaf
+  std::map<std::size_t, const HostSketch*> complete_on;  // for each leaf, a host with all its ports
   for (const HostSketch& host : sketch.hosts)
     for (const HostPort& port : host.ports)
       if (host.ports.size() == usual) complete_on.emplace(port.leaf, &host);
@@ -218,7 +220,7 @@ void name_short_leaves(FabricSketch& sketch) {
 
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch) {
   const std::size_t each = std::max<std::size_t>(sketch.hosts.front().ports.size() / nics, 1);
-  constexpr std::size_t kMaxPlanes = 16;  // the limit of the format
+  constexpr std::size_t kMaxPlanes = 16;  // the limit of topology files
   const bool has_planes =
       sketch.has_speeds && each > 1 && each <= kMaxPlanes && join_planes(each, sketch);
   for (HostSketch& host : sketch.hosts) {

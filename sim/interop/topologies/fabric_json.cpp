@@ -60,7 +60,8 @@ class FabricWriter {
     }
     if (write_faults(json, regular ? regular->faults : std::vector<UplinkFault>{}))
       keys.insert("faults");
-    // Objects of one kind merge.
+    // A fabric is merged with an inherited one of the same kind, so set the unused inherited keys
+    // to null.
     if (inherited && inherited->member("kind") && inherited->member("kind")->as_string() == kind)
       for (const std::string& key : inherited->keys()) {
         if (keys.contains(key)) continue;
@@ -132,7 +133,7 @@ class FabricWriter {
     json.member("nic", nic);
   }
 
-  /// Returns whether an uplink or a NIC is missing or slow.
+  /// Writes the missing and slow uplinks and NICs, and returns whether there are any.
   bool write_faults(JsonWriter& json, const std::vector<UplinkFault>& of_uplinks) const {
     const double usual = usual_port_speed(sketch_);
     bool has_faults = false;
@@ -170,7 +171,7 @@ class FabricWriter {
       for (const HostPort& port : host.ports) hosts_on[port.leaf].insert(&host);
     std::set<std::int64_t> sizes;
     for (const auto& leaf : hosts_on) sizes.insert(std::ssize(leaf.second));
-    std::map<std::size_t, std::int64_t> switches;  // by level
+    std::map<std::size_t, std::int64_t> switches;  // number of switches at each level
     for (const SwitchGroup& group : levels_.groups)
       switches[group.level] += static_cast<std::int64_t>(group.switches);
     switches[0] *= static_cast<std::int64_t>(nodes_.planes);
@@ -189,7 +190,7 @@ class FabricWriter {
   const WiredNodes& nodes_;
   FabricSketch& sketch_;
   const SwitchLevels& levels_;
-  std::size_t rails_ = 1;  ///< the leaves that each leaf of the sketch stands for
+  std::size_t rails_ = 1;  ///< physical leaf switches per leaf of the sketch
 };
 
 }  // namespace

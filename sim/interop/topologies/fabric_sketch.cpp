@@ -6,7 +6,7 @@
 namespace stepcast {
 
 std::string_view fabric_format_of(std::string_view text) {
-  // A script that writes such a file quotes its lines.
+  // Ignore shell scripts, which may contain lines of a topology file that they generate.
   if (text.starts_with("#!")) return "";
   for (const std::string& line : split_at(text, "\r\n")) {
     const std::vector<std::string> words = split_at(lower_case(line), " \t");

@@ -1,5 +1,6 @@
-// What a file says of the network between nodes. A reader makes a sketch of the file, and
-// fabric_text() makes a topology of the sketch and of a cluster that has the same nodes.
+// A "sketch" holds the hosts, switches and cables of an inter-node network as an imported file
+// lists them. A reader parses the file into a sketch, and fabric_text() combines it with an
+// existing cluster's node description into a topology.
 #pragma once
 
 #include <cstddef>
@@ -38,8 +39,8 @@ struct CableSketch {
 
 struct SwitchSketch {
   std::string name;
-  std::string description = {};  ///< the switch's own, which may name its model
-  std::int64_t ports = 0;        ///< for cables; 0 if the file does not state them
+  std::string description = {};  ///< as reported by the switch; may name its model
+  std::int64_t ports = 0;        ///< number of external ports; 0 if the file does not state it
 };
 
 /// A speed that a file has and that the reader cannot interpret.
@@ -50,17 +51,17 @@ struct UnknownSpeed {
 
 struct FabricSketch {
   std::string file;
-  std::string kind;  ///< "Slurm's topology.conf"
+  std::string kind;  ///< the file type for messages, such as "Slurm's topology.conf"
   std::vector<SwitchSketch> switches;
   std::vector<CableSketch> cables;  ///< between switches, each once
   std::vector<HostSketch> hosts;
   /// The adapters whose description identifies no host, in the order of their switches and ports.
   /// Each has the name that it shares with others, such as "localhost".
   std::vector<HostSketch> unnamed_adapters;
-  /// A link whose `unknown_speed` is i > 0 has element i - 1. Its `speed` is then a multiple of
-  /// that of a port, until the speed of a port is assumed.
+  /// The link speeds that could not be parsed. A link with `unknown_speed` = i > 0 refers to
+  /// element i - 1. Its `speed` is relative to one port's speed until a port speed is assumed.
   std::vector<UnknownSpeed> unknown_speeds;
-  /// Speeds are in bytes per second and direction. If this is false, they are multiples of the
+  /// If true, speeds are in bytes per second per direction. If false, they are multiples of the
   /// bandwidth of one node instead, and a host has one port for each of its leaves.
   bool has_speeds = true;
   bool has_blocks = false;  ///< The leaves are Slurm's blocks, which may be NVLink domains.
@@ -78,13 +79,13 @@ FabricSketch read_slurm_topology(const std::string& text, const std::string& fil
 /// or one beyond the limits.
 FabricSketch read_ibnetdiscover(const std::string& text, const std::string& file);
 
-/// What the user adds to a sketch.
+/// The user's options for importing a network.
 struct FabricOptions {
-  std::string name;              ///< of the topology
+  std::string name;              ///< name of the resulting topology
   std::string like;              ///< the name or the absolute path of a cluster with the same nodes
   bool is_like_assumed = false;  ///< The user has not named that cluster.
   std::string hosts;             ///< a hostlist, in which * matches any text; empty: all hosts
-  double oversubscription = 0;   ///< of the leaves, for a sketch without speeds; 0: not given
+  double oversubscription = 0;   ///< leaf oversubscription if the file has no speeds; 0: not given
   std::string nic_bandwidth, host_power, device_profile, network_profile;  ///< empty: not given
 };
 

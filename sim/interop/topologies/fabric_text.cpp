@@ -1,4 +1,5 @@
-// Makes a topology of the sketch of a fabric, and of a cluster that has the same nodes.
+// Builds a topology file from an imported network (FabricSketch) and the node description of an
+// existing cluster.
 #include <algorithm>
 #include <functional>
 #include <map>
@@ -32,7 +33,8 @@ std::pair<double, std::size_t> usual_speed_of(bool is_known, const FabricSketch&
   return {most_common(counts), ports};
 }
 
-/// A host on several leaves counts in equal parts.
+/// Returns the largest number of hosts on one leaf. A host on several leaves is divided among them
+/// by its ports.
 double nodes_of_fullest_leaf(const FabricSketch& sketch) {
   std::vector<double> nodes(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -137,8 +139,8 @@ class FabricDescriber {
     if (options_.hosts.empty()) warn_of_host_names(sketch_);
   }
 
-  /// Without speeds, the uplinks are assumed to carry the nodes of the fullest leaf, which a login
-  /// node that is left out must not count among.
+  /// Keeps the hosts that --hosts selects. If the file has no speeds, uplinks were sized for the
+  /// most populated leaf, so rescale them to exclude removed hosts such as login nodes.
   void keep_hosts_of_option() {
     const double before = nodes_of_fullest_leaf(sketch_);
     keep_named_hosts(options_.hosts, sketch_);
@@ -147,8 +149,8 @@ class FabricDescriber {
     for (CableSketch& cable : sketch_.cables) cable.speed *= share;
   }
 
-  /// The links of unknown speed have `assumed` so far. If most ports of the selected hosts have a
-  /// known speed, that is the better assumption.
+  /// Finalizes the links of unknown speed, which provisionally have the speed `assumed`. If most
+  /// ports of the selected hosts have a known speed, that is used instead.
   void settle_unknown_speeds(double assumed) {
     std::set<std::size_t> kinds;
     std::int64_t links = 0;
@@ -196,7 +198,8 @@ class FabricDescriber {
                      {{"nics", std::to_string(nics)}, {"topology", base_.name}}));
   }
 
-  /// Returns the NICs that a leaf has ports for, if the leaves of the file may be units of rails.
+  /// Returns the number of NICs that fit on one leaf switch, if a leaf in the file may represent
+  /// one switch per rail.
   std::size_t max_nics_of_rail_leaf(std::size_t nics, BytesPerSec nic) const {
     if (sketch_.has_speeds || base_.fabric.kind != FabricKind::kRailOptimized ||
         base_.node.nics < 2)
@@ -236,7 +239,8 @@ class FabricDescriber {
                          static_cast<std::int64_t>(nics), port);
   }
 
-  /// The nodes come after the fabric, which orders them. A host has `nics` NICs.
+  /// Writes the fabric and then the nodes, whose order the fabric determines. Each host has `nics`
+  /// NICs.
   std::string write_network(const WiredNodes& nodes, std::int64_t nics, double port) {
     json_.key("fabric");
     std::string network;
@@ -294,7 +298,7 @@ class FabricDescriber {
     }
     json_.end_object();
     if (nics != base_.node.nics || nic != base_.node.nic_bandwidth) return;
-    // Restating the node would otherwise drop its price.
+    // Copy the inherited prices, which redefining the node would otherwise drop.
     for (const char* const key :
          {"server", "server_purchase_price", "node_purchase_price", "node_purchase_source"})
       if (const auto value = written_.member(key))
@@ -311,7 +315,7 @@ class FabricDescriber {
                       " is an NVLink domain of several hosts, which only the blocks of Slurm show; "
                       "import those, without --oversubscription and --nic-bandwidth, or the output "
                       "of ibnetdiscover");
-    std::map<std::size_t, std::int64_t> hosts;  // by block
+    std::map<std::size_t, std::int64_t> hosts;  // number of hosts in each block
     for (const HostSketch& host : sketch_.hosts) ++hosts[host.ports.front().leaf];
     std::vector<std::pair<std::string, std::int64_t>> blocks;
     for (const auto& [block, count] : hosts)

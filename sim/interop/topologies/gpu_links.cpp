@@ -10,7 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Warns of the GPUs with fewer links than others. `effect` says how those with some are modeled.
+/// Warns of the GPUs with fewer links than others. `effect` says how GPUs that still have some
+/// links are modeled.
 void warn_of_missing_links(const std::vector<std::int64_t>& links, const std::string& effect,
                            NodeSketch& sketch) {
   const std::string link = sketch.amd_target.empty() ? "NVLink" : "xGMI link";
@@ -89,7 +90,7 @@ void join_by_switches(const std::vector<std::int64_t>& links, NodeSketch& sketch
     sketch.switch_nvlinks = fewest;
     return;
   }
-  // In more GPUs than links, each GPU is joined to the next ones only.
+  // If a GPU has more peers than links, connect it only to its nearest neighbors.
   const std::int64_t peers = std::max<std::int64_t>(std::ssize(joined) - 1, 1);
   const auto reach = static_cast<std::size_t>(peers <= fewest ? peers : fewest / 2);
   for (std::size_t a = 0; a < joined.size(); ++a)

@@ -18,9 +18,9 @@ namespace stepcast {
 namespace {
 
 struct HostKind {
-  int likeness = 0;  ///< to the expected host, from 0 to 3
+  int likeness = 0;  ///< similarity to the expected host, from 0 to 3
   std::size_t ports = 0;
-  double speed = 0;  ///< of the ports that have most of its bandwidth
+  double speed = 0;  ///< speed of the ports that provide most of the host's bandwidth
   auto operator<=>(const HostKind&) const = default;
 };
 
@@ -60,8 +60,9 @@ HostKind usual_host_kind(const std::vector<HostKind>& kinds) {
   return most_common(ports);
 }
 
-/// A single slow link is a fault, but a host with only links of another speed is of another
-/// generation, and one with twice the links of another kind.
+/// Returns whether `host` is of the `usual` type apart from faulty links. A single slow link is a
+/// fault. A host whose links all have another speed, or that has twice as many links, is a
+/// different type.
 bool differs_by_faults(const HostSketch& host, const HostKind& usual) {
   if (host.ports.size() >= 2 * usual.ports) return false;
   if (usual.ports == 1) return host.ports.front().speed <= usual.speed;
@@ -76,8 +77,9 @@ std::string links_text(std::size_t ports, double speed, const FabricSketch& sket
 /// The names of hosts, by their number of ports and their speed.
 using HostsByLinks = std::map<std::pair<std::size_t, double>, std::vector<std::string>>;
 
-/// If no host resembles the expected one, the most common kind may be CPU nodes, and a smaller
-/// number of better connected hosts may have the GPUs or the disks.
+/// Throws if it is ambiguous which hosts have the GPUs. When no host resembles the expected one,
+/// the most common type may be CPU nodes, and a smaller, better connected group may be either GPU
+/// or storage nodes.
 void require_clear_choice(const HostsByLinks& others, const HostKind& usual,
                           const ExpectedHost& expected, const FabricSketch& sketch) {
   const double of_usual = static_cast<double>(usual.ports) * usual.speed;
@@ -117,10 +119,10 @@ std::size_t usable_ports(std::size_t ports, const ExpectedHost& expected) {
   return ports;
 }
 
-/// What the ports in one position of all hosts have in common.
+/// Aggregate properties of the i-th port of all hosts.
 struct PortPosition {
   double speed = 0;
-  std::size_t neighbors = 0;  ///< summed over the hosts: the ports of the host on the same leaf
+  std::size_t neighbors = 0;  ///< ports of the same host on this port's leaf, summed over hosts
 };
 
 std::vector<PortPosition> port_positions(const FabricSketch& sketch) {
@@ -157,7 +159,7 @@ std::size_t keep_gpu_hosts(const ExpectedHost& expected, bool are_selected, Fabr
     HostSketch& host = sketch.hosts[i];
     const bool is_faulty =
         stems.contains(std::string(host_name_stem(host.name))) && differs_by_faults(host, usual) &&
-        // Many hosts with half of the links are another kind.
+        // If many hosts have only half the links, they are a different type, not faulty.
         (2 * kinds[i].ports > usual.ports || 4 * (counts[kinds[i]] - 1) <= counts[usual]);
     if (kinds[i] == usual ||
         (2 * kinds[i].ports >= usual.ports && (is_faulty || are_selected || !sketch.has_speeds)))
@@ -181,7 +183,7 @@ void keep_gpu_ports(const ExpectedHost& expected, FabricSketch& sketch) {
   const std::size_t count =
       usable_ports(positions.size() == expected.nics ? expected.nics : counts[speed], expected);
   if (count == positions.size()) return;
-  // The ports for the GPUs are the most that are cabled alike, as on one rail each.
+  // Assume that the GPUs use the largest set of identically cabled ports, such as one per rail.
   std::map<std::size_t, std::size_t> alike;
   for (const PortPosition& position : positions) ++alike[position.neighbors];
   std::vector<std::size_t> order(positions.size());

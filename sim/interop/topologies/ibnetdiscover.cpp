@@ -1,5 +1,5 @@
-// Makes a sketch of the output of ibnetdiscover: chips become switches, lanes become cables, and
-// adapters become hosts.
+// Converts the output of ibnetdiscover into a FabricSketch, by grouping chips into switches, lanes
+// into cables and adapters into hosts.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -85,7 +85,8 @@ class IbReader {
   }
 
   /// An XDR switch has a chip for each plane, and each of its ports has a lane on every chip.
-  /// Returns what the chips of such a switch share, and the ID of any other switch.
+  /// Returns a key that is equal for all chips of such a switch, or the device ID for any other
+  /// switch.
   std::string box_of(std::size_t index) {
     const IbDevice& device = dump_.devices[index];
     if (device.description.find(":Q3400") != std::string::npos) has_planes_[index] = true;
@@ -122,7 +123,8 @@ class IbReader {
                        {{"names", abridged_names(unrecorded)}}));
   }
 
-  /// Returns what the planes of one adapter share. With --ports, each has its own ID.
+  /// Returns a key that is equal for all planes of one adapter. In the output of --ports, each
+  /// plane has its own ID.
   std::string adapter_of(std::size_t index) const {
     const IbDevice& device = dump_.devices[index];
     const AdapterName name = split_adapter_name(device.description);
@@ -188,7 +190,7 @@ class IbReader {
       if (name.identifies_host) named[name.host].push_back(plug.port);
     }
     std::erase_if(named, [](const auto& host) { return is_shared_host_name(host.second); });
-    std::map<std::size_t, std::size_t> unnamed;  // by device
+    std::map<std::size_t, std::size_t> unnamed;  // indices of the unnamed adapters, keyed by device
     for (std::size_t i = 0; i < plugs_.size(); ++i) {
       if (names[i].identifies_host && named.contains(names[i].host)) continue;
       const auto [known, is_new] = unnamed.emplace(plugs_[i].adapter, unnamed.size());
@@ -212,8 +214,8 @@ class IbReader {
 
   IbDump dump_;
   FabricSketch sketch_;
-  std::vector<std::size_t> indices_;  ///< into `sketch_.switches`, by device
-  std::vector<bool> has_planes_;      ///< by device
+  std::vector<std::size_t> indices_;  ///< each device's index in `sketch_.switches`
+  std::vector<bool> has_planes_;      ///< whether each device has several planes
   std::set<std::string> systems_;     ///< the system image GUIDs of the switches
   std::vector<Plug> plugs_;
 };

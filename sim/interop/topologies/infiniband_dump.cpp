@@ -176,11 +176,11 @@ class IbParser {
 
   const std::string& file_;
   IbDump dump_;
-  std::unordered_map<std::string, std::size_t> indices_;  ///< of the devices, by ID
-  std::unordered_map<std::uint64_t, std::size_t> links_;  ///< their indices, by both ends
-  std::map<std::string, std::size_t> unknown_;            ///< the numbers of unknown speeds
-  std::string system_;                                    ///< of the next record
-  std::optional<std::size_t> current_;                    ///< the device whose record is being read
+  std::unordered_map<std::string, std::size_t> indices_;  ///< device indices, keyed by ID
+  std::unordered_map<std::uint64_t, std::size_t> links_;  ///< link indices, keyed by both ends
+  std::map<std::string, std::size_t> unknown_;  ///< IbLink::unknown_speed for each unparsed speed
+  std::string system_;                          ///< system image GUID of the next record
+  std::optional<std::size_t> current_;          ///< the device whose record is being read
   int line_ = 0;
 };
 

@@ -11,7 +11,7 @@ namespace stepcast {
 namespace {
 
 void drop_virtual_functions(std::vector<NcclNet>& nets, std::vector<Note>& notes) {
-  std::set<std::string> cards;  // that show a port of their own
+  std::set<std::string> cards;  // cards for which a physical function is listed
   for (const NcclNet& net : nets)
     if (net.pci && !is_virtual_function(net.pci)) cards.insert(net.card);
   std::erase_if(nets, [&](const NcclNet& net) {
@@ -33,7 +33,8 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& 
   drop_virtual_functions(nets, notes);
   BytesPerSec fastest;
   for (const NcclNet& net : nets) fastest = std::max(fastest, net.port);
-  // A slower NIC that completes one for each GPU, or for each pair, is hardly meant for storage.
+  // If the fast NICs do not divide evenly among the GPUs, a slower NIC is probably a degraded GPU
+  // NIC rather than a storage NIC, so it deserves a warning.
   const std::int64_t fast = std::ranges::count(nets, fastest, &NcclNet::port);
   const bool lacks_nics = fast > 0 && sketch.gpus % fast != 0 && fast % sketch.gpus != 0;
   std::erase_if(nets, [&](const NcclNet& net) {

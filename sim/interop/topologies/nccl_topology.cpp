@@ -1,6 +1,6 @@
-// NCCL's XML of a node -> NodeSketch. Elements are system > cpu > pci > ... > gpu | nic > net, with
-// nvlink, or in RCCL xgmi, below gpu; c2c, pcilink and whatever newer versions add say nothing that
-// a topology needs.
+// Parses NCCL's topology XML into a NodeSketch. Elements nest as system > cpu > pci > ... > gpu |
+// nic > net, with nvlink (xgmi in RCCL) below gpu. c2c, pcilink and newer elements are ignored,
+// since a topology does not need them.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -19,10 +19,10 @@ namespace {
 
 struct Gpu {
   pugi::xml_node element;
-  std::size_t host = 0;  ///< in order of appearance
-  std::int64_t dev = 0;  ///< of its host, later of the node
+  std::size_t host = 0;  ///< host index, in order of appearance
+  std::int64_t dev = 0;  ///< GPU index within its host; later renumbered within the node
   std::string bus;
-  std::string root;  ///< bus of the outermost PCIe switch above it; its own without one
+  std::string root;  ///< bus ID of the outermost PCIe switch above the GPU, or else its own
   pugi::xml_node cpu;
 };
 
@@ -35,7 +35,7 @@ bool has_prefix(const std::string& pci_class, std::string_view prefix) {
 
 bool is(pugi::xml_node element, std::string_view name) { return element.name() == name; }
 
-/// The nearest element of this name above another.
+/// Returns the nearest ancestor of `element` with the given name.
 pugi::xml_node above(pugi::xml_node element, std::string_view name) {
   for (element = element.parent(); element && !is(element, name);) element = element.parent();
   return element;
@@ -80,7 +80,7 @@ class NcclReader {
                   problems_);
   }
 
-  /// GPUs and NICs in file order. Depth is bounded by the reader of the document.
+  /// Collects the GPUs and NICs in file order. The XML reader limits the recursion depth.
   void collect(pugi::xml_node element) {
     for (const pugi::xml_node child : element.children()) {
       if (is(child, "gpu")) add_gpu(child);
@@ -114,8 +114,8 @@ class NcclReader {
   }
 
   /// Speeds are in Mb/s; NCCL writes 0 or -1 when it does not know. NICs without a number, and
-  /// those that are parts of a merged one (net="0"), are not used. One that is no PCI device stands
-  /// below every CPU.
+  /// those that are parts of a merged one (net="0"), are not used. A NIC that is not a PCI device
+  /// is repeated under every CPU.
   void add_nic(pugi::xml_node element) {
     if (!element.attribute("dev") || std::string_view(element.attribute("net").value()) == "0")
       return;
@@ -166,7 +166,7 @@ class NcclReader {
     std::ranges::stable_sort(gpus_, {},
                              [](const Gpu& gpu) { return std::pair(gpu.host, gpu.dev); });
     std::set<std::pair<std::size_t, std::string>> buses;
-    std::int64_t next = 0;  // of the host
+    std::int64_t next = 0;  // the next expected GPU index on the current host
     for (std::size_t i = 0; i < gpus_.size(); ++i) {
       if (i > 0 && gpus_[i].host != gpus_[i - 1].host) next = 0;
       if (gpus_[i].dev != next)
@@ -214,7 +214,7 @@ class NcclReader {
                     problems_);
   }
 
-  /// The GPU at a bus of a host, by its number.
+  /// Returns the index of the GPU with the given bus ID on `host`, if there is one.
   std::optional<std::int64_t> gpu_at(std::size_t host, const std::string& bus) const {
     const auto gpu = std::ranges::find_if(
         gpus_, [&](const Gpu& other) { return other.host == host && other.bus == bus; });
@@ -322,7 +322,7 @@ class NcclReader {
       sketch_.notes.push_back(note);
   }
 
-  /// GPUs under one outermost PCIe switch share it.
+  /// Groups the GPUs by their outermost PCIe switch and by their CPU socket.
   void read_pcie() {
     std::vector<std::size_t> switches, sockets;  // Each is identified by its first GPU.
     for (const Gpu& gpu : gpus_) {
@@ -336,8 +336,8 @@ class NcclReader {
     read_slots();
   }
 
-  /// Slots run at the rate of the narrowest. An idle GPU lowers the speed of its link, not the
-  /// width, so the fastest one tells the speed of all.
+  /// Sets the PCIe bandwidth to that of the narrowest GPU slot. An idle GPU lowers its link's speed
+  /// but not its width, so the highest reported speed is used for all slots.
   void read_slots() {
     constexpr double kSlowestOfVolta = 8;  // GT/s; every GPU since Volta has Gen3 at least
     std::vector<PcieSlot> slots;
@@ -345,7 +345,7 @@ class NcclReader {
     const double fastest = std::ranges::max(slots, {}, &PcieSlot::giga_transfers).giga_transfers;
     const bool all_idle =
         fastest > 0 && fastest < kSlowestOfVolta && sketch_.compute_capability >= 70;
-    if (all_idle) return;  // the rate is asked for
+    if (all_idle) return;  // the true bandwidth is unknown, so leave it unset
     for (std::size_t i = 0; i < slots.size(); ++i) {
       if (slots[i].giga_transfers > 0 && slots[i].giga_transfers < fastest)
         add_note(assumption_note("idle_pcie_speed",
@@ -373,8 +373,8 @@ class NcclReader {
   NodeSketch sketch_;
   std::vector<Gpu> gpus_;
   std::vector<NcclNet> nets_;
-  std::vector<std::string> hosts_;       ///< their hashes, in order of appearance
-  std::set<std::string> names_of_nics_;  ///< with the host
+  std::vector<std::string> hosts_;       ///< host hashes, in order of appearance
+  std::set<std::string> names_of_nics_;  ///< each name is qualified with its host
 };
 
 }  // namespace

@@ -57,7 +57,7 @@ void join_into_domains(std::size_t size, FabricSketch& sketch) {
     by_name.emplace_back(without_last_counter(host.name.substr(0, host.name.find_first_of(".#"))));
     by_leaf.push_back(sketch.switches[host.ports.front().leaf].name);
   }
-  // Hosts with unusual names would otherwise be a further domain.
+  // Prefer the grouping with fewer domains, or hosts with unusual names would form an extra one.
   const std::size_t named = count_domains(by_name, size), wired = count_domains(by_leaf, size);
   const bool uses_leaves = wired > 0 && (named == 0 || wired < named);
   const bool uses_names = named > 0 && !uses_leaves;
@@ -83,7 +83,8 @@ void join_into_domains(std::size_t size, FabricSketch& sketch) {
 
 void write_domain_nodes(JsonWriter& json, const std::vector<std::int64_t>& hosts, TrayNics nics,
                         const Node& node, const JsonValue& written) {
-  std::vector<std::pair<std::int64_t, std::int64_t>> runs;  // hosts, and domains with that many
+  // Run-length encoding: (hosts per domain, number of such domains).
+  std::vector<std::pair<std::int64_t, std::int64_t>> runs;
   for (const std::int64_t count : hosts) {
     if (runs.empty() || runs.back().first != count) runs.emplace_back(count, 0);
     ++runs.back().second;

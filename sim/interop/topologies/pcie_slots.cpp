@@ -44,7 +44,8 @@ BytesPerSec socket_link(pugi::xml_node cpu) {
   if (arch == "arm64") return BytesPerSec(6e9);
   if (vendor == "AuthenticAMD") return BytesPerSec(16e9);
   if (vendor != "GenuineIntel" || family != 6) return BytesPerSec(6e9);
-  // Emerald Rapids and later, of which some have lower numbers; Sapphire Rapids; Skylake.
+  // The three cases are Emerald Rapids and later (some with lower model numbers), Sapphire Rapids,
+  // and Skylake.
   if (model >= 0xCF || (model >= 0xAD && model <= 0xAF)) return BytesPerSec(40e9);
   if (model >= 0x8F) return BytesPerSec(22e9);
   return BytesPerSec(model >= 0x55 ? 10e9 : 6e9);

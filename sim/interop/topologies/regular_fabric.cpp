@@ -71,7 +71,8 @@ class RegularityTest {
           "a node's NICs are renumbered so that consecutive ones are on different rails"));
       return fabric;
     }
-    // Where nodes span leaves, a leaf cannot be sized in whole nodes.
+    // Retry in plain leaf order. If nodes span leaves, node counts do not show which leaf is partly
+    // filled.
     hosts_ = by_leaf;
     return in_this_order();
   }
@@ -82,7 +83,8 @@ class RegularityTest {
     return static_cast<std::size_t>(std::ranges::count(groups_, level, &SwitchGroup::level));
   }
 
-  /// Only the last leaf and the last pod of a regular fabric may have fewer nodes.
+  /// Sorts the nodes by leaf. `puts_short_last` moves partly filled leaves and pods to the end, the
+  /// only position where a regular fabric allows them.
   void order_nodes(bool puts_short_last) {
     std::map<std::size_t, std::int64_t> sizes;
     if (puts_short_last)
@@ -110,7 +112,8 @@ class RegularityTest {
   /// Returns the layout with `rails` rails, if it puts every NIC on its leaf.
   std::optional<LeafLayout> layout_with(std::size_t rails) const {
     LeafLayout layout{.rails = rails};
-    // The first leaf ends where another begins on its rail. A short node leaves its ports empty.
+    // Measure the first leaf by following its rail until the leaf changes. A node with fewer NICs
+    // still occupies all its ports.
     const std::size_t per_rail = nics_ / rails, first = group_of(hosts_.front().ports.front());
     for (std::size_t& i = layout.nics_per_leaf; i < hosts_.size() * per_rail; ++i) {
       const std::vector<HostPort>& ports = hosts_[i / per_rail].ports;
@@ -132,7 +135,8 @@ class RegularityTest {
         group = group_of(port);
       }
     }
-    // Every group of level 0 has a NIC, so each is now exactly one of as many leaves.
+    // Every level-0 group has a NIC and the counts match, so groups and leaves now correspond one
+    // to one.
     return layout;
   }
 
@@ -168,7 +172,7 @@ class RegularityTest {
     return groups_at(1) == layout.rails;
   }
 
-  /// Returns the bandwidth above a healthy leaf, or 0 if the leaves differ by more than faults.
+  /// Returns the uplink bandwidth of a healthy leaf, or 0 if the leaves differ by more than faults.
   double add_uplinks(const LeafLayout& layout, RegularFabric& fabric) const {
     double most = 0;
     for (const std::size_t group : layout.groups) most = std::max(most, uplinks_[group]);
@@ -194,7 +198,7 @@ class RegularityTest {
     return most;
   }
 
-  /// Adds the physical spines of a pod, if all pods have as many.
+  /// Records the number of physical spines per pod, if it is the same in all pods.
   void add_spines(RegularFabric& fabric) const {
     std::set<std::size_t> counts;
     for (const SwitchGroup& group : groups_)
@@ -239,8 +243,8 @@ class RegularityTest {
   const WiredNodes& nodes_;
   std::vector<HostSketch>& hosts_;
   const std::vector<SwitchGroup>& groups_;
-  std::size_t nics_;                  ///< of the largest node
-  std::vector<std::size_t> parents_;  ///< by group
+  std::size_t nics_;                  ///< number of NICs in the largest node
+  std::vector<std::size_t> parents_;  ///< the parent of each switch group
   std::vector<double> uplinks_;       ///< the bandwidth to the parent, by group
   bool is_tree_ = true;               ///< No link joins two groups of one level.
 };

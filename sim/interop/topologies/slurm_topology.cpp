@@ -1,5 +1,6 @@
 // Reads Slurm's topology.conf [topology.conf(5)]. It has the tree of switches but no bandwidths, so
-// every switch is given as much bandwidth upwards as the fullest one of its level has below it.
+// each switch's uplink bandwidth is set to the largest downlink bandwidth of any switch at its
+// level.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -18,7 +19,7 @@ namespace {
 struct SlurmSwitch {
   int line = 0;
   std::vector<std::string> nodes = {}, child_names = {};
-  double link_speed = 0;  ///< of the links below it, in any unit; 0: not given
+  double link_speed = 0;  ///< speed of the downlinks, in any unit; 0: not given
   std::vector<std::size_t> children = {};
   std::size_t parents = 0;
   int height = -1;  ///< 0 for a leaf; -1: not yet known
@@ -225,7 +226,7 @@ class SlurmReader {
     for (const HostSketch& host : sketch_.hosts)
       for (const HostPort& port : host.ports)
         below[port.leaf] += 1 / static_cast<double>(host.ports.size());
-    std::map<int, double> fullest;  // by height
+    std::map<int, double> fullest;  // largest downlink bandwidth at each height
     for (const auto& level : fastest_)
       for (std::size_t i = 0; i < switches_.size(); ++i) {
         const SlurmSwitch& entry = switches_[i];
@@ -243,7 +244,7 @@ class SlurmReader {
   }
 
   FabricSketch sketch_;
-  std::vector<SlurmSwitch> switches_;  ///< as `sketch_.switches`
+  std::vector<SlurmSwitch> switches_;  ///< parallel to `sketch_.switches`
   std::map<std::string, std::size_t> indices_;
   std::map<int, double> fastest_;  ///< the highest LinkSpeed at each height
   std::size_t listed_names_ = 0;

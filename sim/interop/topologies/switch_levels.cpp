@@ -47,7 +47,7 @@ class LevelFinder {
     }
     for (SwitchGroup& group : result.groups)
       if (group.switches > 1) group.name += " and " + std::to_string(group.switches - 1) + " more";
-    std::map<std::size_t, std::map<double, std::size_t>> cables;  // by level and speed
+    std::map<std::size_t, std::map<double, std::size_t>> cables;  // cable counts by level and speed
     for (const CableSketch& cable : sketch_.cables) {
       const std::size_t a = result.group_of[cable.a], b = result.group_of[cable.b];
       if (a == b || !is_used(cable)) continue;
@@ -82,7 +82,8 @@ class LevelFinder {
     std::map<std::size_t, bool> has_one_neighbor;
     for (const std::size_t index : order_)
       for (const auto& link : uplinks_of(index)) {
-        // A leaf of other hosts under the spines of one pod is no core switch.
+        // A switch linked only to the spines of one pod is a leaf of unselected hosts, not a core
+        // switch.
         const auto [known, is_new] = has_one_neighbor.emplace(link.first, false);
         if (is_new && levels_[index] > 0) known->second = is_linked_only_to(link.first, index);
         if (!known->second)
@@ -114,9 +115,10 @@ class LevelFinder {
     }
   }
 
-  /// Compares each switch with the others below the same group.
+  /// Warns about switches with fewer uplinks than their peers under the same parent group.
   void warn_of_missing_cables() {
-    std::map<std::size_t, std::map<std::size_t, std::size_t>> totals;  // by group above and switch
+    // Uplink counts, keyed by parent group and then by switch.
+    std::map<std::size_t, std::map<std::size_t, std::size_t>> totals;
     for (const std::size_t index : order_)
       for (const auto& [above, count] : uplinks_of(index))
         totals[sets_.find(above)][index] += count;
@@ -173,8 +175,9 @@ class LevelFinder {
 
   FabricSketch& sketch_;
   double port_speed_;
-  std::vector<std::size_t> levels_;                            ///< by switch
-  std::vector<std::map<std::size_t, std::size_t>> neighbors_;  ///< with the number of cables
+  std::vector<std::size_t> levels_;  ///< the level of each switch
+  /// For each switch, the number of cables to each neighbor.
+  std::vector<std::map<std::size_t, std::size_t>> neighbors_;
   std::vector<std::size_t> order_;  ///< the switches in use, level by level
   DisjointSets sets_;
 };

@@ -23,11 +23,11 @@ struct SwitchModel {
 };
 
 struct SwitchLoad {
-  double slowest = 0, fastest = 0;  ///< of its cables
+  double slowest = 0, fastest = 0;  ///< speeds of the switch's slowest and fastest cables
 };
 
-/// Returns the part that a switch names, or else one with its ports. A switch with split ports
-/// reports their number at the lower speed.
+/// Returns the catalog part named in a switch's description, or else one with the same port count.
+/// A switch with split ports reports their number at the lower speed.
 const NetworkPart* matching_switch(const SwitchSketch& own, SwitchLoad load,
                                    const std::vector<const NetworkPart*>& parts) {
   const std::string description = lower_case(own.description);

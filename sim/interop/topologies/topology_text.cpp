@@ -1,4 +1,4 @@
-// A sketch of a node and what the user adds -> topologies/*.json.
+// Writes a topology file from an imported node (NodeSketch) and the user's options.
 #include <algorithm>
 #include <array>
 
@@ -25,14 +25,14 @@ constexpr AmdTarget kAmdTargets[] = {{"gfx906", "gcn5", BytesPerSec(46e9)},
                                      {"gfx940 gfx941 gfx942", "cdna3", BytesPerSec(64e9)},
                                      {"gfx950", "cdna4", BytesPerSec(76.5e9)}};
 
-/// What the topology says of its node, once all gaps are filled.
+/// The node's fields in the topology file, after all missing values have been filled in.
 struct NodeText {
   std::string_view intra;
   BytesPerSec intra_bandwidth;
   std::vector<MeshLink> mesh;
   std::int64_t gpus_per_pcie_switch = 0;
   std::int64_t sockets = 1;
-  BytesPerSec socket_bandwidth, nvlink_bandwidth;  ///< of a PCIe node
+  BytesPerSec socket_bandwidth, nvlink_bandwidth;  ///< used only for a PCIe node
   std::int64_t nics = 0;
   BytesPerSec nic_bandwidth;
   Watts host_power;
@@ -61,7 +61,8 @@ class Describer {
   }
 
  private:
-  /// With several nodes, the kind of network decides the profile, so the user has to name it.
+  /// Fills in defaults for omitted options. With several nodes, the network type selects the
+  /// network profile, so the user has to specify it.
   void assume_missing_options() {
     if (options_.num_nodes == 0) {
       options_.num_nodes = 1;
@@ -97,7 +98,8 @@ class Describer {
     if (value.empty()) missing(option, hint);
   }
 
-  /// The option, else what the file said, else a problem.
+  /// Returns the option's value if it was given, or else the file's. Records a problem if both are
+  /// missing.
   template <typename Q>
   Q quantity(const std::string& option_text, const std::string& option, Q from_file,
              const std::string& hint) {
@@ -153,7 +155,8 @@ class Describer {
     return std::ssize(sketch_.nics) < sketch_.gpus && 2 * std::ssize(sketch_.nics) > sketch_.gpus;
   }
 
-  /// Every NIC serves as many GPUs, or every GPU has as many NICs and they count as one.
+  /// Assigns NICs to GPUs. Either each NIC serves the same number of GPUs, or each GPU has the same
+  /// number of NICs, which are merged into one.
   void share_nics() {
     node_.nics = static_cast<std::int64_t>(sketch_.nics.size());
     if (sketch_.gpus % node_.nics == 0) return;
@@ -245,8 +248,9 @@ class Describer {
                                  "the bandwidth of one NVLink");
   }
 
-  /// Every pair shows the same number. In a mesh, a GPU has that many links to each of the others;
-  /// where it has not so many, they all lead to NVSwitches.
+  /// Distinguishes a direct mesh from NVSwitches when all GPU pairs report the same link count. A
+  /// mesh needs that many links to every peer, so a GPU with fewer links in total must use
+  /// NVSwitches.
   void tell_switch_from_mesh() {
     const std::int64_t each = sketch_.nvlinks.front().count;
     const bool mesh = each * (sketch_.gpus - 1) <= device_->capabilities().nvlinks;
@@ -277,7 +281,8 @@ class Describer {
           warning_note("no_xgmi_links", "no GPU has an xGMI link, so all traffic crosses PCIe"));
     if (options_.pcie_bandwidth.empty() && sketch_.pcie_bandwidth == BytesPerSec{} &&
         options_.usual) {
-      // A generation has the bandwidth of its fastest GPU, but hosts have Gen5 at most.
+      // The GPU generation lists the PCIe bandwidth of its fastest model, so cap it at Gen5, the
+      // most that hosts offer.
       constexpr BytesPerSec kGen5{64e9};
       sketch_.pcie_bandwidth = std::min(device_->capabilities().pcie_bandwidth, kGen5);
       sketch_.notes.push_back(

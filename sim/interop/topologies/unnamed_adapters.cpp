@@ -32,7 +32,8 @@ class AdapterGrouper {
       for (auto& [name, ports] : ports_) {
         if (2 * ports.size() <= expected_.nics) continue;
         group_like_named_hosts(expected_.nics, ports);
-        // A whole unit of hosts lacks a link if one of its leaves is down.
+        // Also accept hosts with fewer ports: if a leaf is down, all hosts attached to it lack a
+        // link.
         group_like_named_hosts(expected_.nics / 2 + 1, ports);
         group_by_adapter_names(name, ports);
       }
@@ -61,7 +62,8 @@ class AdapterGrouper {
     return count;
   }
 
-  /// Returns whether a host has the several NICs that are expected, or half of the assumed ones.
+  /// Returns whether some host has multiple NICs and looks like a GPU host: it has the expected
+  /// number of NICs, or half as many if that number is only assumed.
   bool has_gpu_hosts() const {
     const std::size_t least = expected_.is_stated ? expected_.nics : expected_.nics / 2;
     return least > 1 && std::ranges::any_of(sketch_.hosts, [&](const HostSketch& host) {
@@ -69,7 +71,8 @@ class AdapterGrouper {
            });
   }
 
-  /// A host that the file does not name is called "localhost#1", or "gpu01#1" after its example.
+  /// Adds a host with a generated name, such as "localhost#1", or "gpu01#1" if it is patterned on
+  /// gpu01.
   void add_host(const std::string& name, std::vector<HostPort> ports) {
     sketch_.hosts.push_back(
         {name + "#" + std::to_string(sketch_.hosts.size() - named_ + 1), std::move(ports)});
@@ -171,12 +174,15 @@ class AdapterGrouper {
   FabricSketch& sketch_;
   std::size_t named_;  ///< the number of hosts that the file names, which come first
   std::size_t named_ports_ = 0;
-  std::map<std::string, std::vector<HostPort>> ports_;  ///< without a host yet, by shared name
-  std::map<std::size_t, std::vector<std::size_t>> named_on_;  ///< by the leaf of their first port
-  std::set<std::string> rules_;                               ///< how hosts were formed
+  /// Unassigned ports, keyed by their shared name.
+  std::map<std::string, std::vector<HostPort>> ports_;
+  /// Named hosts, keyed by their first leaf.
+  std::map<std::size_t, std::vector<std::size_t>> named_on_;
+  std::set<std::string> rules_;  ///< how hosts were formed
 };
 
-/// Joins "gpu01-1" to "gpu01-8" if no host has several ports, and most then have the expected ones.
+/// Merges entries such as "gpu01-1" to "gpu01-8" into one host, provided that no host has several
+/// ports yet and most merged hosts have the expected number.
 void join_numbered_adapters(const ExpectedHost& expected, FabricSketch& sketch) {
   std::map<std::string, std::vector<HostPort>> joined;
   for (const HostSketch& host : sketch.hosts) {

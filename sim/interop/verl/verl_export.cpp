@@ -34,7 +34,8 @@ std::string hydra_word(const std::string& text) {
   return shell_word(quoted + '"');
 }
 
-/// Returns the word for `given`, or else for the environment's `variable`.
+/// Returns the shell argument for the path `given`, or a reference to the environment `variable` if
+/// it is empty.
 std::string path_word(const std::string& given, const std::string& variable) {
   return given.empty() ? "\"'${" + variable + ":?}'\"" : hydra_word(given);
 }
@@ -93,7 +94,8 @@ class VerlOverrides {
   }
 
   void add_batch() {
-    constexpr std::int64_t kAgentWorkers = 8;  // verl's default, which must divide the responses
+    // verl's default worker count, which must divide the number of responses.
+    constexpr std::int64_t kAgentWorkers = 8;
     if (const std::string why = why_not_verl_batch(scenario_); !why.empty())
       problems_.add({.file = scenario_.trainer.file,
                      .path = "rl.prompts",
@@ -106,7 +108,8 @@ class VerlOverrides {
                                                                           : "grpo");
     if (is_listed(rl_.algorithm, "gspo gpg")) worker("actor.policy_loss.loss_mode", rl_.algorithm);
     if (rl_.algorithm == "dr_grpo") add("algorithm.norm_adv_by_std_in_grpo", "False");
-    // The trainer with a separate pool bypasses them by default.
+    // With a separate rollout pool, verl skips recomputing the old log-probabilities by default, so
+    // set this explicitly.
     if (!rl_.old_log_probs || rl_.pool_gpus > 0)
       add("algorithm.rollout_correction.bypass_mode", rl_.old_log_probs ? "False" : "True");
     if (!rl_.old_log_probs) worker_switch("rollout.calculate_log_probs", true);

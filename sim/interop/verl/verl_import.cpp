@@ -112,7 +112,7 @@ ImportedRun import_verl(VerlInput input, const Library& library) {
   VerlSettings settings = settings_of(input, log);
   for (const auto& [key, value] : input.settings)
     if (key.find('.') != std::string::npos) settings.set(key, value, 0);
-  // The options turn the configuration in a log into another run.
+  // Discard the measurements if the user's options change the logged configuration.
   const bool is_changed = !input.settings.empty() || input.options.num_gpus > 0 ||
                           (input.options.mean_length > 0 && log && log->has_lengths());
   if (log && settings.is_log() && is_changed) log->measured = {};

@@ -131,7 +131,8 @@ class StepLines {
                      .clip_ratio = median_of("response_length/clip_ratio"),
                      .longest = std::llround(median_of("response_length/max"))};
     log.reward_time = time("reward");
-    // Before verl had update_weights, the synchronization was a part of the generation.
+    // Before verl logged update_weights, weight synchronization was included in the generation
+    // time.
     const Seconds reshard =
         time("update_weights") > Seconds(0) ? Seconds(0) : std::min(time("reshard"), time("gen"));
     log.measured = {.step_time = time("step"),

@@ -15,7 +15,7 @@
 namespace stepcast {
 namespace {
 
-/// A key has no effect on the time or the memory of a step if it begins with one of these...
+/// Patterns of keys that affect neither the time nor the memory of a step.
 constexpr std::string_view kHarmlessKeys =
     "data.* trainer.* algorithm.* critic.* reward.* reward_model.* custom_reward_function.* ray_* "
     "hydra* global_profiler.* "
@@ -25,7 +25,7 @@ constexpr std::string_view kHarmlessKeys =
     "model.lora.* "
     "model.fused_kernel_options.* nnodes nproc_per_node rollout.n_gpus_per_node rollout.nnodes "
     "ref.* engine model_engine";
-/// ...or if one of its parts is among these.
+/// A key is also harmless if one of its dot-separated components matches these patterns.
 constexpr std::string_view kHarmlessParts =
     "checkpoint profiler profile clip_ratio* kl_* entropy_coeff loss_* grad_clip shuffle seed "
     "*_seed tau_* use_token_level_loss "
@@ -45,11 +45,11 @@ constexpr std::string_view kHarmlessParts =
     "moe_aux_loss_coeff moe_z_loss_coeff load_weight target_modules ulysses_sequence_parallel_size "
     "fsdp_config skip_tokenizer_init "
     "multi_stage_wake_up use_flash_attn tis_*";
-/// Any other key of model.override_config may change the size of the model.
+/// The harmless keys of model.override_config. Any other key there may change the model's size.
 constexpr std::string_view kHarmlessOverrides =
     "*dropout *_pdrop *_token_id *attn_implementation use_cache max_position_embeddings rope_* "
     "freeze_moe_router router_aux_loss_coef";
-/// These change the kernels a little, and are reported.
+/// Settings that slightly change the kernels. They are ignored and reported as left out.
 constexpr std::string_view kLeftOutParts =
     "use_liger use_torch_compile entropy_* forward_prefetch engine_kwargs cudagraph_capture_sizes "
     "attention_backend mixed_precision "
@@ -62,7 +62,7 @@ bool has_part_in(const std::string& key, std::string_view parts) {
                              [&](const std::string& part) { return is_listed(part, parts); });
 }
 
-/// Restores the points that a folder's name has replaced: "qwen2-5-1-5b" is "qwen2.5-1.5b".
+/// Restores the decimal points that a folder's name has replaced: "qwen2-5-1-5b" is "qwen2.5-1.5b".
 std::string with_points(std::string name) {
   const auto is_digit = [&](std::size_t i) { return name[i] >= '0' && name[i] <= '9'; };
   for (std::size_t i = 1; i + 1 < name.size(); ++i)
@@ -175,7 +175,8 @@ void VerlReader::read_megatron(const VerlTrainerKeys& keys, std::int64_t gpus) {
 }
 
 void VerlReader::read_megatron_layers(const std::string& prefix) {
-  // Older releases have the switch of FSDP, which a log of a newer one prints without effect.
+  // Older releases use FSDP's checkpointing switch for Megatron too. Newer ones still log it, but
+  // ignore it.
   const bool checkpoints = !settings_.is_log() && config_.on("model.enable_gradient_checkpointing");
   const std::string granularity =
       config_.word(prefix + "recompute_granularity", checkpoints ? "full" : "");
@@ -231,7 +232,8 @@ void VerlReader::check_settings() {
           .push_back({written_name(flag), config_.file(), flag.line});
     }
   }
-  // A fork's own key in a harmless group is only named, unless its name concerns the step.
+  // A fork's custom key in a harmless group is only reported as left out, unless its name suggests
+  // that it affects the step.
   for (const UnknownSetting& setting : take_settings_beside_step(foreign))
     settings_.left_out.push_back(setting.name + ", which no release of verl has");
   unknown.insert(unknown.end(), foreign.begin(), foreign.end());

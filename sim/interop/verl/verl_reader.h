@@ -31,11 +31,11 @@ class VerlReader {
   std::int64_t gpus_of(const char* nodes, const char* per_node, std::int64_t usual_per_node);
   void read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses_keys, std::int64_t gpus);
   void read_megatron(const VerlTrainerKeys& keys, std::int64_t gpus);
-  /// Records `key` as a feature outside the scope if `is_used`.
+  /// Records `key` as enabling the unsupported `feature` if `is_used` is true.
   void refuse_if(bool is_used, std::string_view key, const std::string& feature);
 
-  /// Throws the problems so far, those of the unknown values that were read, and those of the keys
-  /// that neither were read nor are harmless.
+  /// Throws an Error for the problems recorded so far, for settings that were read but have unknown
+  /// values, and for unread keys that are not known to be harmless.
   void check_settings();
   /// Opens the scenario's object, and writes all members but `training`, `rl` and `run`.
   void begin_scenario(JsonWriter& json, std::int64_t gpus) const;

@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// Switches of features outside the scope.
+/// Switches that enable features which stepcast does not model.
 constexpr std::pair<const char*, const char*> kUnmodeledSwitches[] = {
     {"rollout.multi_turn.enable", "a multi-turn rollout"},
     {"algorithm.filter_groups.enable", "dynamic sampling"},
@@ -62,7 +62,7 @@ class VerlRlReader : VerlReader {
     return (settings_.program + " " + settings_.config_name).find(word) != std::string::npos;
   }
 
-  /// A feature outside the scope is reported before any value that is not known.
+  /// Rejects unsupported features. They are reported before any errors about unknown values.
   void refuse_other_features() {
     const auto is_known = [&](const char* key) { return !settings_.unknown.contains(key); };
     for (const auto& [key, feature] : kUnmodeledSwitches)
@@ -138,7 +138,8 @@ class VerlRlReader : VerlReader {
     rl_.padded = !config_.on("model.use_remove_padding", true);
   }
 
-  /// Returns the number of all GPUs.
+  /// Reads the placement of the trainer and the rollout engines, and returns the total number of
+  /// GPUs.
   std::int64_t read_placement() {
     const std::int64_t gpus = gpus_of("trainer.nnodes", "trainer.n_gpus_per_node", 8);
     if (!has_word("one_step_off") && config_.on("hybrid_engine", true)) return gpus;
@@ -184,7 +185,8 @@ class VerlRlReader : VerlReader {
           microbatch_of("rollout.log_prob_micro_batch_size", plan_.micro_batch_size);
   }
 
-  /// Older releases give the size for all replicas together. With `otherwise` 0, one is required.
+  /// Returns the per-GPU microbatch size. Older releases specify it for all replicas together. If
+  /// `otherwise` is 0, the setting is required.
   std::int64_t microbatch_of(const std::string& key, std::int64_t otherwise) {
     if (config_.has(key + "_per_gpu")) return config_.count(key + "_per_gpu", 1);
     if (config_.has(key)) return std::max<std::int64_t>(config_.count(key, 1) / plan_.dp, 1);

@@ -46,7 +46,8 @@ std::vector<const shell::Invocation*> runs_of(const shell::EvaluatedScript& scri
   return runs;
 }
 
-/// Returns the first runs with their lines, each with the first overrides that not all runs have.
+/// Lists the script's first few runs for a message, each with its line number and a few overrides
+/// that distinguish it.
 std::string listed_runs(const std::vector<const shell::Invocation*>& runs,
                         const shell::Unknowns& unknowns) {
   constexpr std::size_t kMaxRuns = 8, kMaxOverrides = 3;

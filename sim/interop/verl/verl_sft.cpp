@@ -67,7 +67,8 @@ class VerlSftReader : VerlReader {
     else
       size = config_.count("data.micro_batch_size_per_gpu", 4);
     size = std::clamp<std::int64_t>(size, 1, of_replica);
-    // A token budget makes microbatches of about equal size.
+    // Dynamic batching yields microbatches of about equal size, so round down to a divisor of the
+    // replica's batch.
     while (is_dynamic && of_replica % size != 0) --size;
   }
 

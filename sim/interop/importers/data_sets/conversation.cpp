@@ -8,8 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Qwen's template has this many tokens of instructions with the tools, and of tags around a call,
-/// its result or the reasoning.
+/// The token overheads of Qwen's chat template: its tool instructions, and the tags around a tool
+/// call, a tool result or reasoning.
 constexpr std::int64_t kToolInstructionTokens = 76, kTagTokens = 4;
 constexpr std::string_view kRoleKeys = "role from speaker",
                            kContentKeys = "content value text parts",

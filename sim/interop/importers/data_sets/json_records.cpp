@@ -104,7 +104,8 @@ class RecordSplitter {
     if (depth_ == 0) end_record();
   }
 
-  /// Remembers the answers, since every record repeats the keys.
+  /// Returns whether `key` may hold text. Results are cached, since all records repeat the same
+  /// keys.
   bool is_text_key(const std::string& key) {
     constexpr std::size_t kMaxKeys = 1000;
     if (const auto known = text_keys_.find(key); known != text_keys_.end()) return known->second;
@@ -139,8 +140,8 @@ class RecordSplitter {
   JsonRecord record_;
   RecordSampler& sampler_;
   std::map<std::string, bool> text_keys_;
-  std::string last_string_;       ///< directly inside the record
-  std::size_t string_start_ = 0;  ///< in the record's text; 0: outside of strings
+  std::string last_string_;       ///< the latest string at the record's top level
+  std::size_t string_start_ = 0;  ///< offset in the record's text; 0: not in a string
   std::int64_t records_ = 0;
   int line_ = 1, depth_ = 0;
   bool is_in_list_ = false, is_in_text_field_ = true;

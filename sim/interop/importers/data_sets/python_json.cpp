@@ -75,7 +75,7 @@ std::string one_line_json(const JsonValue& value) {
   JsonWriter json(JsonWriter::Layout::kOneLine);
   copy_json(json, value);
   std::string text = json.text();
-  text.pop_back();  // its line break
+  text.pop_back();  // remove the trailing newline
   return text;
 }
 

@@ -49,7 +49,8 @@ class SampleReader {
   bool has(std::string_view keys) const {
     return first_field(record_, keys, /*may_be_empty=*/true).has_value();
   }
-  /// Beside plain text, an empty prompt or a field such as "user" is only metadata.
+  /// Returns whether the record is a prompt-answer pair. If it also has a plain text field, an
+  /// empty prompt or a field such as "user" is treated as metadata.
   bool has_prompt_and_answer() const {
     if (!has(kPromptKeys) || !has(kAnswerKeys)) return false;
     const auto first = first_field(record_, kPromptKeys);
@@ -150,7 +151,8 @@ class SampleReader {
   }
 
   void read_pair() {
-    // Beside a prompt, "messages" is a copy of the chosen conversation.
+    // If the record has a "prompt", ignore "messages", which only duplicates the chosen
+    // conversation.
     const Conversation start = prompt(has("prompt") ? "" : kConversationKeys);
     sample_.text = side_of_pair(start, fields_.take(record_, kChosenKeys));
     sample_.rejected = side_of_pair(start, fields_.take(record_, kRejectedKeys));

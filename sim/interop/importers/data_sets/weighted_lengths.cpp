@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// `sample` is sorted, and represents `sequences` sequences.
+/// Returns how many quantiles keep the longest length from distorting the mean. `sample` must be
+/// sorted, and represents `sequences` sequences.
 std::size_t number_of_quantiles(const std::vector<WeightedLength>& sample, double sequences) {
   constexpr double kLeastQuantiles = 5000, kShareOfLongest = 0.01;
   double mean = 0;

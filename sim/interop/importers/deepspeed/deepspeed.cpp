@@ -26,7 +26,7 @@ void read_zero_offload(Config& config, FrameworkRun& run) {
   const bool weights = is_offloaded(
       "offload_param.device", zero_key("cpu_offload_param ") + zero_key("cpu_offload_params"));
   Plan& plan = run.plan;
-  // From stage 2 on the sum of gradients goes to where the optimizer works.
+  // With ZeRO stage 2 or 3, offloading the optimizer also offloads the accumulated gradients.
   if (optimizer && plan.zero_stage > 0)
     plan.replicas.offload = plan.zero_stage > 1 ? Offload::kGradients : Offload::kOptimizer;
   if (!weights || plan.zero_stage != 3) return;
@@ -105,7 +105,7 @@ bool prefetches_weights(Config& config) {
 
 void read_zero(Config& config, FrameworkRun& run) {
   Plan& plan = run.plan;
-  // "zero_optimization": true is stage 1 of old files.
+  // In old configs, "zero_optimization": true means stage 1.
   plan.zero_stage = config.on("zero_optimization") ? 1 : config.whole(zero_key("stage"), 0);
   if (plan.zero_stage > 3)
     config.refuse(zero_key("stage"), "= " + std::to_string(plan.zero_stage) + " must be 0 to 3",

@@ -112,7 +112,7 @@ void read_given_model(Config& config, const std::string& key, const std::string&
   if (!is_shipped && (is_local || given.ends_with(".json")))
     read_model_file(given, config, key, tune);
   else if (is_shipped || !read_hub_model(config, key, given, tune))
-    use_shipped_model(given, tune);  // Its error for an unknown model lists similar names.
+    use_shipped_model(given, tune);  // for an unknown model, throws and suggests similar names
   if (tune.quantized_by.empty()) read_quantized_name(config, key, name, tune);
 }
 

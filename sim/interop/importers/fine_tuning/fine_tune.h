@@ -29,16 +29,17 @@ struct FineTune {
   Adapters adapters = {};
   SequenceLengths lengths = {};
   Objective objective = {};
-  Images images = {};               ///< Its count is 1 if a key shows that the run has images.
+  Images images = {};               ///< `count` is 1 if a setting shows that the run uses images
   bool adapts_only_text = false;    ///< The adapters' targets exclude a vision tower.
-  bool uses_flash_package = false;  ///< Attention is FlashAttention's own, not SDPA.
+  bool uses_flash_package = false;  ///< attention uses the flash-attn package, not SDPA
   WeightOptions smaller_weights = {};
-  /// The tables of the keys that the readers of the training configuration do not convert.
+  /// The tables that classify the configuration keys which the readers do not convert, such as
+  /// harmless ones.
   std::vector<const KeyTables*> known_keys = {};
-  /// What the files lack and an option must supply, one sentence each.
+  /// One sentence for each value that the files lack and a command-line option must supply.
   std::vector<std::string> missing = {};
 
-  std::string model_folder = {};  ///< has the model's config.json, if it was read from one
+  std::string model_folder = {};  ///< the folder from which config.json was read, if any
   /// The data sets that the configuration names. They are read if all are local JSON files.
   std::vector<std::string> data_files = {};
   double held_out = 0;  ///< samples for evaluation: a fraction of the data set, or a number
@@ -51,8 +52,8 @@ struct FineTune {
   std::int64_t fsdp_version = 2;  ///< The Trainer's default; axolotl's and Accelerate's are 1.
   Distribution distribution = Distribution::kDdp;
   bool shards_within_nodes = false;
-  bool has_deepspeed_optimizer = false;  ///< It replaces the optimizer of the Trainer.
-  std::int64_t max_steps = 0;            ///< steps of the run, whatever the data; 0: not set
+  bool has_deepspeed_optimizer = false;  ///< DeepSpeed's optimizer replaces the Trainer's
+  std::int64_t max_steps = 0;            ///< fixed length of the run in steps; 0: not set
   std::int64_t max_steps_per_epoch = 0;  ///< 0: no limit
   std::int64_t max_samples = 0;          ///< limit on the samples of an epoch; 0: none
 
@@ -62,7 +63,7 @@ struct FineTune {
     if (options.num_gpus != 0) return options.num_gpus;
     return run.num_gpus != 0 ? run.num_gpus : gpus_per_node;
   }
-  /// Returns the number of samples that are trained on, of a data set of `samples`.
+  /// Returns how many of a data set's `samples` remain for training after the evaluation split.
   double without_held_out(double samples) const {
     return std::max(std::round(samples - (held_out < 1 ? held_out * samples : held_out)), 1.0);
   }

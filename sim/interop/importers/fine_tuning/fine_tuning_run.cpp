@@ -30,7 +30,7 @@ constexpr TrainingFormat kTrainingFormats[] = {{"axolotl", read_axolotl},
                                                {kCustomProgramFormat, read_custom_program},
                                                {"peft", read_peft}};
 
-/// Reads Accelerate's file, and removes the keys that it has from `replaced`.
+/// Reads Accelerate's config file. Overrides of its keys are applied and removed from `replaced`.
 Config launcher_of(const RunFile& file, std::map<std::string, std::string>& replaced) {
   Config written = config_of(file, {});
   std::map<std::string, std::string> own = replaced;
@@ -141,7 +141,8 @@ std::string system_prompt_of(Config& config, FineTune& tune) {
   return file.empty() ? "" : read_text_file(file, kMaxBytes);
 }
 
-/// Returns the data set of --lengths, or else the one that `config` names if that is at hand.
+/// Returns the data set of --lengths, or else the one that `config` names if that is available
+/// locally.
 std::optional<DataSet> data_set_of(Config& config, FineTune& tune) {
   const FrameworkOptions& options = tune.options;
   std::vector<std::int64_t> counts = take_sample_counts(tune);
@@ -291,8 +292,8 @@ void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
         "--lengths or --samples for hours and dollars");
 }
 
-/// Names an evaluation whose batches are larger than those of training, since their logits can
-/// exceed the peak of a step. The lengths must be set.
+/// Adds a note if evaluation batches are larger than training batches, since their logits can
+/// exceed the peak memory of a training step. The lengths must be set.
 void note_evaluation_memory(FineTune& tune) {
   const FrameworkRun& run = tune.run;
   if (tune.eval_batch_size <= run.plan.micro_batch_size || is_chunked(run.training.loss) ||

@@ -24,7 +24,8 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
     if (images.pixels == 0)
       config.refuse("image_size", ": must be a side or two sides in pixels", /*unsupported=*/false);
   }
-  // A regular expression selects the language model's layers, where a list selects by name.
+  // The tower is also frozen if the LoRA targets select only the language model, as a regular
+  // expression can. A plain list of module names matches the tower too.
   is_frozen |= config.on("freeze_mm_modules") || tune.adapts_only_text;
   images.freeze_tower =
       is_part_frozen(config, "freeze_vision_tower freeze_vit", "tune_mm_vision", is_frozen);

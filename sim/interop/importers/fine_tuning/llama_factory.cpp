@@ -85,7 +85,7 @@ std::vector<std::string> registered_data_files(Config& config) {
           file ? std::filesystem::path(path).parent_path() / file->as_string().value_or("") : "");
     }
   } catch (const Error&) {
-    return {};  // The notes ask for --lengths, as for data on the Hub.
+    return {};  // Treat the data as not local; the import's notes then ask for --lengths.
   }
   return files;
 }
@@ -137,7 +137,7 @@ void read_llama_factory(Config& config, FineTune& tune) {
   read_finetuning_type(config, tune);
   read_llama_factory_data(config, stage, tune);
   read_llama_factory_kernels(config, tune);
-  // Otherwise it casts the trained weights to fp32.
+  // Without pure_bf16, LLaMA-Factory casts the trained weights to fp32.
   tune.loads_16_bits = config.on("pure_bf16");
   if (tune.loads_16_bits) tune.precision = Dtype::kBf16;
   for (const auto& [key, name] : kOptimizerSwitches)

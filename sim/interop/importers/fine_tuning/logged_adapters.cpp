@@ -12,7 +12,7 @@ bool infer_logged_adapters(FineTune& tune) {
   constexpr std::int64_t kHighestRank = 512;
   const std::int64_t logged = tune.options.logged_model.trainable_parameters;
   if (logged == 0 || tune.run.model.num_layers == 0) return false;
-  // A rank is usually a power of two, so those decide first.
+  // A LoRA rank is usually a power of two, so try those first.
   for (const bool takes_any_rank : {false, true})
     for (const char* const targets : {"all_linear", "q_proj v_proj", "q_proj k_proj v_proj o_proj",
                                       "q_proj k_proj v_proj", "gate_proj up_proj down_proj"}) {

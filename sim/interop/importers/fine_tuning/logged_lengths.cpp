@@ -5,8 +5,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the parameters that stay whole on every rank under ZeRO-3, such as those of the norms.
-/// The Trainer sets DeepSpeed's threshold for them to ten times the hidden size.
+/// Returns the parameters that stay unsharded on every rank under ZeRO-3, such as those of the
+/// norms. The Trainer sets DeepSpeed's threshold for them to ten times the hidden size.
 std::int64_t persistent_parameters(const Model& model) {
   const ModelParts parts = parts_of(model);
   std::int64_t sum = 0;
@@ -23,7 +23,7 @@ std::int64_t persistent_parameters(const Model& model) {
 }  // namespace
 
 bool shows_zero_3(const LoggedWork& work, const Model& model) {
-  // Even one token of each sample would give more FLOPs.
+  // With all parameters counted, even one token per sample would exceed the logged FLOPs.
   const ParameterCount parameters = count_parameters(model);
   return work.flops > 0 &&
          work.flops <
@@ -33,15 +33,17 @@ bool shows_zero_3(const LoggedWork& work, const Model& model) {
 std::optional<LoggedLength> logged_length(const FineTune& tune) {
   const FrameworkRun& run = tune.run;
   const Plan& plan = run.plan;
-  // The counts leave open how many tokens are those of rejected answers or of other ranks.
+  // The logged counts are ambiguous here: they may include the tokens of rejected answers or of
+  // other ranks.
   if (tune.objective.kind == ObjectiveKind::kDpo || plan.tp * plan.cp > 1) return std::nullopt;
   const double samples = static_cast<double>(run.num_gpus) *
                          static_cast<double>(plan.micro_batch_size) *
                          static_cast<double>(run.microbatches);
   const LoggedWork& work = tune.options.logged_work;
   const ParameterCount parameters = count_parameters(run.model);
-  // The Trainer multiplies the parameters that a rank sees: a shard under FSDP, and under ZeRO-3
-  // the persistent ones. Which adapters are persistent depends on a threshold that no log has.
+  // The Trainer's FLOP count uses only the parameters that a rank sees: a shard under FSDP, and
+  // under ZeRO-3 the persistent ones. Which adapters are persistent depends on a threshold that no
+  // log has.
   const bool sees_parameters = plan.zero_stage < 3 && tune.distribution != Distribution::kFsdp;
   const bool may_see_half = work.may_halve_4_bit_weights && !tune.quantized_by.empty();
   std::int64_t seen =

@@ -40,7 +40,8 @@ std::string last_name(std::string_view module) {
   return std::string(module.substr(module.rfind('.') + 1));
 }
 
-/// Returns whether the model has the linear module `name`, also in a tower that it usually runs.
+/// Returns whether the model has the linear module `name`, including in its vision tower if it is
+/// usually trained on images.
 bool has_module(const Model& model, std::string_view name) {
   Problems problems;
   return has_adapter_target(
@@ -132,7 +133,7 @@ std::string usual_module_name(const std::string& name, const Model& model) {
   return is_listed(name, "dense_4h_to_h fc2") ? "down_proj" : name;
 }
 
-/// Removes the targets that are no modules of the model. PEFT ignores them if any other one
+/// Removes the targets that are not modules of the model. PEFT ignores them if any other one
 /// matches.
 void drop_absent_targets(const std::string& key, FineTune& tune) {
   std::vector<std::string>& targets = tune.adapters.targets;
@@ -175,7 +176,8 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune) {
       return config.refuse(key, ": has more than " + std::to_string(kMaxTargets) +
                                     " different modules; list those of one layer, such as q_proj");
   }
-  // A list for a Llama-like model may have the other names only for the sake of other models.
+  // A list that names q_proj for a Llama-like model may include other families' module names only
+  // for portability, so those are not translated.
   const Model& model = tune.run.model;
   const bool is_like_llama = model.gated_mlp && std::ranges::count(targets, "q_proj") > 0;
   tune.adapters.targets.clear();

@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// The names of Megatron-LM before its core library.
+/// Maps the module names of legacy Megatron-LM to those of Megatron Core.
 constexpr std::pair<std::string_view, std::string_view> kLegacyModules[] = {
     {"query_key_value", "linear_qkv"},
     {"dense", "linear_proj"},
@@ -37,7 +37,7 @@ void read_megatron_adapters(FlagList& flags, FrameworkRun& run) {
   const bool is_switched_on = config.is_used(switch_flag) || config.word(type_flag) == "lora";
   const bool has_rank = config.whole(rank_flag, 0) > 0, has_targets = config.has(targets_flag);
   if (config.word(type_flag) == "full") {
-    // The other flags have no effect then.
+    // Full fine-tuning ignores the LoRA flags.
   } else if (has_rank && has_targets) {
     run.training.adapters = std::make_shared<const Adapters>(
         Adapters{.rank = config.size(rank_flag),

@@ -95,7 +95,8 @@ void read_ms_swift(Config& config, FineTune& tune) {
   read_trainer_arguments(
       config, {.micro_batch_size = 1, .checkpoints = true, .freezes_vision_tower = true}, tune);
   Plan& plan = tune.run.plan;
-  if (config.has("fsdp")) plan.recompute = Recompute::kFull;  // as its fsdp2.json says
+  // ms-swift's fsdp2.json enables activation checkpointing.
+  if (config.has("fsdp")) plan.recompute = Recompute::kFull;
   plan.cp = config.count("sequence_parallel_size", plan.cp);
   if (plan.cp > 1) plan.cp_exchange = ContextExchange::kUlysses;
   if (config.on("use_logits_to_keep", true) && !is_chunked(tune.run.training.loss))

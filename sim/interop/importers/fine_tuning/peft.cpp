@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Reads the Trainer's arguments that --set gave, and says which ones it assumes.
+/// Reads the Trainer arguments given with --set, and reports the defaults that are assumed for the
+/// others.
 void read_arguments_from_options(Config& config, FineTune& tune) {
   constexpr const char* kDefaults[] = {"per_device_train_batch_size=1",
                                        "gradient_checkpointing=false", "optim=adamw_torch_fused",

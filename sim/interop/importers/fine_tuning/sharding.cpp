@@ -10,7 +10,7 @@ namespace {
 
 struct FsdpStrategy {
   bool shards = true;
-  bool reshards = true;  ///< It frees the gathered weights after the forward pass.
+  bool reshards = true;  ///< frees the gathered weights after the forward pass
   bool within_nodes = false;
 };
 /// FSDP1 names or numbers its strategy; FSDP2 has the boolean reshard_after_forward.
@@ -33,7 +33,7 @@ constexpr ValueRow<Dtype> kMixedPrecisions[] = {{"no false", Dtype::kFp32},
                                                 {"fp8", Dtype::kFp8}};
 
 struct ShippedDeepspeedFile {
-  std::string_view paths;  ///< as for is_listed()
+  std::string_view paths;  ///< space-separated path patterns; see is_listed()
   std::string_view zero_optimization;
 };
 /// The DeepSpeed files that come with axolotl, LLaMA-Factory and ms-swift, in stepcast's spelling.
@@ -138,7 +138,7 @@ void read_named_deepspeed_file(Config& config, const std::string& key, FineTune&
   const auto assume_zero = [&](const std::string& origin, const std::string& zero) {
     tune.assume("missing_deepspeed_file", name + ", which is not here, " + origin + ": " + zero,
                 {{"file", name}}, "--with");
-    // All common files of stage 3 leave the bucket's size to the Trainer.
+    // The common ZeRO-3 configs set reduce_bucket_size to "auto", so assume that too.
     const std::string bucket =
         zero.starts_with(R"("stage": 3)") ? R"(, "reduce_bucket_size": "auto")" : "";
     read_deepspeed_settings(

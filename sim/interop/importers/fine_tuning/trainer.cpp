@@ -42,8 +42,9 @@ void read_trainer_precision(Config& config, std::optional<bool> bf16, FineTune& 
   tune.run.training.formats.recipe = ScaleRecipe::kCurrent;
 }
 
-/// Returns 0 if the run does not evaluate, or if the batch size is not a literal number. Its
-/// default is that of the training batch, whatever the file sets for training.
+/// Returns the per-device evaluation batch size, or 0 if the run does not evaluate or the size is
+/// not a literal number. It defaults to the framework's default training batch size, not to the
+/// configured one.
 std::int64_t eval_batch_size(const Config& config, const TrainerDialect& dialect) {
   const auto value = [&](std::string_view keys, const std::string& otherwise) {
     const Flag* const flag = config.peek(keys);

@@ -7,7 +7,7 @@ namespace {
 
 struct ModeledOptimizer {
   std::string_view name;
-  std::string_view difference = {};  ///< from the real optimizer; empty if there is none
+  std::string_view difference = {};  ///< how the model differs from the real optimizer, if at all
 };
 
 /// The names are those of Transformers' OptimizerNames, by value and as logs print them, and of

@@ -31,8 +31,8 @@ std::string trl_trainer(Config& config, FineTune& tune) {
                                 is_listed(config.word("loss_type", "nll"), kDpoLosses)
                             ? "dpo"
                             : "sft";
-  // The keys of ORPO and CPO are among DPO's, and a short file may have none. Names tell them
-  // apart.
+  // ORPO and CPO use a subset of DPO's keys, and a short config may have none of them. So also look
+  // for the method in the names of the file and the output folder.
   if (trainer == "dpo" || !has_any("packing dataset_text_field max_seq_length assistant_only_loss"))
     for (const std::string& word : words_of_name(file + " " + config.word("output_dir"))) {
       if (word == "dpo") trainer = word;
@@ -54,8 +54,8 @@ std::string trl_trainer(Config& config, FineTune& tune) {
 
 void read_trl_adapters(Config& config, FineTune& tune) {
   read_bitsandbytes_keys(config, tune);
-  // TRL's scripts neither know these keys nor train a quantized model, so another program reads
-  // such a file.
+  // Assume LoRA despite a missing use_peft if the config must be for a custom program: TRL's own
+  // scripts neither accept these keys nor train a quantized model without adapters.
   const bool is_implied =
       config.has("lora_r") &&
       (!tune.quantized_by.empty() ||
@@ -116,7 +116,8 @@ void read_trl(Config& config, FineTune& tune) {
   add_trl_names(config);
   tune.classify_keys(config, key_tables("trl"));
   const bool is_dpo = trl_trainer(config, tune) == "dpo";
-  // These keys were gone by TRL 0.20. The other defaults below changed in later versions.
+  // These keys were removed by TRL 0.20, so they identify an old config. The defaults below changed
+  // only in later versions.
   const Flag* const old_key = config.peek("max_seq_length evaluation_strategy");
   const bool is_old = old_key != nullptr;
   if (is_old)

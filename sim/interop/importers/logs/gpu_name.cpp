@@ -24,7 +24,8 @@ std::string word_among(const std::string& name, std::string_view words) {
   return "";
 }
 
-/// Boards of one chip differ in power and memory bandwidth.
+/// Returns whether two GPU names may denote the same board. Variants of one chip, such as SXM and
+/// PCIe, differ in power and memory bandwidth.
 bool may_be_same_board(const std::string& gpu, const std::string& device) {
   const auto form_of = [](const std::string& name) {
     const std::string word = word_among(name, "pcie nvl sxm* hbm3");

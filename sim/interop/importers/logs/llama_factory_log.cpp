@@ -72,7 +72,7 @@ class LlamaFactoryLogReader final : public LogReader {
   }
 
   TrainingLog log_;
-  Reading first_, last_;  ///< of the current interval
+  Reading first_, last_;  ///< the first and last readings of the current interval
 };
 
 }  // namespace

@@ -24,7 +24,7 @@ struct FactRow {
   RunFact fact;
   const char* name;
   std::int64_t (*of)(const Scenario& scenario);
-  double tolerance = 0;  ///< relative
+  double tolerance = 0;  ///< allowed relative difference
 };
 
 // clang-format off
@@ -97,7 +97,9 @@ void compare_logged_settings(const TrainingLog& log, const Scenario& scenario,
     run = read_megatron_arguments(*log.megatron_arguments, log.file,
                                   {{"vocab-size", std::to_string(scenario.model.vocab_size)}});
   } catch (const Error&) {
-    return;  // This may be why the user imports the script instead of the log's table.
+    // Skip the comparison: the user may be importing the script because the logged arguments cannot
+    // be imported.
+    return;
   }
   const std::vector<std::string> logged = main_settings(run.plan, run.training);
   const std::vector<std::string> configured = main_settings(scenario.plan, scenario.training);
@@ -131,7 +133,8 @@ void compare_titan_messages(const TrainingLog& log, const Scenario& scenario,
                                     std::string(name_of(scenario.training.precision))));
 }
 
-/// Notices another model, and adapters that only one side has.
+/// Compares the logged and expected numbers of trainable parameters, which reveals a different
+/// model or a mismatch in the use of adapters.
 void compare_trained_parameters(const TrainingLog& log, const Scenario& scenario,
                                 std::vector<Problem>& problems) {
   if (log.trainable_parameters == 0) return;
@@ -146,8 +149,8 @@ void compare_trained_parameters(const TrainingLog& log, const Scenario& scenario
     problems.back().message += ", so it seems to use LoRA (for TRL: --set use_peft=true)";
 }
 
-/// The step time of torchtitan follows from these tokens. If the log does not state them, its
-/// throughput and time stamps imply them.
+/// Checks the tokens per GPU and step, from which torchtitan's step time is derived. If the log
+/// does not state them, they are inferred from its throughput and timestamps.
 void compare_tokens_per_gpu(const TrainingLog& log, const Scenario& scenario,
                             std::vector<Problem>& problems) {
   if (log.stated(RunFact::kGpus) > 0 && log.stated(RunFact::kSeqLen) > 0 &&
@@ -226,7 +229,7 @@ void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasure
   if (has_allocated) figures.reserved_memory = memory.reserved;
   std::string note = "the peak memory is " + to_text(figures.peak_memory) +
                      (has_allocated ? " allocated" : " reserved");
-  // Only the stages of a pipeline differ in memory.
+  // The logging rank matters only with a pipeline, whose stages differ in memory.
   if (scenario.plan.pp > 1) {
     const bool is_global =
         !memory.is_rank_local || scenario.num_gpus <= scenario.topology.node.gpus;

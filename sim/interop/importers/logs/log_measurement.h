@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// Returns where `log` shows that its run is not the one of `scenario`.
+/// Returns one problem for each fact in `log` that contradicts `scenario`.
 std::vector<Problem> contradictions(const TrainingLog& log, const Scenario& scenario);
 
 struct LogMeasurement {
-  Published figures = {};        ///< Its source is empty if the log has no measurement.
+  Published figures = {};        ///< `figures.source` is empty if the log has no measurement
   std::vector<Note> notes = {};  ///< what was measured, or why not; one sentence each
 };
 

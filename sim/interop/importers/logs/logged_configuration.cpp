@@ -17,7 +17,7 @@ void reject_damage(const TrainingLog& log, std::optional<Problem> damage) {
   throw Error(ErrorKind::kInput, {std::move(*damage)});
 }
 
-/// Adds the settings that messages state, unless others decide the same.
+/// Adds the settings stated by log messages, unless `settings` already determines the same option.
 void add_announced(const TrainingLog& log, std::map<std::string, std::string>& settings) {
   const bool has_precision = settings.contains("bf16") || settings.contains("fp16");
   const bool offloads = log.trainer_settings.contains(kLoggedOffloadKey);
@@ -65,7 +65,8 @@ bool overrides_configuration(const TrainingLog& log,
                              const std::map<std::string, std::string>& settings,
                              const FrameworkOptions& options) {
   if (log.megatron_arguments || !log.megatron_command.empty()) {
-    // The table has every argument, but not the size of a tokenizer's vocabulary.
+    // Megatron-LM logs every argument except the tokenizer's vocabulary size, so setting any other
+    // flag changes the run.
     return !options.model.empty() || std::ranges::any_of(settings, [](const auto& setting) {
       return setting.first.find('-') != std::string::npos && !setting.first.ends_with("vocab-size");
     });
@@ -97,7 +98,7 @@ void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> 
   }
   options.logged_samples = log.samples;
   options.logged_work = log.work;
-  // A program may turn it on in its code, as PEFT does for a quantized model.
+  // A program may enable activation checkpointing in its code, as PEFT does for a quantized model.
   if (log.shows_checkpointing && has_file({kCustomProgramFormat, "trl", "peft", kTrainerLogFormat}))
     settings.emplace("gradient_checkpointing", "true");
   const bool has_arguments = std::ranges::any_of(files, [](const RunFile& file) {
@@ -108,7 +109,8 @@ void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> 
     return;
   reject_damage(log, log.broken_configuration);
   for (const auto& [name, value] : log.trainer_arguments)
-    // Accelerate's mixed precision applies although both arguments are false.
+    // Skip bf16=False and fp16=False if there is an Accelerate config, whose mixed precision still
+    // applies.
     if (value != "False" || !is_one_of(name, {"bf16", "fp16"}) || !has_file({"accelerate"}))
       settings.emplace(name, is_one_of(value, {"True", "False"}) ? lower_case(value) : value);
   if (files.size() == 1 && files.front().format == kTrainerLogFormat) add_announced(log, settings);

@@ -59,7 +59,7 @@ class MegatronLogReader final : public LogReader {
     if (line.has("iteration")) {
       if (line.has("elapsed time per iteration (")) read_iteration(line);
       if (line.has(" memory (")) read_memory(line.text);
-      // Releases before 2023 do not stop their timer for these.
+      // Releases before 2023 do not stop their timer during validation and checkpointing.
       if (line.has("validation loss at iteration") || line.has("saving checkpoint at iteration"))
         log_.steps.note_pause();
     } else if (const auto seconds = number_after(line.text, "Step Time :", "s GPU")) {
@@ -68,7 +68,8 @@ class MegatronLogReader final : public LogReader {
       log_ = {.format = LogFormat::kMegatron};
       log_.state(RunFact::kGpus, gpus, line.number);
     } else if (line.has(" num_layers ...") || line.text.starts_with("num_layers ...")) {
-      log_ = {.format = LogFormat::kMegatron};  // Every table of arguments has this row.
+      // Every argument table has this row, so it marks the start of a new run.
+      log_ = {.format = LogFormat::kMegatron};
     }
   }
 
@@ -139,7 +140,8 @@ class MegatronLogReader final : public LogReader {
         .allocated = size("| max allocated", "| mem-max-allocated-gigabytes"),
         .reserved = size(text_after(report, "| max cached") ? "| max cached" : "| max reserved",
                          "| mem-max-reserved-gigabytes"),
-        .rank = count_after(report, "[Rank", "]"),  // Only rank 0 reported before ranks were named.
+        // Old releases print no rank, and report only from rank 0.
+        .rank = count_after(report, "[Rank", "]"),
         .is_of_first_step = count_after(report, "after ", " iteration") == 1};
     if (memory.allocated > Bytes(0) && std::pair(memory.allocated, memory.reserved) >=
                                            std::pair(log_.memory.allocated, log_.memory.reserved))

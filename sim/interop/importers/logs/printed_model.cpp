@@ -18,7 +18,7 @@ std::string checkpoint_of_config(std::string_view path) {
   return parts.size() > 1 && parts.back() == "config.json" ? parts[parts.size() - 2] : "";
 }
 
-/// Python writes these numbers, which JSON lacks.
+/// Replaces Infinity and NaN, which Python writes but JSON forbids, with null.
 std::string with_finite_numbers(std::string_view row) {
   const std::size_t end = row.size() - (row.ends_with(',') ? 1 : 0);
   for (const std::string_view word : {"-Infinity", "Infinity", "NaN"})
@@ -80,7 +80,7 @@ void PrintedModel::end_object() {
     const JsonValue root = parse_json(object_, "").root();
     latest_ = {.config = is_titan_ ? titan_config_of_json(root, titan_name_) : object_,
                .name = name_};
-  } catch (const Error&) {  // Other output has broken a line.
+  } catch (const Error&) {  // Ignore a config that interleaved output has corrupted.
   }
 }
 

@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// Damage to a log is assumed to destroy at most this many drawings in a row.
+/// The maximum number of consecutive progress bar updates that a corrupted log is assumed to lose.
 constexpr std::int64_t kMaxLostDrawings = 4;
 
 bool describes_training(std::string_view before_percent) {
@@ -40,7 +40,7 @@ std::optional<BarDrawing> parse_bar(std::string_view line) {
   const auto figures = text_after(line.substr(percent + 2), "| ");
   const std::size_t end = figures ? figures->find(']') : std::string_view::npos;
   if (end > 200 || !describes_training(line.substr(0, percent))) return std::nullopt;
-  // "20", "60", "00:10", "00:18", "2.20it", "s"
+  // Splits "20/60 [00:10<00:18, 2.20it/s" into "20", "60", "00:10", "00:18", "2.20it" and "s".
   const std::vector<std::string> words = split_at(figures->substr(0, end), "/[<, ");
   if (words.size() < 6) return std::nullopt;
   const auto step = number_of<unsigned>(words[0]), total = number_of<unsigned>(words[1]);
@@ -57,7 +57,7 @@ std::optional<BarDrawing> parse_bar(std::string_view line) {
 
 void ProgressBar::add(const BarDrawing& drawing) {
   const BarDrawing &last = current_.last, &earlier = interrupted_.last;
-  // The drawing of step 1 counts as a start too, in case that of step 0 is damaged.
+  // Step 1 also counts as a restart of the bar, in case the update for step 0 was corrupted.
   if (drawing.step == 0 || (drawing.step == 1 && last.step > kMaxLostDrawings)) {
     if (last.step > 0) interrupted_ = std::exchange(current_, {});
   } else if (earlier.step > last.step + kMaxLostDrawings && drawing.step > earlier.step &&
@@ -69,11 +69,12 @@ void ProgressBar::add(const BarDrawing& drawing) {
 
 void ProgressBar::Count::add(const BarDrawing& drawing) {
   if (drawing.step <= last.step) return;
-  // The rate is a ratio of two exponential moving averages, of steps and of seconds. A slow step
-  // would distort the next ten rates, so this solves for the seconds since the last drawing.
+  // tqdm's rate is a ratio of two exponential moving averages, of steps and of seconds. A slow step
+  // would distort the next ten rates, so this solves for the seconds since the last update.
   constexpr double kSmoothing = 0.3, kMinInterval = 0.1;  // tqdm's defaults
   const auto count = static_cast<double>(drawing.step - last.step);
-  // A bar that was drawn after every step has lost drawings, for which tqdm updated its averages.
+  // If the bar has been updated after every step, a gap means that the log lost updates, which tqdm
+  // still included in its averages.
   const bool has_lost_drawings = (last.step > 0 || drawing.step <= kMaxLostDrawings) &&
                                  smoothed_steps < 1.001 && drawing.seconds_per_step > kMinInterval;
   const double updates = has_lost_drawings ? count : 1;
@@ -83,7 +84,7 @@ void ProgressBar::Count::add(const BarDrawing& drawing) {
   smoothed_steps = (1 - kept) * count / updates + kept * smoothed_steps;
   const double seconds =
       updates * (smoothed_steps * drawing.seconds_per_step - kept * seconds_before) / (1 - kept);
-  // The clock bounds the result if drawings are missing, or the bar is smoothed in another way.
+  // Clamp to the bar's elapsed time, in case updates are missing or the bar uses other smoothing.
   const double by_clock = drawing.elapsed - last.elapsed;
   steps.add(
       {.step = drawing.step, .value = std::clamp(seconds, by_clock - 1, by_clock + 1) / count});

@@ -88,7 +88,8 @@ std::string json_of_python(std::string_view text) {
   return json;
 }
 
-/// Returns the line feeds that give a configuration, in errors, the line numbers of its log.
+/// Returns blank lines to prepend to a logged configuration, so that errors in it show the log's
+/// line numbers.
 std::string lines_before(const PlainLine& line) {
   const auto count = static_cast<std::size_t>(line.number - 1);
   std::string feeds(count < kMaxLineBytes ? count : 0, '\n');
@@ -101,7 +102,7 @@ bool is_json_line(std::string_view text) {
          is_listed(text, "true true, false false, null null, Infinity* NaN*");
 }
 
-/// Returns the form of a launcher's labels, which is the same for all ranks.
+/// Returns a launcher's line prefix without digits and spaces, which makes it equal for all ranks.
 std::string without_digits(std::string_view labels) {
   std::string form(labels);
   std::erase_if(form, [](char c) { return c == ' ' || (c >= '0' && c <= '9'); });
@@ -147,7 +148,8 @@ class TorchtitanLogReader final : public LogReader {
   }
 
  private:
-  /// Returns the run that a line before the first step describes: a new one, after steps.
+  /// Returns the run that a start-up message belongs to. If steps were already logged, the message
+  /// begins a new run.
   TrainingLog& header() {
     if (!log_.steps.empty()) log_ = {};
     log_.format = LogFormat::kTorchtitan;
@@ -273,7 +275,7 @@ class TorchtitanLogReader final : public LogReader {
     const std::string_view text = line.text.substr(is_own ? config_labels_->size() : 0);
     const bool is_last = is_own && (text.starts_with('}') || text.starts_with(" }"));
     if (!is_last && !(is_own && text.starts_with("  ") && is_json_line(bare_line(text)))) {
-      // Without the pieces of a broken line, the rest may still be valid JSON.
+      // Detect fragments of a corrupted line here, because the JSON may still parse without them.
       const bool is_of_other_rank =
           !is_own && without_digits(labels) == without_digits(*config_labels_);
       const bool has_piece = is_of_other_rank ? line.has(*config_labels_ + "  ")

@@ -15,7 +15,8 @@
 namespace stepcast {
 namespace {
 
-/// The first number of each name, and of each "owner.name". True is 1, and a list has its length.
+/// torchtitan's model arguments, keyed by both "name" and "owner.name"; the first occurrence wins.
+/// True is stored as 1, and a list as its length.
 using TitanSizes = std::map<std::string, double>;
 
 /// The keys of a config.json, and torchtitan's names for them.
@@ -33,7 +34,8 @@ constexpr std::pair<const char*, const char*> kTitanSizeNames[] = {
 void collect_titan_sizes(const JsonValue& value, const std::string& owner, TitanSizes& sizes) {
   for (const JsonValue& element : value.elements()) collect_titan_sizes(element, owner, sizes);
   if (!value.is_object()) return;
-  // The sizes of an object precede those of its parts, which may have the same names.
+  // Read an object's own sizes first, so that they take precedence over nested ones with the same
+  // names.
   for (const std::string& key : value.keys()) {
     const JsonValue member = *value.member(key);
     if (member.is_null()) continue;
@@ -53,7 +55,8 @@ std::int64_t titan_size(const TitanSizes& sizes, std::string_view names,
   return otherwise;
 }
 
-/// Llama derives the width of its MLP [torchtitan, models/llama3/model/model.py].
+/// Returns the MLP width, which Llama derives from `dim` if it is not given [torchtitan,
+/// models/llama3/model/model.py].
 std::int64_t titan_ffn_size(const TitanSizes& sizes) {
   if (const std::int64_t given =
           titan_size(sizes, "inter_dim feed_forward.hidden_dim w1.out_features hidden_dim"))

@@ -44,8 +44,8 @@ std::optional<double> dictionary_number(std::string_view line, const std::string
   return std::nullopt;
 }
 
-/// Returns the number at the start of `text`, the rest of a line, or 0. Other output may follow
-/// before the line feed, unless that seems to have added digits or to lie between them.
+/// Parses the number at the start of `text`, which is the rest of a log line. Returns 0 if there is
+/// none, or if interleaved output from another process may have corrupted it.
 std::int64_t count_at_end_of_line(std::string_view text) {
   const double count = take_number(text).value_or(0);
   text = text.substr(0, text.find_last_not_of(' ') + 1);
@@ -54,16 +54,18 @@ std::int64_t count_at_end_of_line(std::string_view text) {
   return is_whole ? static_cast<std::int64_t>(count) : 0;
 }
 
-/// What the log has about one call of train().
+/// The logged data of one call of Trainer.train().
 struct TrainerRun {
   TrainingLog log = {};
   TrainerArguments arguments = {};
-  std::array<LoggedFact, kHeaderLabels.size()> header = {};  ///< A value of 0 is not logged.
+  /// The numbers printed after "Running training"; a value of 0 means not logged.
+  std::array<LoggedFact, kHeaderLabels.size()> header = {};
   std::optional<HeaderLine> last_header_line = {};
-  std::int64_t header_line = 0;                   ///< of "Running training"; 0: none yet
-  std::map<std::int64_t, ProgressBar> bars = {};  ///< by their number of steps
+  std::int64_t header_line = 0;  ///< line number of "Running training"; 0: not seen yet
+  std::map<std::int64_t, ProgressBar> bars = {};  ///< progress bars, keyed by their total steps
   std::int64_t latest_bar = 0, latest_step = 0;
-  std::int64_t bar_with_losses = 0;  ///< the one that was drawn last before a training loss
+  /// Key of the bar that was updated last before a training loss.
+  std::int64_t bar_with_losses = 0;
   std::array<std::optional<double>, kMemoryTerms.size()> memory_terms = {};
   double runtime = 0, steps_per_second = 0;
   double flops = 0;  ///< total_flos, of all steps
@@ -123,8 +125,8 @@ class TrainerLogReader final : public LogReader {
       log.work.flops = run_.flops / static_cast<double>(run_.total_steps());
     if (const auto bar = training_bar(); bar != run_.bars.end() && log.steps.empty())
       log.steps = std::move(bar->second.steps());
-    // The rate has three decimals. Of a resumed run, it also counts the steps before the
-    // checkpoint.
+    // The logged steps per second have only three decimals, so slow runs use the runtime instead.
+    // For a resumed run, the rate wrongly includes the steps before the checkpoint.
     if (!run_.is_resumed && run_.steps_per_second >= 0.1)
       log.whole_run_seconds_per_step = 1 / run_.steps_per_second;
     else if (!run_.is_resumed && run_.steps_per_second > 0 && run_.total_steps() > 0)
@@ -159,7 +161,8 @@ class TrainerLogReader final : public LogReader {
     run_.has_trained |= drawing.total == run_.total_steps() && drawing.step > 0;
   }
 
-  /// Evaluation and the preparation of data draw bars that look the same.
+  /// Returns the progress bar of training, as opposed to the identical-looking bars of evaluation
+  /// and data preparation.
   std::map<std::int64_t, ProgressBar>::iterator training_bar() {
     for (const std::int64_t total : {run_.total_steps(), run_.bar_with_losses})
       if (total != 0) return run_.bars.find(total);
@@ -229,10 +232,11 @@ class TrainerLogReader final : public LogReader {
       is_trainer_ = run_.has_trained = true;
       run_.log.steps.add({.step = count_after(line.text, "{'step'", ","), .value = *seconds});
     }
-    // The table has the time as a clock, whose hours would be read as seconds.
+    // Read the runtime only from the dictionary. The metrics table prints h:mm:ss, whose hours
+    // would be parsed as seconds.
     if (const auto runtime = dictionary_number(line.text, "train_runtime")) run_.runtime = *runtime;
     run_.has_final_dictionary |= line.has("'train_runtime'");
-    // The table repeats the dictionary, but cannot show that its last number is complete.
+    // Prefer the dictionary to the metrics table, in which a truncated number cannot be detected.
     if (const auto rate = run_.has_final_dictionary
                               ? dictionary_number(line.text, "train_steps_per_second")
                               : number_after(line.text, "train_steps_per_second", " "))
@@ -248,7 +252,7 @@ class TrainerLogReader final : public LogReader {
     }
     if (line.has("{'eval_")) return;
     read_tokens(line);
-    // axolotl adds the peaks to each dictionary.
+    // axolotl adds the peak memory to each dictionary of metrics.
     LoggedMemory& memory = run_.log.memory;
     const auto gibibytes = [&](const char* key) {
       return logged_size(dictionary_number(line.text, key), 1 << 30);
@@ -268,7 +272,7 @@ class TrainerLogReader final : public LogReader {
   }
 
   TrainerRun run_;
-  std::map<std::string, std::string> announced_;  ///< by the messages since the last start
+  std::map<std::string, std::string> announced_;  ///< settings logged since training last started
   bool is_trainer_ = false, is_before_training_ = false, has_argument_rows_ = false;
 };
 

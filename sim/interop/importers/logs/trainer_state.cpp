@@ -11,10 +11,10 @@
 namespace stepcast {
 namespace {
 
-/// The first value of these keys counts, which is that of the whole state.
+/// For these keys the first occurrence is used, which is the top-level value of the state.
 constexpr std::string_view kStateKeys =
     "epoch global_step max_steps num_train_epochs train_batch_size";
-/// The last value of these counts, since a run that is continued appends to the history.
+/// For these keys the last occurrence is used, because a resumed run appends to the history.
 constexpr std::string_view kTotalKeys =
     "train_runtime train_samples_per_second train_steps_per_second train_loss total_flos "
     "num_input_tokens_seen eval/runtime";
@@ -96,7 +96,8 @@ class TrainerStateReader final : public LogReader {
   };
   double value(const std::string& key) { return numbers_[key].value; }
 
-  /// Reads `"key": number` and the characters that show its end.
+  /// Reads one `"key": number` member. `text` must include the following delimiter, which shows
+  /// that the number is complete.
   void read_member(std::string_view text, std::int64_t line) {
     const std::size_t end = text.rfind("\":");
     if (end == std::string_view::npos || end == 0) return;

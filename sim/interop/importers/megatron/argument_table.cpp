@@ -137,7 +137,8 @@ std::optional<Flag> flag_of_argument(const LoggedArgument& argument, int line) {
     if (value.starts_with(type)) value.remove_prefix(type.size());
   if (is_one_of(value, {"False", "None", "[]", ""})) return std::nullopt;
   Flag flag{.name = flag_name_of(name), .line = line};
-  // A pattern with an entry for each layer is one word on the command line, too.
+  // Split a list into values, except for a per-layer pattern (*_freq), which is a single
+  // command-line argument.
   if (value.starts_with('[') && value.ends_with(']') && !name.ends_with("_freq"))
     flag.values = split_at(value, "[]', ");
   else if (value != "True")
@@ -245,7 +246,8 @@ bool ArgumentTableReader::is_rest_of_row(std::string_view line) const {
   return is_word && !is_one_of(last_row_.value, {"False", "None", "True"});
 }
 
-/// Records the damage, unless it is known to be in a row that changes nothing.
+/// Records that the argument table is corrupted, unless the damage is confined to a row that does
+/// not affect the run.
 void ArgumentTableReader::reject_last_row(int line, const std::string& message) {
   if (!last_row_.next_has_begun) {
     if (!current_.flags.empty() && current_.flags.back().line == last_row_.line)

@@ -114,10 +114,10 @@ void refuse_foreign_name(FlagList& flags, const Flag& flag) {
       return flags.refuse(flag.name, "= " + name + not_supported(family.what));
 }
 
-/// Returns the class of a flag with its value, which may turn it off.
+/// Classifies a flag, taking into account that its value may disable it.
 FlagClass class_in(const FlagList& flags, const Flag& flag) {
   const FlagClass listed = class_of_flag(flag);
-  // The value of an unknown flag in a script may mean anything.
+  // For an unknown flag in a script, a value that looks like "off" may still have an effect.
   const bool is_off =
       has_off_value(flag) && (flags.from_log || listed.effect != FlagEffect::kUnknown);
   return is_off || (flags.from_log && is_always_logged(flag)) ? FlagClass{FlagEffect::kHarmless}
@@ -135,7 +135,7 @@ bool has_no_effect(const FlagList& flags, const Flag& flag) {
 }
 
 void reject_other_runs(FlagList& flags, bool has_all_flags) {
-  std::set<std::string_view> reported;  // One flag of each family names the cause.
+  std::set<std::string_view> reported;  // Report only one flag per unsupported feature.
   for (const Flag& flag : flags.all()) {
     if (flag.name == kProgramFlag || flag.name == "--spec") refuse_foreign_name(flags, flag);
     if (class_of_flag(flag).effect != FlagEffect::kUnsupported) continue;

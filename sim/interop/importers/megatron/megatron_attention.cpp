@@ -63,7 +63,8 @@ bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
 }  // namespace
 
 void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
-  // Only this stack of the import has unfused attention, with dropout.
+  // Among the stacks that this importer selects, only this one defaults to unfused attention with
+  // dropout.
   const bool is_unfused_stack = run.stack == "megatron-deepspeed";
   if (is_unfused_stack || has_unfused_attention(flags, run)) {
     if (!is_unfused_stack) run.choices.emplace_back("attention", "unfused");

@@ -16,7 +16,8 @@ constexpr std::string_view kMindSpeedOff = "-1";
 
 constexpr std::int64_t kMaxListedLayers = 100'000;
 
-/// Which layers have experts, as "([0]*3+[1]*58)" says it; empty where it is no such list.
+/// Parses a pattern such as "([0]*3+[1]*58)" into one MoE flag per layer. Returns an empty vector
+/// if `text` is not such a pattern.
 std::vector<bool> listed_layers(std::string_view text) {
   std::vector<bool> layers;
   std::vector<bool> part;
@@ -182,7 +183,7 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
                  /*unsupported=*/false);
   if (count == 0) return;
   const std::int64_t width = flags.whole("--moe-ffn-hidden-size", model.ffn_hidden_size);
-  // The inner flag, and the one for dense layers, are those of the MindSpeed fork.
+  // --n-shared-experts, like the flag for leading dense layers, belongs to the MindSpeed fork.
   const std::int64_t shared_width = flags.whole("--moe-shared-expert-intermediate-size",
                                                 flags.whole("--n-shared-experts", 0) * width);
   // One expert is a dense MLP. It is the default of Megatron-DeepSpeed.

@@ -32,8 +32,8 @@ void read_gpus(FlagList& flags, FrameworkRun& run) {
   run.num_gpus = flags.whole("--world-size", run.gpu_problems.empty() ? per_node * nodes : 0);
 }
 
-/// Readers take a switch that is present to be on, which is wrong if it has the value false or
-/// refers to an unknown setting.
+/// Rejects switches whose value is false or refers to an unknown setting. The readers treat any
+/// switch that is present as enabled, so they would misread these.
 void refuse_switches_that_may_be_off(FlagList& flags) {
   std::vector<std::string> unused = flags.never_asked();
   std::ranges::sort(unused);

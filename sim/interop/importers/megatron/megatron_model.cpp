@@ -72,7 +72,8 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", 0));
   model.vocab_size = padded > 0 ? padded : said + more;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
-  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. Line 0 is --set.
+  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. A flag with line 0 comes
+  // from --set.
   if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
       said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
     run.assumed.push_back(
@@ -143,7 +144,7 @@ void read_mlp(FlagList& flags, FrameworkRun& run) {
   if (model.gated_mlp) model.activation = Activation::kSwiglu;
   if (flags.has("--squared-relu")) model.activation = Activation::kSquaredRelu;
   model.ffn_hidden_size = flags.whole("--ffn-hidden-size", default_mlp_width(flags, model));
-  // The other flags for a gate leave the width alone.
+  // Unlike --swiglu, the other flags for a gated MLP do not change the default width.
   const bool has_quick_gate = flags.has("--quick-geglu") && !flags.has("--squared-relu");
   const std::string gate = flags.word("--glu-activation", has_quick_gate ? "geglu" : "");
   if (gate.empty()) return;
@@ -172,7 +173,7 @@ void read_norms(FlagList& flags, FrameworkRun& run) {
 
 /// Returns the number of tokens that a token attends to, itself included, or 0 without a window.
 std::int64_t window_of(FlagList& flags) {
-  // --window-size LEFT,RIGHT counts the tokens beside the one that attends. A log adds brackets.
+  // --window-size LEFT,RIGHT does not count the query token itself. A log adds brackets.
   const std::string text = flags.word("--window-size");
   const std::size_t begin = text.find_first_not_of("([");
   if (begin == std::string::npos) return flags.whole("--sliding-window", 0);
@@ -199,7 +200,8 @@ void read_window(FlagList& flags, FrameworkRun& run) {
   if (period > 1) model.layer_runs.push_back(full);
 }
 
-/// No flag says that a model is BERT. The program does, or other flags where none is named.
+/// Detects BERT and reads its heads. No flag selects BERT, so it is inferred from the program's
+/// name or, without one, from other flags.
 void read_bert_heads(FlagList& flags, FrameworkRun& run) {
   if (flags.has(kProgramFlag)) {
     if (!runs_bert_program(flags)) return;
@@ -231,7 +233,7 @@ void read_megatron_model(FlagList& flags, FrameworkRun& run) {
   model.num_kv_heads = model.num_heads;
   const std::int64_t groups = flags.whole("--num-query-groups", 1);
   if (flags.has("--group-query-attention")) model.num_kv_heads = groups;
-  // Megatron-DeepSpeed and BigCode's fork have flags of their own for it.
+  // Megatron-DeepSpeed and BigCode's fork have flags of their own for the number of KV heads.
   model.num_kv_heads = flags.whole("--num-key-value-heads", model.num_kv_heads);
   if (flags.word("--attention-head-type") == "multiquery") model.num_kv_heads = 1;
   model.attention_sinks = flags.word("--softmax-type") == "learnable";

@@ -117,7 +117,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   plan.says_recompute = true;
   const Flag* const modules = flags.find("--recompute-modules");
-  // Releases before 2022, and their forks, call it checkpointing.
+  // Releases before 2022, and their forks, call recomputation checkpointing.
   const std::string old_method = flags.word("--activations-checkpoint-method",
                                             flags.has("--checkpoint-activations") ? "uniform" : "");
   const std::int64_t old_layers =
@@ -156,7 +156,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
     flags.refuse("--recompute-granularity", "= " + granularity + "; known: selective, full");
 }
 
-/// How ranks that share sequences come to each other's keys and values.
+/// Reads the context-parallel size, and how its ranks exchange keys and values.
 void read_context(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   plan.cp = parallel_degree(flags, "--context-parallel-size");

@@ -62,7 +62,8 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
   const std::string name = unknown_program(flags);
   if (name.empty()) return;
   const Model& model = run.model;
-  // pretrain_gpt.py ignores the rank without the switch, but another program may need no switch.
+  // pretrain_gpt.py ignores --kv-lora-rank without --multi-latent-attention, but another program
+  // may not.
   if (!model.latent_attention.is_used() && flags.has("--kv-lora-rank"))
     flags.refuse("--kv-lora-rank",
                  "is set without --multi-latent-attention; if " + name +

@@ -42,7 +42,7 @@ void read_low_precision(FlagList& flags, FrameworkRun& run) {
         "the start as at the end");
 }
 
-/// CUDA graphs of whole steps, or of the parts of a layer.
+/// Reads whether CUDA graphs capture entire steps or parts of each layer.
 void read_launch(FlagList& flags, FrameworkRun& run) {
   const std::string how = flags.word("--cuda-graph-impl", "none");
   // A log prints a module as "<CudaGraphScope.full_iteration: 1>".

@@ -11,7 +11,7 @@ const KeyRow kNanotronEarlyModel[] = {
     {"model.hidden_size", "importing the early format (no model.model_config) without --model"},
 };
 
-// The next tables have the keys below model.model_config.
+// The following tables map the values of nanotron's settings to stepcast's.
 
 constexpr FieldSettings kNanotronSources[] = {
     {"plan.tp", "parallelism.tp"},
@@ -27,7 +27,8 @@ constexpr ValueRow<ContextExchange> kNanotronAttention[] = {
     {"flash_attention_2 flex_attention sdpa llama3_ring_attention", ContextExchange::kAllGather},
     {"ring ring_flash_triton", ContextExchange::kRing}};
 constexpr ValueRow<bool> kScattersSequence[] = {{"all_reduce", false}, {"reduce_scatter", true}};
-/// Files of early 2024 have these. Selective recomputation is what FlashAttention does anyway.
+/// The recomputation modes in configs from early 2024. "selective" changes nothing, because
+/// FlashAttention already recomputes the scores.
 constexpr ValueRow<bool> kRecomputesLayers[] = {{"none selective", false}, {"full", true}};
 constexpr ValueRow<Dtype> kNanotronDtypes[] = {
     {"bfloat16", Dtype::kBf16}, {"float16", Dtype::kFp16}, {"float32", Dtype::kFp32}};

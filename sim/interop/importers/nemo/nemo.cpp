@@ -10,11 +10,12 @@
 namespace stepcast {
 namespace {
 
-/// The sections that hold Megatron-Core's fields. In the last two, false overrides the others.
+/// The sections that hold Megatron-Core's fields. A switch that is false in one of the last two
+/// sections overrides a true value in the others.
 constexpr std::string_view kCoreSections[] = {
     "model.", "train.", "ddp.", "optimizer.", "dist.", "mixed_precision.", "comm_overlap."};
 
-// These fields have the name of their flag.
+// The Megatron-Core fields whose Megatron-LM flag has the same name.
 constexpr std::string_view kCoreSwitches =
     "bf16 fp16 sequence_parallel add_qkv_bias qk_layernorm multi_latent_attention bert_binary_head "
     "account_for_embedding_in_pipeline_split account_for_loss_in_pipeline_split tp_comm_overlap "
@@ -48,7 +49,7 @@ struct RenamedSetting {
 };
 constexpr RenamedSetting kRenamedSettings[] = {
     {"model.encoder_seq_length", "--seq-length"},
-    // The model's own length may be merely the longest that it supports.
+    // The data set's length takes precedence, since the model's may be only its maximum.
     {"model.data.seq_length", "--seq-length"},
     {"dataset.sequence_length", "--seq-length"},
     {"dataset.seq_length", "--seq-length"},
@@ -171,11 +172,12 @@ class NemoReader {
 
 void NemoReader::reject_other_runs() {
   refuse_foreign_format(config_);
-  // Such a file has sections for every kind of model, which would be misleading causes.
+  // Reject downstream tasks first. Their configs have sections for every model type, which would
+  // produce misleading errors.
   config_.reject_keys(kDownstreamTasks);
   config_.raise_problems();
   config_.reject_keys(key_tables("nemo").rejected);
-  // Some files have the data sets of both kinds of training, and a switch.
+  // Some configs list both pretraining and fine-tuning data, and this switch selects one.
   if (config_.on("model.data.fine_tuning", true)) config_.reject_keys(kFineTuningData);
   config_.raise_problems();
   for (const char* key :
@@ -285,7 +287,7 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
     add_choice(function, kPlainFunctions);
   if (!config_.has("model.vocab_size") && !config_.has("model.override_vocab_size")) {
     add_value(config_.first_of("tokenizer.vocab_size model.tokenizer.vocab_size"), "--vocab-size");
-    // The model that the user names replaces the file's, so any size will do.
+    // The model that the user names replaces the file's, so any vocabulary size will do.
     if (!options.model.empty()) add_flags("--model", "--vocab-size=1");
   }
   const char* const overlaps = "model.optim.overlap_grad_sync";
@@ -297,7 +299,8 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
   if (config_.word(group) != config_.word("model.pipeline_model_parallel_size") &&
       config_.has("model.virtual_pipeline_model_parallel_size"))
     add_value(group, "--microbatch-group-size-per-virtual-pipeline-stage");
-  // NeMo's own layers limit selective recomputation to the block, too. Megatron's core does not.
+  // In NeMo's own layers, unlike Megatron Core's, the "block" method also limits selective
+  // recomputation, so a block of 0 layers disables it.
   if (config_.word("model.activations_checkpoint_method") == "block" &&
       config_.word("model.activations_checkpoint_num_layers") == "0" &&
       !config_.on(config_.first_of("model.mcore_gpt model.mcore_bert")))
@@ -344,10 +347,10 @@ void NemoReader::read_gradients(FrameworkRun& run) {
         kGradientDtypes, "fp32");
   for (const char* key : {"ddp.grad_reduce_in_fp32", "mixed_precision.grad_reduce_in_fp32"})
     if (config_.has(key)) dtype = config_.on(key) ? StateDtype::kFp32 : StateDtype::kBf16;
-  // The stacks have gradients in 16 bits.
+  // The stacks default to 16-bit gradients, so fp32 must be set explicitly.
   if (dtype == StateDtype::kFp32 && size_of(run.training.precision) < 4)
     run.training.formats.gradients = dtype;
-  // Only Apex's optimizer has buckets of this size.
+  // bucket_cap_mb applies only to Apex's optimizer.
   const double mebibytes = config_.number("model.optim.bucket_cap_mb", 0);
   if (mebibytes >= 1 && mebibytes <= 1e6 && run.plan.overlap_grad_reduce &&
       run.plan.replicas.bucket_elements == 0 &&

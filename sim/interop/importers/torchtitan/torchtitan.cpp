@@ -81,12 +81,13 @@ class TorchtitanReader {
   void read_model(const FrameworkOptions& options);
   /// Looks up the number of layers, and compares it with the layers that a dump lists.
   void read_num_layers(const FrameworkOptions& options);
-  /// Sequences of a replica and step, and of one pass through the pipeline.
+  /// Reads the batch sizes: sequences per replica and step, and per pass through the pipeline.
   void read_batches();
   void read_replicas(const FrameworkOptions& options);
   void read_schedule();
   void read_recompute();
-  /// Returns the recomputation of a configuration that names its mode, in a plan's words.
+  /// Returns the recomputation of a configuration that names its mode, in the syntax of
+  /// plan.recompute.
   std::string recompute_by_mode();
   /// Returns the recomputation of a configuration that has an object instead of a mode.
   std::string recompute_by_fields();
@@ -98,7 +99,7 @@ class TorchtitanReader {
   void read_kernels();
   /// Returns whether any key is among `keys`, a list as for is_listed(), even with an empty value.
   bool has_any(std::string_view keys) const;
-  /// Returns the number of sequences that the tokens of `key` make.
+  /// Converts the token count in `key` to a number of sequences.
   std::int64_t sequences_of(const char* key, std::int64_t default_tokens);
 
   Config settings_;
@@ -178,7 +179,7 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     run_.shipped_model.clear();
     run_.model = *printed;
     num_layers_ = printed->num_layers;
-    // A few more parameters show layers of the user's own, which may take much more time.
+    // Even a few extra parameters indicate custom layers, which may take much more time.
     constexpr double kBuffers = 2e-5;
     if (!has_titan_parameters(*printed, logged.parameters, kBuffers))
       run_.guessed.emplace_back("--model FILE");
@@ -289,7 +290,7 @@ void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
     run_.left_out.push_back(std::string(kReshard) + ": weights stay gathered in a pipeline");
   if (plan.pp > 1) return;
   plan.replicas.reshard_after_forward = reshard != "never";
-  // The head is needed again at once.
+  // By default the head is not resharded, because the backward pass needs it immediately.
   plan.replicas.reshard_root = reshard == "always";
 }
 
@@ -347,7 +348,7 @@ void TorchtitanReader::read_recompute() {
       (has_model_spec_ || has_any("training.max_context_length activation_checkpoint")) &&
       !settings_.has("activation_checkpoint.mode");
   run_.plan.says_recompute = true;
-  // A mode that is no choice has been recorded as a problem.
+  // An invalid mode has already been recorded as a problem.
   if (const auto choice =
           stepcast::read_recompute(has_object ? recompute_by_fields() : recompute_by_mode())) {
     run_.plan.recompute = choice->recompute;

@@ -20,7 +20,7 @@ std::optional<Model> printed_titan_model(const LoggedModel& logged) {
   try {
     model = read_model(parse_json(logged.config, "").root(), problems);
   } catch (const Error&) {
-    return std::nullopt;  // Two arguments have become the same key.
+    return std::nullopt;  // Two logged arguments mapped to the same config.json key.
   }
   model.name = logged.name;
   if (!problems.empty() || !has_titan_parameters(model, logged.parameters)) return std::nullopt;

@@ -12,11 +12,11 @@ namespace stepcast {
 
 struct DescribedRun {
   std::vector<RunFile> files = {};
-  std::int64_t num_gpus = 0;  ///< 0: as the files say
+  std::int64_t num_gpus = 0;  ///< 0: taken from the files
   std::vector<Note> assumed = {};
-  std::vector<std::string> guessed = {};   ///< as in FrameworkRun
+  std::vector<std::string> guessed = {};   ///< see FrameworkRun::guessed
   bool lacks_arguments = false;            ///< The files do not show how the run is sharded.
-  std::vector<Problem> gpu_problems = {};  ///< why only the user or a log can give the GPUs
+  std::vector<Problem> gpu_problems = {};  ///< why the number of GPUs could not be determined
 };
 
 }  // namespace stepcast

@@ -30,7 +30,8 @@ constexpr std::string_view kTrlLauncherKeys =
     "accelerate_config config_file num_processes num_machines machine_rank main_process_* "
     "mixed_precision multi_gpu";
 
-/// Returns the text of an Accelerate file that its name suggests, or "". TRL's own have such names.
+/// Returns the Accelerate config that a file's `name` suggests, or "". The configs that ship with
+/// TRL are named after their strategy.
 std::string accelerate_text_of_name(const std::string& name) {
   const std::string lower = lower_case(name.substr(name.rfind('/') + 1));
   const auto has = [&](const char* text) { return lower.find(text) != std::string::npos; };

@@ -56,7 +56,8 @@ std::int64_t add_saved_arguments(Config saved, RunFile& file) {
   const std::string name = lower_case(saved.word("class"));
   const bool is_trl = is_one_of(name, {"sftconfig", "dpoconfig"});
   file.path = saved.file();
-  // A class that is named after its method is rejected as the trainer.
+  // Detect RL by its arguments. Classes named after an RL method, such as GRPOConfig, are rejected
+  // later through the "trainer" setting.
   if (const Flag* const sign = saved.peek(kRlArguments);
       sign != nullptr && !is_trl && !is_listed(name, "*grpoconfig *ppoconfig *rlooconfig"))
     reject_rl_log({.file = saved.file(), .rl_sign = "the argument " + sign->name});
@@ -67,7 +68,7 @@ std::int64_t add_saved_arguments(Config saved, RunFile& file) {
     const std::string trainer = name.substr(0, name.rfind("config"));
     add_saved(file, "trainer", trainer.substr(trainer.starts_with("axolotl") ? 7 : 0));
   }
-  // These are the behaviors of the versions that lack the arguments.
+  // If these arguments are absent, assume the behavior of the TRL versions that predate them.
   if (name == "sftconfig") add_saved(file, "loss_type", "nll");
   if (is_trl && !saved.has("model_init_kwargs.dtype") &&
       !saved.has("model_init_kwargs.torch_dtype"))
@@ -138,7 +139,8 @@ void assume_usual_arguments(const TrainingLog* log, const Topology& topology, Ru
                                         {{"num_gpus", std::to_string(run.num_gpus)}}, "--gpus"));
 }
 
-/// The model's configuration and the arguments share the keys of config.yaml.
+/// Reads the model from the config.yaml of Weights & Biases, which mixes the model's configuration
+/// with the Trainer's arguments.
 void add_wandb_model(Config& saved, RunFile& file) {
   add_saved(file, "model_name_or_path", saved.word("_name_or_path"));
   if (const std::string key = saved.first_of("dtype torch_dtype"); saved.has(key))
@@ -219,7 +221,8 @@ std::string find_saved_configuration(const std::string& path) {
 DescribedRun read_wandb_arguments(WandbRun wandb) {
   RunFile file{.format = std::string(kCustomProgramFormat), .path = "", .text = "{}"};
   std::vector<Flag> flags = wandb.config.all();
-  // The class of the arguments is not recorded. Outside TRL's, max_length limits generation.
+  // The arguments' class is not recorded, so infer it from the keys. It matters because outside
+  // TRL, max_length limits generation.
   if (wandb.config.peek("precompute_ref_log_probs"))
     flags.push_back({.name = "class", .values = {"DPOConfig"}});
   else if (wandb.config.peek("packing"))

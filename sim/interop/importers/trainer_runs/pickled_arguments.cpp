@@ -14,10 +14,10 @@ namespace {
 
 constexpr std::size_t kMaxPickleBytes = std::size_t{1} << 20;
 
-/// Values refer to each other by their index.
+/// A value decoded from a pickle. It refers to nested values by their index.
 struct PickledValue {
-  std::optional<std::string> text = {};    ///< of a scalar, or the name of a class
-  std::vector<std::size_t> elements = {};  ///< of a list or a tuple
+  std::optional<std::string> text = {};    ///< a scalar's text, or a class name
+  std::vector<std::size_t> elements = {};  ///< the elements of a list or tuple
   std::vector<std::pair<std::string, std::size_t>> members = {};
 };
 
@@ -160,7 +160,8 @@ class Unpickler {
       if (found == memo_.end()) reject();
       stack_.push_back(found->second);
     } else if (opcode == 'R' || opcode == '\x81') {
-      // An enumerator is its class, called with its value. Other objects keep the class's name.
+      // An enum member is pickled as a call of its class with its value, so keep the value. For
+      // other objects, keep the class name.
       const std::vector<std::size_t> call = pop_last(2);
       const std::vector<std::size_t>& arguments = values_[call[1]].elements;
       push({.text = charged(
@@ -174,7 +175,8 @@ class Unpickler {
     }
   }
 
-  /// Returns `text`, which is about to be copied. Shared values could make copies without end.
+  /// Counts a copy of `text` toward the size limit, and returns `text`. Shared references in a
+  /// pickle could otherwise expand without bound.
   const std::string& charged(const std::string& text) {
     constexpr std::size_t kMaxCopiedBytes = std::size_t{16} << 20, kBytesOfEntry = 64;
     copied_bytes_ += text.size() + kBytesOfEntry;

@@ -24,7 +24,7 @@ constexpr std::string_view kDefaultedKeys =
 constexpr std::string_view kConfiguringCalls =
     "TrainingArguments SFTConfig DPOConfig SFTTrainer DPOTrainer LoraConfig "
     "FastLanguageModel.get_peft_model";
-/// The trainers of TRL. A program that has several runs the first.
+/// TRL's trainers, in order of precedence for a program that mentions several.
 constexpr std::string_view kTrlTrainers =
     "GRPO PPO RLOO OnlineDPO XPO NashMD KTO ORPO CPO GKD Reward DPO";
 constexpr std::string_view kOtherHeads =
@@ -69,7 +69,8 @@ class TrainingProgram {
       }
     return flags;
   }
-  /// Returns the keys that get the value of an option with a custom name, each with that name.
+  /// Returns the Trainer keys to which the program forwards custom command-line options. Each has
+  /// the option's name as its value.
   std::vector<Flag> custom_names() const {
     std::vector<Flag> flags = keywords(forwarded_options);
     std::erase_if(flags, [](const Flag& flag) {
@@ -124,7 +125,8 @@ std::string format_of_arguments(const TrainingProgram& program, Config& argument
   if (program.is_named("llamafactory lmf") || program.has("run_exp(") ||
       arguments.has("finetuning_type") || (arguments.has("stage") && arguments.has("template")))
     return "llama-factory";
-  // Without the program, TRL's scripts show by their names, and by having no custom arguments.
+  // If the program's source is unavailable, recognize TRL's scripts by their names and by the
+  // absence of custom arguments.
   const bool is_trl = program.is_read()
                           ? program.has("SFTConfig") || program.has("DPOConfig")
                           : program.is_named("trl") ||
@@ -172,7 +174,8 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   return defaults;
 }
 
-/// Gives the options that the program passes on unchanged the names of the keys that receive them.
+/// Renames the custom options that the program forwards unchanged to the Trainer keys that receive
+/// them.
 void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& arguments) {
   for (const Flag& key : program.custom_names())
     if (std::ranges::find(arguments, key.name, &Flag::name) == arguments.end())
@@ -182,7 +185,7 @@ void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& ar
 
 /// Returns whether the program turns activation checkpointing on, whatever its arguments are.
 bool always_checkpoints(const TrainingProgram& program, bool is_quantized) {
-  // By default, PEFT's function does that for a quantized model.
+  // By default, PEFT's function enables checkpointing for a quantized model.
   return always_runs(program.code(), ".gradient_checkpointing_enable(") ||
          (is_quantized && always_runs(program.code(), "prepare_model_for_kbit_training(model)"));
 }
@@ -279,7 +282,7 @@ void add_training_file(const TrainingCommand& command, const std::string& script
   const std::optional<RunFile> config = take_config_file(command, script, run);
   RunFile file = config.value_or(RunFile{.format = "", .path = script, .text = "{}"});
   file.arguments = command.arguments;
-  // An error would show the script's lines with the name of the other file.
+  // Drop the script's line numbers, since errors would attribute them to the config file.
   if (config)
     for (Flag& argument : file.arguments) argument.line = 0;
   rename_custom_options(program, file.arguments);

@@ -104,7 +104,7 @@ void add_argument(const std::string& key, const Flag& flag, const std::string& f
   Flag argument{.name = key, .line = flag.line, .written_as = flag.written_as};
   for (const std::string& value : flag.values) argument.values.push_back(yaml_scalar(value));
   if (flag.values.empty()) {
-    // HfArgumentParser gives each switch that is on by default a negation.
+    // HfArgumentParser adds a --no_X flag for each switch X that defaults to true.
     const bool is_negated = key.starts_with("no_") && key != "no_cuda";
     argument.name = key.substr(is_negated ? 3 : 0);
     argument.values = {is_negated ? "false" : "true"};
@@ -330,7 +330,9 @@ std::string identity_of(const TrainingCommand& command) {
   return identity;
 }
 
-/// The evaluation keeps the environment only of commands with the word that it looks for.
+/// Evaluates a script so that the training command's environment is recorded. That happens only for
+/// commands with a given word, so if the command lacks the batch size flag, the script is evaluated
+/// again with the program's name.
 shell::EvaluatedScript evaluated_for_training(const std::string& text, const std::string& file,
                                               const std::map<std::string, std::string>& settings,
                                               std::int64_t gpus_per_node) {
@@ -364,7 +366,8 @@ void settle_swift_processes(std::string_view script, TrainingCommand& command) {
                                  .written_as = "CUDA_VISIBLE_DEVICES"});
 }
 
-/// A line that begins with a flag has lost its command.
+/// Rejects lines that begin with a relevant flag, which were detached from their command, as by a
+/// missing backslash.
 void reject_stray_flags(const shell::EvaluatedScript& script, const std::string& file) {
   for (const shell::Invocation& call : script.invocations)
     if (call.words.front().text.starts_with("--") &&

@@ -13,7 +13,8 @@
 
 namespace stepcast {
 
-/// Arguments are settings as in a YAML file: "bf16" is "true" for --bf16.
+/// A parsed fine-tuning command. Its arguments are stored like YAML settings: --bf16 becomes the
+/// key "bf16" with the value "true".
 struct TrainingCommand {
   int line = 0;
   std::string program = {};      ///< a Python file or module, or a tool's command such as "trl sft"
@@ -22,12 +23,12 @@ struct TrainingCommand {
   /// The options of `accelerate launch`, if that starts the program.
   std::optional<std::vector<Flag>> accelerate_options = {};
   bool is_one_process = false;  ///< Nothing starts further processes.
-  /// The launcher's numbers. Each is 0 if the command does not give it.
+  /// The process and node counts passed to the launcher. Each is 0 if the command does not give it.
   std::int64_t processes = 0, nodes = 0, processes_per_node = 0;
-  std::int64_t visible_gpus = 0;  ///< by CUDA_VISIBLE_DEVICES; 0: all
+  std::int64_t visible_gpus = 0;  ///< number of GPUs in CUDA_VISIBLE_DEVICES; 0: all
   std::vector<Note> assumed = {};
   std::vector<Problem> gpu_problems = {};  ///< why the GPUs of a run on several nodes are unknown
-  std::string folder = {};                 ///< the one that `cd` has selected, if any
+  std::string folder = {};                 ///< the working directory set by `cd`, if any
 };
 
 /// Returns whether TrainingCommand::program is one of ms-swift's.
@@ -41,10 +42,10 @@ bool starts_fine_tuning(std::string_view text);
 /// training command.
 bool reaches_training_command(const std::string& text, const std::string& file);
 
-/// Evaluates the script, and returns its first training command, or the one that the setting
-/// "command" numbers. Removes that and the script's variables from `settings`, those of --set; the
-/// others replace arguments. Throws Error(kInput) if there is no command, or if a value that
-/// matters is unknown.
+/// Evaluates the script, and returns its first training command, or the one selected with --set
+/// command=N. `settings` holds the --set values. The entries for "command" and for script variables
+/// are removed from it, and the remaining ones override arguments. Throws Error(kInput) if there is
+/// no command, or if a value that matters is unknown.
 TrainingCommand find_training_command(const std::string& text, const std::string& file,
                                       std::map<std::string, std::string>& settings,
                                       std::int64_t gpus_per_node);
