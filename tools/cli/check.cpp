@@ -14,6 +14,7 @@
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/spellings.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/topology/parts/parts_list.h"
@@ -90,7 +91,12 @@ Sound check_device(const std::string& file, const Library& library) {
   for (const auto& [name, shipped] : shipped_files(library, &Library::network_profile_file))
     for (const InterconnectGeneration& row : load_network_profile(shipped, library).generations)
       known.insert(row.generation);
-  if (known.contains(device.generation)) return {.doubts = input_warnings(device)};
+  if (known.contains(device.generation)) {
+    Sound sound{.doubts = input_warnings(device)};
+    for (Problem& warning : alias_warnings(file, library))
+      sound.doubts.push_back(std::move(warning));
+    return sound;
+  }
   std::string names;
   for (const std::string& name : known) names += " " + name;
   return {.doubts = {

@@ -184,7 +184,8 @@ class Describer {
   void settle_joints() {
     const GpuGeneration& generation = find_generation(device_->generation);
     const std::int64_t capability = sketch_.compute_capability;
-    if (capability != 0 && generation.highest_capability != 0 &&
+    if (capability != 0 && capability != device_->cuda_features().compute_capability &&
+        generation.highest_capability != 0 &&
         (capability < generation.lowest_capability || capability > generation.highest_capability))
       throw Error(ErrorKind::kInput, "--device " + device_->name + " is of generation " +
                                          device_->generation + ", but the file describes sm" +
@@ -297,10 +298,12 @@ class Describer {
         options_.pcie_bandwidth, "--pcie-bandwidth", sketch_.pcie_bandwidth,
         "the bandwidth of a GPU's PCIe slot, such as \"31.5 GB/s\" for Gen4 x16");
     describe_sockets();
-    node_.peer_to_peer = sketch_.gpus == 1 || !is_listed(device_->name, "RTX-30* RTX-40* RTX-50*");
+    node_.peer_to_peer = sketch_.gpus == 1 || device_->cuda_features().peer_to_peer;
     if (!node_.peer_to_peer)
       sketch_.notes.push_back(assumption_note(
-          "no_peer_to_peer", "GeForce cards are assumed to lack peer-to-peer transfers"));
+          "no_peer_to_peer", device_->own_cuda_features
+                                 ? device_->name + " has no peer-to-peer transfers"
+                                 : "GeForce cards are assumed to lack peer-to-peer transfers"));
     if (sketch_.nvlinks.empty()) return;
     check_nvlinks();
     node_.mesh = sketch_.nvlinks;
