@@ -16,7 +16,7 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
   if (draws == 1 && first.has_hashed_cables())
     return simulate_with_hash_range(job, first, costs, options);
   if (draws == 1) return simulate(job, first, costs, options);
-  // Every draw is simulated for its step time, and the median draw once more in full.
+  // Simulate every ECMP seed for its step time only, then the median seed again with all details.
   std::vector<std::pair<Seconds, int>> times;
   SimulateOptions in_full = options;
   if (options.progress)

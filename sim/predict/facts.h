@@ -1,4 +1,4 @@
-// The facts of a scenario's step, whether it is described or recorded.
+// Returns the StepFacts of a scenario, whether it has a model and a plan or a recorded step.
 #pragma once
 
 #include <memory>
@@ -12,8 +12,8 @@ namespace stepcast {
 WorkloadFacts workload_facts(const Scenario& scenario);
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario);
 
-/// Returns the regime of a step of `model` with the scenario's software, cluster and source. The
-/// caller adds the workload's figures.
+/// Returns a Regime, the features by which runs are compared, with the name `model` and the
+/// scenario's software, cluster and source. The caller adds the features of the workload.
 Regime cluster_regime(const Scenario& scenario, const std::string& model);
 
 }  // namespace stepcast

@@ -11,8 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Limits what a framework's collectives take from concurrent kernels. NCCL opens few channels over
-/// PCIe. Ranks that share a GPU take turns, so nothing runs concurrently.
+/// Limits how much collectives slow down the kernels that overlap them. Over PCIe, NCCL opens few
+/// channels, and so takes few SMs. Ranks that share a GPU are time-sliced, so nothing overlaps.
 void limit_overlap_costs(StackProfile& stack, const Topology& topology, const Device& device) {
   if (stack.collective_sms == 0 || !stack.kernel_library.empty()) return;
   constexpr double kPcieChannels = 4;

@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Returns a rank's share of its host. With several node types for `device`, the slowest counts.
+/// Returns the host speed that is available to one rank. If several node types have `device`, uses
+/// the slowest.
 HostSpeed host_speed(const Topology& topology, const Device& device);
 /// Returns one cost model for each device type of `scenario`, indexed by Program::device.
 std::vector<CostModel> cost_models(const Scenario& scenario);

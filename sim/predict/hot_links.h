@@ -9,16 +9,16 @@
 
 namespace stepcast {
 
-/// One of the links that carried most in the step.
+/// One of the links with the highest utilization in the step.
 struct HotLink {
-  std::string place;       ///< "nic", "leaf"
+  std::string place;       ///< the network tier, such as "nic" or "leaf"
   std::string name;        ///< "node 0 nic 0 -> pod 0 leaf 0"
-  std::int64_t alike = 0;  ///< as many links carry the same
-  double busy = 0;         ///< share of the step for which it would move bytes at full rate
-  std::vector<std::pair<std::string, double>> loads;  ///< by group: share of the bytes
+  std::int64_t alike = 0;  ///< the number of links with the same load
+  double busy = 0;         ///< utilization: transfer time at full bandwidth / step time
+  std::vector<std::pair<std::string, double>> loads;  ///< each process group's share of the bytes
 };
 
-/// Returns the busiest link of each place, busiest first.
+/// Returns the busiest link of each network tier, busiest first.
 std::vector<HotLink> hot_links(const Simulation& simulation);
 
 }  // namespace stepcast

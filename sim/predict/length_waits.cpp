@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// Steps are drawn until they hold this many microbatches.
+/// Random steps are sampled until they contain this many microbatches in total.
 constexpr std::size_t kDealtMicrobatches = 1 << 16;
 
 /// Returns the channels on which `program` runs a collective in every microbatch.
@@ -43,7 +43,7 @@ std::size_t replicas_in_lockstep(const Job& job, std::size_t replicas, std::size
   for (const RankPlace& place : job.ranks)
     for (const Channel channel : channels[place.program])
       if (place.at(channel) != kNone) groups.insert(place.at(channel));
-  // The groups join replicas into disjoint sets.
+  // Union-find: replicas that share a collective in every microbatch end up in the same set.
   std::vector<std::size_t> parent(replicas);
   std::iota(parent.begin(), parent.end(), 0);
   const auto root = [&](std::size_t replica) {
@@ -87,7 +87,8 @@ LengthWaits length_waits(const Scenario& scenario, const Job& job, const Microba
   const std::size_t in_lockstep = replicas_in_lockstep(job, replicas, count);
   const std::size_t steps = (kDealtMicrobatches + replicas * count - 1) / (replicas * count);
   RandomDraws random(static_cast<std::uint64_t>(training.lengths->seed));
-  // The waits are differences between sums over the same draws, in which most noise cancels.
+  // Each wait is the difference of two of these sums. They use the same random samples, so most of
+  // the sampling noise cancels.
   double computing = 0, alone = 0, together = 0;
   std::vector<double> own(count), longest(count);
   for (std::size_t step = 0; step < steps; ++step) {

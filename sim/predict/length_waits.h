@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// What unequal microbatches add to the mean of the step times of their shapes.
+/// The waiting time per step that microbatches of unequal length cause. It is added to the mean of
+/// the step times that are simulated for each microbatch shape.
 struct LengthWaits {
   Seconds bubble;    ///< Pipeline stages wait for a longer microbatch on another stage.
   Seconds replicas;  ///< Replicas wait for the slowest one.
@@ -25,8 +26,8 @@ struct LengthWaits {
 LengthWaits length_waits(const Scenario& scenario, const Job& job, const MicrobatchMix& mix,
                          std::span<const Seconds> step_times);
 
-/// Throws Error(kUnsupported) if the microbatches of `scenario` differ, for a `use` that runs one
-/// job as it is: "a shared cluster".
+/// Throws Error(kUnsupported) if the microbatches of `scenario` differ in length. `use` names the
+/// feature that can simulate only one shape, such as "a shared cluster".
 void require_equal_microbatches(const Scenario& scenario, const std::string& use);
 
 }  // namespace stepcast

@@ -26,12 +26,13 @@ NetworkLoad network_load(const Scenario& scenario, const Job& job, const Report&
   for (const auto& [kind, peak] : peaks) {
     const std::string_view place = place_of(kind);
     if (peak == 0 && std::ranges::count(report.hot_links, place, &HotLink::place) == 0) continue;
-    // The two directions of a level are neighboring kinds.
+    // The up and down links of a tier are adjacent in LinkKind, so they share one entry.
     if (load.levels.empty() || load.levels.back().place != place)
       load.levels.push_back({.place = std::string(place), .lost = Seconds(0)});
     load.levels.back().peak = std::max(load.levels.back().peak, peak);
   }
-  // Lifting one level alone would gain nothing where the next has the same capacity.
+  // Remove the limits of the tiers cumulatively. Removing only one would gain nothing if the next
+  // tier has the same capacity.
   Seconds step = simulate_mix(scenario, job, options).step_time();
   Scenario unlimited = scenario;
   for (auto level = load.levels.rbegin(); level != load.levels.rend(); ++level) {

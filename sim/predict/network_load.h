@@ -9,16 +9,16 @@
 namespace stepcast {
 
 struct LevelLoad {
-  std::string place;  ///< as place_of() names it: "nic", "leaf"
+  std::string place;  ///< the network tier, as place_of() names it: "nic", "leaf"
   double peak = 0;    ///< the highest demand on one of its links; 0 inside nodes
-  /// The time by which the step is shorter if this level limits nothing, given that the levels
-  /// above it already do not. The times of all levels add up.
+  /// The time that the step saves if this tier has unlimited bandwidth, in addition to the tiers
+  /// above it. The times of all tiers can be summed.
   Seconds lost;
 };
 
 struct NetworkLoad {
   std::vector<double> peak_of_link;  ///< by link of build_fabric(); see find_peak_demand()
-  std::vector<LevelLoad> levels;     ///< those that carry traffic, from the GPUs outward
+  std::vector<LevelLoad> levels;     ///< the tiers that carry traffic, from the GPUs outward
 };
 
 /// Simulates the step once more for each level. `report` is the prediction of `job`, and `options`

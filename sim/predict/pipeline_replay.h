@@ -17,7 +17,8 @@ class PipelineReplay {
   /// Takes the pipeline that rank 0 belongs to. `models` is indexed by Program::device.
   PipelineReplay(const Job& job, std::span<const CostModel> models);
 
-  /// Returns the step time, given for each microbatch the time of a step in which all are like it.
+  /// Returns the time of a step with unequal microbatches. `times[i]` is the step time if all
+  /// microbatches had the length of microbatch i.
   double step_time(std::span<const double> times);
 
  private:
@@ -25,14 +26,15 @@ class PipelineReplay {
   struct Node {
     double work = 0;  ///< kernel time in seconds
     std::uint32_t microbatch = 0;
-    std::uint32_t inputs_end = 0;  ///< Its inputs follow those of the previous node in `inputs_`.
+    /// The end of this node's range in `inputs_`; the previous node's end is its start.
+    std::uint32_t inputs_end = 0;
   };
 
   double makespan(std::span<const double> scales);
 
-  std::vector<Node> nodes_;            // in an order in which inputs come first
+  std::vector<Node> nodes_;            // in topological order
   std::vector<std::uint32_t> inputs_;  // indices of the nodes that a node waits for
-  std::vector<double> ends_;           // by node
+  std::vector<double> ends_;           // the finish time of each node
   double even_makespan_ = 0;
 };
 

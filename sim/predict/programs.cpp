@@ -27,7 +27,8 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use) {
     rows.without_operands = use == ProgramUse::kUnverifiedTiming || rows.without_allocations;
     const Plan plan = with_least_recompute(scenario, scenario.plan);
     Traits traits = scenario.traits;
-    // The executable kernels of padded experts need the experts' output.
+    // The live kernels for padded experts need the experts' output, so the routing weights cannot
+    // be fused into the activation.
     if (use == ProgramUse::kExecution && plan.experts.has_static_shapes())
       traits.routing_weights_in_activation = false;
     Job job = lower(scenario.model, plan, scenario.training, traits, rows);

@@ -108,7 +108,7 @@ class ClusterJobs {
   Fabric fabric_;
   std::vector<Job> jobs_;
   std::vector<CostModel> models_;
-  std::vector<std::vector<std::uint32_t>> model_of_;  // by job, then device: place in models_
+  std::vector<std::vector<std::uint32_t>> model_of_;  // index in models_, by job and device
 };
 
 /// Returns the links' loads, where each job's bytes count relative to its own run time.
@@ -164,7 +164,7 @@ Seconds sum_of_steps(const SharedPrediction& prediction) {
 
 SharedPrediction simulate_median_draw(const SharedCluster& cluster,
                                       const SimulateOptions& options) {
-  // Seeds also show the collisions between jobs, which the estimate of collisions omits.
+  // Simulate concrete ECMP seeds, because the estimate of collisions omits those between jobs.
   Topology topology = cluster.topology;
   topology.seeded_hashing = true;
   const Fabric first(topology, cluster.num_gpus());

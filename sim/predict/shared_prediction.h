@@ -13,7 +13,7 @@ struct JobOutcome {
   Seconds step_time_alone;  ///< mean over the job's steps, with the other jobs' GPUs idle
   Seconds step_time;        ///< mean over the job's steps, with all jobs running
   Grade grade{};
-  /// The same times with the correction and the floors of the job's own prediction.
+  /// The two times above, with the correction and the lower bounds of the job's own prediction.
   Seconds expected_step_time_alone{}, expected_step_time{};
   /// Returns the ratio of the shared to the exclusive step time.
   double slowdown() const { return step_time / step_time_alone; }

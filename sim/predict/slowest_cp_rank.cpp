@@ -7,7 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Of one piece of each kind, forward and backward.
+/// Returns the forward and backward attention time of the CP rank `context`, summed over one layer
+/// of each kind.
 Seconds attention_time(const Scenario& scenario, const CostModel& costs, std::int64_t context) {
   const Step step(scenario.model, scenario.plan, scenario.training, scenario.traits,
                   find_schedule(scenario.plan), context);
@@ -27,8 +28,8 @@ std::optional<std::int64_t> slowest_cp_rank(const Scenario& scenario) {
   if (sharers == 1) return {};
   const CostModel costs(scenario.topology.device, scenario.device_profile, scenario.network_profile,
                         scenario.stack);
-  // From one to the next, the ranks of a ring have one step more of one shape, and one less of the
-  // other: either the first or the last is the slowest.
+  // In ring attention, each rank runs one more kernel of one shape and one fewer of the other than
+  // the previous rank. The time is thus linear in the rank, and the first or last is the slowest.
   const std::int64_t stride =
       scenario.plan.cp_exchange == ContextExchange::kAllGather ? 1 : sharers - 1;
   std::int64_t slowest = 0;

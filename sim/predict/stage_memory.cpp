@@ -56,7 +56,7 @@ std::int64_t nvlink_gpus_of(const Topology& topology) {
   return topology.node.intra == IntraNode::kNvswitch ? topology.node.gpus : 0;
 }
 
-/// Of the memory of the node with least for each of its ranks.
+/// Returns the host memory per rank on the node type that has the least.
 Bytes host_memory_of_rank(const Topology& topology) {
   std::optional<Bytes> least;
   for (const NodeGroup& group : topology.all_groups()) {
@@ -71,8 +71,8 @@ Fit verdict_on(const StageMemory& stage) {
   return stage.share() > kTightFrom || stage.releases_cache ? Fit::kTight : Fit::kFits;
 }
 
-/// Sets the interval of `stage`, and corrects it by the user's measurements. The weights are a
-/// floor.
+/// Sets the memory interval of `stage`, and corrects it by the user's measurements. No corrected
+/// figure is less than the size of the weights.
 StageMemory with_evidence(StageMemory stage, Regime regime, const Software& software) {
   regime.transient_memory = stage.transient_share();
   const Correction correction = memory_correction(regime, software.measured_runs);
@@ -104,8 +104,8 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
            Bytes(static_cast<std::int64_t>(static_cast<double>(moving.value()) * factor));
   };
   const Bytes moving = stage.peak.total - stage.peak.resident_total;
-  // The pool of a CUDA graph cannot be released. Neither can a hole, once a smaller tensor has
-  // split its block.
+  // Compute the memory that remains after the allocator has released its cache. It cannot release
+  // the pool of a CUDA graph, or a freed block (a hole) that a smaller tensor has split.
   Bytes needed = fragmented(moving, sizes_vary && stack.captured);
   if (const Bytes holes = peak_of_pool(program, Pool::kHole); holes > Bytes(0))
     needed = std::max(needed, fragmented(peak_of_pool(program, Pool::kCompute), false) + holes);
@@ -131,7 +131,8 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
 
 std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
   std::vector<std::string> savings;
-  // The pool of a step's CUDA graph is not modeled either, and takes more than those would save.
+  // A step that runs as a CUDA graph gets no such allowance: the graph's memory pool is not modeled
+  // either, and is larger than the savings.
   if (!scenario.recorded && scenario.stack.partial_recompute && !scenario.plan.says_recompute &&
       !scenario.stack.captured)
     savings.emplace_back("recomputing some modules only");
@@ -145,7 +146,7 @@ bool is_pass(const Block& block) {
          block.name.starts_with("weights.");
 }
 
-/// Where the file of passes lists the one of the peak: "row 2, column 7 of own.csv".
+/// Returns the position of `call` in the user's schedule file: "row 2, column 7 of own.csv".
 std::string place_in_file(const ListedSchedule& file, const Program& program, std::uint32_t call) {
   std::size_t passes = 0;
   for (std::uint32_t i = 0; i <= call && i < program.calls.size(); ++i)

@@ -76,12 +76,13 @@ std::vector<std::string> unmodelled_savings(const Scenario& scenario);
 /// the verdict "may fit" if it would fit with the software's optimizations that
 /// unmodelled_savings() lists.
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job);
-/// Does the same for a caller that has the `regime` of the step's facts.
+/// Like the overload above, for a caller that already has StepFacts::regime.
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
                                        const Regime& regime);
 
-/// Returns the factor by which the user's measured runs correct the memory of `plan`, for a lower
-/// bound of which `transient_share` is not resident. The corrected bound is still a lower bound.
+/// Returns the factor by which the user's measured runs correct a lower bound on the memory of
+/// `plan`, so that the result is still a lower bound. `transient_share` is the fraction of the
+/// bound that is not resident.
 double least_memory_correction(const Scenario& scenario, const Plan& plan, double transient_share);
 
 /// Returns `plan` with activation recomputation enabled for the Megatron-LM modules that have no
@@ -89,8 +90,8 @@ double least_memory_correction(const Scenario& scenario, const Plan& plan, doubl
 /// unfused attention.
 Plan with_cheap_recompute(const Scenario& scenario, Plan plan);
 
-/// Returns the context-parallel rank whose memory stands for that of all, since they hold equally
-/// much, or nothing without context parallelism.
+/// Returns the context-parallel rank whose memory is analyzed, or nothing without context
+/// parallelism. One rank suffices, because all need the same memory.
 std::optional<std::int64_t> memory_cp_rank(const Plan& plan);
 
 /// Returns whether every stage fits if the scenario uses `plan`. With several device types, the

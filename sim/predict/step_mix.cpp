@@ -18,7 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// A shape's share becomes a count of steps, with this total.
+/// The probability of each microbatch shape is converted to an integer number of steps out of this
+/// total.
 constexpr double kStepsOfMix = 1 << 24;
 
 /// Returns the scenario's fabric with the channels of earlier jobs on it. Fits, sweeps and the
@@ -30,7 +31,7 @@ std::shared_ptr<KnownChannels> network_of(const Scenario& scenario) {
     std::int64_t ranks = 0;
     std::shared_ptr<KnownChannels> network;
   };
-  // It is never destroyed, which would delay the end of the process.
+  // The cache is leaked on purpose, because destroying it would delay the exit of the process.
   static auto& latest = *new Cluster;
   Topology topology = topology_with_servers(scenario);
   const std::int64_t ranks = num_ranks(scenario);
@@ -116,7 +117,8 @@ StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOpt
   const std::vector<double>& shares = microbatches.shares;
   const auto usual = static_cast<std::size_t>(std::ranges::max_element(shares) - shares.begin());
   Scenario shaped = scenario;
-  shaped.plan = with_least_recompute(scenario, scenario.plan);  // The largest microbatch decides.
+  // Choose the recomputed layers once for all shapes, so that the largest microbatch fits.
+  shaped.plan = with_least_recompute(scenario, scenario.plan);
   StepMix mix;
   std::vector<Seconds> step_times;
   for (std::size_t shape = 0; shape < shares.size(); ++shape) {

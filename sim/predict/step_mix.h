@@ -1,5 +1,5 @@
-// The steps whose mean is a prediction's step. There are several if sites synchronize only now and
-// then, or if microbatches differ in length.
+// Simulates the kinds of step that a prediction averages. There are several if sites synchronize
+// only every few steps, or if microbatches differ in length.
 #pragma once
 
 #include <functional>
@@ -11,11 +11,11 @@
 
 namespace stepcast {
 
-/// What parameter servers come to.
+/// The load and the staleness in training with parameter servers.
 struct ServersReport {
-  double fullest = 1;  ///< the bytes of the fullest server over the mean of all
-  /// Where nobody waits: steps of single workers in a second, and how many of others a worker has
-  /// missed between reading the weights and giving its change, in the mean.
+  double fullest = 1;  ///< the bytes of the most loaded server divided by the mean
+  /// For asynchronous training: the worker steps per second, and the mean number of other workers'
+  /// updates between a worker's reading the weights and pushing its own update.
   double updates_per_s = 0, staleness = 0;
 };
 
@@ -25,11 +25,11 @@ struct SimulatedStep {
   /// their microbatch shape are not kept, except that of the shown step.
   std::optional<Job> job;
   Simulation simulation;
-  std::int64_t times = 1;  ///< in a period
+  std::int64_t times = 1;  ///< occurrences of this step in a period
   std::optional<ServersReport> servers = {};
-  Flops executed = {};  ///< It is set only if microbatches differ in length.
+  Flops executed = {};  ///< the step's FLOPs; set only if microbatches differ in length
 
-  /// Returns the job that this step runs; `all` is that of all steps.
+  /// Returns this step's own job if it has one, and otherwise the common job `all`.
   const Job& job_or(const Job& all) const { return job ? *job : all; }
 };
 struct StepMix {

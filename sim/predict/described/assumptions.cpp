@@ -98,7 +98,8 @@ AssumedSetting assumed_accumulation(const Scenario& scenario) {
   return {"the Trainer's sync_each_batch", "without it: plan.defer_grad_sync=true"};
 }
 
-/// The factors are those of axolotl's gpt-oss examples, and of LLaMA-Factory's issue 4772.
+/// The factors 1.7 and 1.8 below come from axolotl's gpt-oss examples and from LLaMA-Factory's
+/// issue 4772.
 AssumedSetting assumed_allocator(const Scenario& scenario) {
   if (scenario.traits.fsdp2 && scenario.plan.replicas.offload == Offload::kWeights)
     return {"the allocator reuses freed blocks",

@@ -74,8 +74,8 @@ std::vector<Note> plan_warnings(const Scenario& scenario) {
   if (std::string text = stack_warning(scenario); !text.empty())
     warnings.push_back(
         warning_note("stack_beyond_fit", std::move(text), {{"stack", scenario.stack.name}}));
-  // Kernels that select and pack are timed by their bytes. The one published timing is of code that
-  // took many times as long (tools/manual/accuracy.md).
+  // The compression kernels are timed by their memory traffic, as if they were fused. The only
+  // published timing is of code that took many times as long (tools/manual/accuracy.md).
   if (const std::string& method = scenario.plan.gradient_compression.method;
       method == "top_k" || method == "sign")
     warnings.push_back(warning_note(
@@ -83,8 +83,8 @@ std::vector<Note> plan_warnings(const Scenario& scenario) {
         method + " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
                  "compression (Vogels et al. 2019): benchmark your implementation first",
         {{"method", method}}));
-  // input_warnings() reports the groups that would fit into a node, since `check` can point them
-  // out.
+  // Warn only about groups that are larger than a node. Smaller groups that straddle nodes are
+  // likely input errors, so input_warnings() reports them, and `stepcast check` shows them too.
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (!groups.fits_a_node)
       warnings.push_back(warning_note(

@@ -1,4 +1,5 @@
-// States the facts of a step that a scenario describes by a model and a plan.
+// Computes the StepFacts, such as batch, parameters and FLOPs, of a scenario that has a model and a
+// plan instead of a capture.
 #pragma once
 
 #include "sim/scenario/scenario.h"
@@ -6,9 +7,10 @@
 
 namespace stepcast {
 
-/// The scenario's plan may be missing or infeasible.
+/// Returns the facts that do not depend on the plan. The scenario's plan may be missing or
+/// infeasible.
 WorkloadFacts described_workload(const Scenario& scenario);
-/// The scenario's plan must be feasible.
+/// Returns all facts of the step. The scenario's plan must be feasible.
 StepFacts described_step(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -14,7 +14,7 @@ bool assumes_pixels(const Scenario& scenario) {
   return scenario.training.images->pixels == 0 && !image_size_of(scenario.model).is_fixed;
 }
 
-/// "1 per sample, of 451,584 pixels (assumed; set --image-pixels) and 576 tokens"
+/// Returns "1 per sample, of 451,584 pixels (assumed; set --image-pixels) and 576 tokens".
 std::string image_sizes_text(const Scenario& scenario) {
   const ImageSize size = image_size_of(scenario.model);
   return std::to_string(scenario.training.images->count) + " per sample, " +
@@ -25,7 +25,7 @@ std::string image_sizes_text(const Scenario& scenario) {
          " tokens, which count toward the sequence length";
 }
 
-/// "encoder frozen, projector trained"
+/// Returns how the vision tower is trained: "encoder frozen, projector trained".
 std::string tower_training_text(const Training& training) {
   const auto state = [&](bool frozen) -> std::string {
     if (frozen) return "frozen";

@@ -18,17 +18,19 @@
 namespace stepcast {
 namespace {
 
-/// Names round: models called "7B" have 6.7 to 8.5 billion parameters, and one called "1B" 1.32.
+/// The accepted range of a model's parameter count divided by the size in its name. Names are
+/// rounded: "7B" models have 6.7 to 8.5 billion parameters, and one "1B" model has 1.32.
 constexpr double kFewestOfName = 0.8, kMaxRatioToName = 1.4;
-/// Rates are rounded, too.
+/// A bandwidth may exceed the hardware's limit by this factor, because users round it.
 constexpr double kRounding = 1.05;
 
-constexpr double kFastestClock = 2.6e9;  ///< Hz, of any GPU
-/// Of a GPU's NVLinks; nodes with fewer than all of them have a third at least.
+constexpr double kFastestClock = 2.6e9;  ///< in Hz; an upper bound for the clock of any GPU
+/// A bandwidth below this fraction of a GPU's total NVLink bandwidth probably has a wrong unit.
+/// Nodes that connect only some of the links still have at least a third.
 constexpr double kLeastShareOfNvlinks = 0.2;
 
-/// "14B" of "Qwen2.5 14B": the parameters that a name speaks of. Nothing for "8x7B", whose experts
-/// are counted apart.
+/// Returns the parameter count in a model's name, such as 14e9 for "Qwen2.5 14B". Returns nothing
+/// for "8x7B", which is not the total size of that MoE model.
 std::optional<double> parameters_in(std::string_view name) {
   constexpr std::string_view kDigits = "0123456789.";
   constexpr std::pair<char, double> kUnits[] = {{'b', 1e9}, {'m', 1e6}, {'t', 1e12}};
@@ -48,7 +50,8 @@ std::optional<double> parameters_in(std::string_view name) {
   return std::nullopt;
 }
 
-/// What NVLink lets one GPU send; zero where there is none, or in a grid.
+/// Returns the bandwidth at which one GPU can send over NVLink, or 0 unless the node has an
+/// NVSwitch or a mesh.
 BytesPerSec nvlink_rate(const Node& node) {
   if (node.intra == IntraNode::kNvswitch) return node.intra_bandwidth;
   if (node.intra != IntraNode::kMesh) return {};
@@ -59,7 +62,7 @@ BytesPerSec nvlink_rate(const Node& node) {
   return node.intra_bandwidth * static_cast<double>(most);
 }
 
-/// GPUs of the nodes that have most.
+/// Returns the number of GPUs in the largest node.
 std::int64_t largest_node(const std::vector<NodeGroup>& groups) {
   std::int64_t most = 0;
   for (const NodeGroup& group : groups) most = std::max(most, group.node.gpus);
@@ -122,7 +125,8 @@ class TopologyWarnings {
            " per direction";
   }
 
-  /// Groups of ranks are cut from all GPUs in a row, wherever nodes begin.
+  /// Warns if a group of nodes does not start at a multiple of its node size. Tensor-parallel
+  /// groups consist of consecutive GPUs, regardless of node boundaries.
   void look_at_place(const NodeGroup& group, const std::string& path, std::int64_t gpus_before) {
     if (gpus_before % group.node.gpus != 0)
       add("misaligned_nodes", path,
@@ -135,7 +139,7 @@ class TopologyWarnings {
   std::vector<Problem> warnings_;
 };
 
-/// Groups that would fit into a node and lie in two.
+/// Warns about process groups that would fit into one node, but span two.
 void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& warnings) {
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (groups.fits_a_node)
@@ -152,7 +156,8 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& w
            .fields = {{"degree", std::to_string(groups.degree)}}});
 }
 
-/// A partial offload replaces PyTorch's fp32 weights, which can save more time than it costs.
+/// Warns that a partial offload is modeled with DeepSpeed's 16-bit weights instead of PyTorch's
+/// fp32 weights. That change can save more time than the offload costs.
 void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
   const Offload offload = scenario.plan.replicas.offload;
   if (!scenario.traits.fp32_weights || offload == Offload::kNone || offload == Offload::kWeights)
@@ -164,7 +169,7 @@ void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
                       .code = "offload_as_deepspeed"});
 }
 
-/// Compressed gradients of which a rank receives more than of plain ones.
+/// Warns if a rank receives more bytes with gradient compression than without it.
 void look_at_compression(const Scenario& scenario, std::vector<Problem>& warnings) {
   const GradientCompression& compression = scenario.plan.gradient_compression;
   const std::int64_t ranks = scenario.plan.replicas_of_site() * scenario.plan.cp;
@@ -184,7 +189,8 @@ void look_at_compression(const Scenario& scenario, std::vector<Problem>& warning
        .fields = {{"replicas", std::to_string(ranks)}}});
 }
 
-/// Tensor cores load 16 bytes at a time. Heads as small as those of test models are not reported.
+/// Warns if head_dim is not a multiple of 8. Tensor cores load 16 bytes at a time. Heads as small
+/// as those of test models are not reported.
 void look_at_head_size(const Model& model, std::vector<Problem>& warnings) {
   constexpr std::int64_t kAlignment = 8, kSmallestRealHead = 64;
   if (model.head_dim % kAlignment == 0 || model.head_dim < kSmallestRealHead) return;

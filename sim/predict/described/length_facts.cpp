@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// The figures of a step are means.
+/// Token and sample counts for samples of unequal length. Counts per step are means over the steps.
 struct LengthFigures {
   explicit LengthFigures(const Scenario& scenario) {
     const Training& training = scenario.training;
@@ -23,7 +23,8 @@ struct LengthFigures {
     real_tokens = step_tokens(scenario.model, training);
     padded_tokens = static_cast<double>(training.global_batch_size) * of_sample *
                     microbatch_mix(scenario.model, scenario.plan, training).mean_seq_len;
-    // Only the real tokens are an exact mean; the padded ones are a mean of draws.
+    // The real tokens are an exact mean, but the padded ones are estimated from random samples, and
+    // may come out lower.
     padded_tokens = std::max(padded_tokens, real_tokens);
     largest_microbatch = scenario.plan.micro_batch_size * sequences_per_sample(training) *
                          lowered_shape(scenario.plan, training).seq_len;
@@ -37,7 +38,7 @@ std::string_view batching_of(const Scenario& scenario) {
   return kBatchings[static_cast<std::size_t>(scenario.training.lengths->batching)];
 }
 
-/// "padded; mean 596 tokens; 0.4 % are cut at 4096"
+/// Returns a summary of the lengths: "padded; mean 596 tokens; 0.4 % are cut at 4096".
 std::string samples_text(const Scenario& scenario, const LengthFigures& figures) {
   constexpr const char* kFates[] = {"cut at", "dropped, being longer than", "split at"};
   std::string text = std::string(batching_of(scenario)) + "; mean " +
@@ -49,7 +50,7 @@ std::string samples_text(const Scenario& scenario, const LengthFigures& figures)
   return text;
 }
 
-/// "9,120 tokens, the most in 50,000 samples; it decides memory"
+/// Describes the largest microbatch: "9,120 tokens, the most in 50,000 samples; it decides memory".
 std::string largest_text(const Scenario& scenario, const LengthFigures& figures) {
   return with_thousands(static_cast<double>(figures.largest_microbatch)) +
          " tokens, expected once in " + with_thousands(scenario.training.lengths->samples) +

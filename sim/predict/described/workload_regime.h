@@ -1,4 +1,4 @@
-// Describes a scenario to the evidence of measured runs (sim/evidence).
+// Computes a scenario's Regime: the features by which sim/evidence finds similar measured runs.
 #pragma once
 
 #include "sim/evidence/observation.h"

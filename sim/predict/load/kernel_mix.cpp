@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// The stack's sigma is that of a step of GEMMs, FlashAttention and vectorized kernels. These
-/// factors are for a step of other kernels, and for one that waits for the CPU
+/// The stack's relative error (sigma) holds for a step of GEMMs, FlashAttention and vectorized
+/// kernels. These factors scale it for a step of other kernels, and for a launch-bound step
 /// (tools/manual/capture-timing.md).
 constexpr double kOtherKernelsSigma = 2, kLaunchBoundSigma = 2.2;
 
@@ -57,7 +57,8 @@ KernelMix kernel_mix_of(const Scenario& scenario, const Job& job) {
   return mix;
 }
 
-/// A CPU that needs half of the kernels' time can already limit a step on a slow host.
+/// Returns the relative sigma of a step with this mix of kernels. The step counts as partly
+/// launch-bound once the CPU time is half of the kernel time, because the real host may be slower.
 double sigma_of_mix(const KernelMix& mix, const Scenario& scenario) {
   const double sigma = scenario.stack.relative_sigma;
   if (mix.all == Seconds(0) || scenario.topology.device.generation == "cpu") return sigma;

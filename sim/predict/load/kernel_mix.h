@@ -1,5 +1,5 @@
-// What the time of a captured step consists of, before it is simulated. The GPU's clock and the
-// width of the interval follow from it.
+// Breaks down the kernel time of a captured step by type of kernel, without a simulation. The mix
+// determines the GPU's clock and the width of the prediction interval.
 #pragma once
 
 #include "sim/scenario/scenario.h"

@@ -18,7 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// The script has chosen its kernels for the GPUs that it saw.
+/// Rejects GPUs that do not match those of the capture, because the script chose its kernels for
+/// the GPU that it detected.
 void require_same_gpus(const RankHeader& header, const JsonValue& root, const Scenario& scenario) {
   Problems problems;
   const Topology& topology = scenario.topology;
@@ -58,7 +59,8 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
   const CaptureSettings& capture = scenario.capture;
   if (scenario.stack.attention_implementation.empty())
     scenario.stack.attention_implementation = captured_attention(record);
-  // The published runs show the errors of described workloads, and not those of captures.
+  // Do not correct a capture by the published runs: they measure the errors of workloads that are
+  // described by a model and a plan.
   Regime regime = cluster_regime(scenario, "");
   regime.is_calibrated = true;
   const ProfiledCalls profiled =

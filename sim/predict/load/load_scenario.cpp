@@ -105,7 +105,7 @@ bool is_another_run(std::span<const std::string> changes) {
          !touch("published");
 }
 
-/// Returns what `read` makes of the changed scenario.
+/// Applies the changes to the scenario, and returns the result of calling `read` on it.
 template <typename Read>
 auto read_changed(const std::string& name_or_path, const Library& library,
                   std::span<const std::string> changes, Read read) {

@@ -1,4 +1,4 @@
-// The files of methods.h.
+// Reads the JSON file of a comparison of training methods (methods.h).
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -15,7 +15,8 @@ namespace {
 
 constexpr std::array<std::string_view, 2> kChanged = {"plan", "training"};
 
-/// Objects with what a method changes: in both scenarios, and then in one.
+/// A method's overrides, as JSON objects. `both` applies first, then `trained` or `asked` to the
+/// scenario of that name.
 struct MethodChanges {
   std::string name;
   std::optional<double> learning_rate;
@@ -77,7 +78,8 @@ class MethodsReader {
     return changes;
   }
 
-  /// What is in them is read with the scenario.
+  /// Appends the object of `fields` to `list` if it overrides any section. The scenario's reader
+  /// validates the contents later.
   static void add_changes(Fields& fields, std::vector<JsonValue>& list) {
     bool changes = false;
     for (const std::string_view key : kChanged) changes = fields.child(key).has_value() || changes;

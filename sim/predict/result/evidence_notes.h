@@ -1,4 +1,5 @@
-// What a report's evidence is, apart from the measured runs.
+// Describes what a prediction's interval is based on besides measured runs, such as profiled
+// kernels.
 #pragma once
 
 #include <string>
@@ -11,7 +12,7 @@ namespace stepcast {
 struct EvidenceNotes {
   std::string without_runs;  ///< what the interval rests on if no measured run applies
   LabeledLines lines = {};
-  std::vector<Fact> facts = {};  ///< the same for JSON
+  std::vector<Fact> facts = {};  ///< the figures of `lines`, for JSON
 };
 
 EvidenceNotes evidence_notes(const Report& report);

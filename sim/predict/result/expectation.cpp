@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Attention counts as one part, whether it is fused or runs as batched GEMMs.
+/// Returns the member of `regime` that accumulates this kernel class. Fused attention and its
+/// batched GEMMs both count as attention.
 double& kernel_share_in(Regime& regime, const Share& share) {
   if (share.name == "attention") return regime.attention;
   const auto row = std::ranges::find(all_kernel_rows(), share.name, &KernelInfo::report_class);
@@ -42,8 +43,8 @@ Regime simulated_regime(const Scenario& scenario, const Report& report) {
   return regime;
 }
 
-/// Prefers the stated peak to the reserved memory, which includes cached blocks that the allocator
-/// would release before it fails.
+/// Returns the measured memory divided by the predicted memory. Prefers the stated peak to the
+/// reserved memory, which includes cached blocks that the allocator would release before it fails.
 double memory_ratio_of(const Published& measured, const Report& report) {
   const bool is_peak =
       measured.memory_kind != MemoryKind::kUnstated && measured.memory_kind != MemoryKind::kStatic;
@@ -75,7 +76,7 @@ void add_distribution(Report& report) {
   report.step_time_high = report.step_time_at(kNormalPercentiles[3]);
   const Correction& time = report.evidence.time;
   report.relative_sigma = time.sigma;
-  // A floor removes a part of the interval, and the same part of the sigma.
+  // If a lower bound on the step time has narrowed the interval, reduce the sigma in proportion.
   if (time.sigma > 0 && report.step_time_low > report.busy_time * time.range.front())
     report.relative_sigma *= natural_log(report.step_time_high / report.step_time_low) /
                              natural_log(time.range.back() / time.range.front());

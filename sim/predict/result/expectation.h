@@ -1,5 +1,5 @@
-// Turns a simulated step into an expected one by the evidence of measured runs, and a measured run
-// into such evidence.
+// Corrects a simulated step time by the errors seen in measured runs, and converts a measured run
+// into an Observation for that correction.
 #pragma once
 
 #include <string>
@@ -11,7 +11,8 @@ namespace stepcast {
 /// Sets the regime and the evidence. The simulated figures of `report` must be complete, except for
 /// the wait for the data loader.
 void add_evidence(const Scenario& scenario, Report& report);
-/// Sets the expected step time and its intervals from the evidence and the floors.
+/// Sets the expected step time and its intervals from the evidence and from the lower bounds
+/// Report::loader_time and Report::least_busy_time.
 void add_distribution(Report& report);
 
 /// Returns the predicted memory that corresponds to a measurement of `kind`: that of the measured

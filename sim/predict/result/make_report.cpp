@@ -1,4 +1,4 @@
-// Figures from a simulation: means over ranks, utilisation, money.
+// Builds a Report from a simulation: means over ranks, utilization and cost.
 #include <algorithm>
 #include <cmath>
 #include <functional>
@@ -48,8 +48,9 @@ std::vector<Share> compute_shares(const Simulation& simulation) {
   return shares;
 }
 
-/// A line for each report key of the programs' channels. Where stages of a pipeline meet, the line
-/// has the time in which bytes move, and waiting for the others is the bubble.
+/// Returns the idle time by cause, with one entry for each ChannelRow::report_key. For channels
+/// between pipeline stages, the entry has only the transfer time, and the rest of the wait counts
+/// as pipeline bubble.
 std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
                                const Simulation& simulation) {
   std::vector<Share> shares;
@@ -105,8 +106,9 @@ double communication_share(const Simulation& simulation) {
   return network / simulation.step_time;
 }
 
-/// Relative one-sigma of the step: parts timed by one profile are off together, profiles apart. The
-/// stack's sigma is that of steps with kernels measured on their device; others add their own.
+/// Returns the relative standard deviation of the step time. The errors within one profile are
+/// fully correlated, and different profiles are independent, so their terms add in quadrature. The
+/// stack's sigma assumes kernels that were measured on the device; other kernels add a term.
 double step_sigma(const Scenario& scenario, const Simulation& simulation, const Report& report) {
   const double share = report.communication_share;
   const double compute = (1 - share) * report.facts->stack_sigma;
@@ -114,7 +116,8 @@ double step_sigma(const Scenario& scenario, const Simulation& simulation, const 
   const double kernels =
       mean_over_ranks(simulation, [](const RankReport& rank) { return rank.unmeasured_sigma; }) /
       simulation.step_time;
-  // Draws beyond the outer tenths lie 1.28 standard deviations from the middle.
+  // The range over the ECMP seeds is from the 10th to the 90th percentile, each of which is 1.28
+  // standard deviations from the median.
   const double routes =
       (simulation.draws_to - simulation.draws_from) / simulation.step_time / (2 * 1.28);
   double variance =
@@ -153,7 +156,7 @@ FlopsPerSec peak_of_job(const Scenario& scenario, const Report& report) {
   return peak;
 }
 
-/// A figure stays 0 if the facts lack the count that it needs.
+/// Sets throughput, MFU and HFU. A figure stays 0 if the facts lack the count that it needs.
 void add_speed(FlopsPerSec peak, Flops executed, Report& report) {
   const StepFacts& facts = *report.facts;
   report.tokens_per_s = facts.tokens / report.step_time.value();
@@ -180,7 +183,8 @@ std::vector<DeviceUse> device_uses(const Scenario& scenario, const Job& job) {
   return devices;
 }
 
-/// Of ranks that share a GPU, times overlap and work adds up.
+/// Sets the mean compute time per GPU of each device type. The elapsed times of ranks that share a
+/// GPU overlap, so their work is summed instead.
 void add_compute_by_device(const Scenario& scenario, const Job& job, const Simulation& simulation,
                            Report& report) {
   const bool shared = scenario.topology.ranks_per_gpu > 1;
@@ -240,7 +244,8 @@ void wait_until(Seconds step_time, const std::string& name, Report& report) {
   report.step_time = step_time;
 }
 
-/// Software can work on another microbatch while tokens travel.
+/// Warns if MoE dispatch and combine are exposed for much of the step, because some frameworks
+/// overlap them with another microbatch.
 void warn_of_waits_for_experts(Report& report) {
   constexpr double kWorthAWord = 0.1;
   const auto waits = std::ranges::find(report.idle, "experts", &Share::key);
@@ -254,7 +259,7 @@ void warn_of_waits_for_experts(Report& report) {
       {{"share", printed("%.2f", waits->time / report.step_time)}}));
 }
 
-/// What a simulation says by itself, on top of the memory.
+/// Adds the simulated times and their breakdown to `report`, which has the memory figures.
 Report with_times(const Scenario& scenario, const Job& job, const Simulation& simulation,
                   Report report) {
   add_time(scenario, simulation, report);
@@ -265,7 +270,7 @@ Report with_times(const Scenario& scenario, const Job& job, const Simulation& si
   return report;
 }
 
-/// What follows from the time of a step.
+/// Adds the figures that derive from the step time: evidence, throughput, intervals and cost.
 Report finished(const Scenario& scenario, const Job& job, Flops executed, Report report) {
   if (!report.facts->overlaps_expert_dispatch) warn_of_waits_for_experts(report);
   collect_warnings(scenario, report);

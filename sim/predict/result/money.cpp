@@ -25,7 +25,8 @@ Watts host_power(const Topology& topology, std::int64_t ranks_left) {
     ranks_left -= here;
     const std::int64_t gpus = topology.gpus_of(group.node);
     const std::int64_t whole_nodes = here / group.node.gpus;
-    // Ranks go round the GPUs of a node, so few of them use all.
+    // Ranks that share GPUs are assigned round-robin, so a partly filled node uses one GPU per rank
+    // until all are in use.
     const std::int64_t in_part = std::min(here % group.node.gpus, gpus);
     power += group.node.host_power * (static_cast<double>(whole_nodes) +
                                       static_cast<double>(in_part) / static_cast<double>(gpus));

@@ -20,7 +20,7 @@ class Mean {
     for (const StepReport& step : steps_) sum += step.report.*member * weight(step);
     return sum;
   }
-  /// By name, largest first.
+  /// Returns the weighted mean of the shares with the same name, largest first.
   std::vector<Share> of_shares(std::vector<Share> Report::*member) const {
     std::vector<Share> mean;
     for (const StepReport& step : steps_)
@@ -39,7 +39,8 @@ class Mean {
   double count_ = 0;
 };
 
-/// What a rank sends over a channel between sites; of an all_reduce the least that it can be.
+/// Returns the bytes that a rank sends in an op between sites. For an all-reduce this is the lower
+/// bound, 2 (n - 1) / n of its size for n sites.
 double sent(const What& what, double sites) {
   if (const auto* collective = std::get_if<Collective>(&what))
     return 2 * (sites - 1) / sites * static_cast<double>(collective->size.value());
@@ -47,12 +48,12 @@ double sent(const What& what, double sites) {
   return 0;
 }
 
-/// By a rank that runs the program, in a period.
+/// Returns the bytes that a rank of `program` sends to other sites in `period` steps.
 double sent_between_sites(const Program& program, double sites, std::int64_t period) {
   double sum = 0;
   for (const Call& call : program.calls) {
     const Block& block = program.blocks[call.block];
-    if (block.last != 0) continue;  // It runs in the first steps alone.
+    if (block.last != 0) continue;  // The block runs only in the first steps of training.
     const std::int64_t times = period / block.period;
     for (const Op& op : block.ops)
       if (const auto channel = channel_of(op.what);

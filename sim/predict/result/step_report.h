@@ -19,68 +19,72 @@
 
 namespace stepcast {
 
-/// Share of the step, of the ranks' compute streams on average.
+/// One entry in the breakdown of a step: time on the compute stream, averaged over the ranks.
 struct Share {
   std::string name;
   Seconds time;
   std::string key = {};  ///< for a wait on a channel: its ChannelRow::report_key, such as "data"
 };
 
-/// The GPUs of one device.
+/// The job's GPUs of one device type.
 struct DeviceUse {
   std::string name;
   std::int64_t gpus = 0;
-  Seconds compute;  ///< mean over them, of the step; of all ranks on a GPU together
+  Seconds compute;  ///< mean compute time per GPU and step, summed over ranks that share a GPU
 };
 
-/// Of a normal distribution 90 % lie within so many standard deviations of the mean.
+/// A normal distribution has 90 % of its mass within this many standard deviations of the mean.
 inline constexpr double kSigmasOf90Percent = 1.645;
 
-/// What several sites cost. Where their steps differ (program/step_kinds.h), all other figures are
-/// means over a period.
+/// The cost of synchronizing several sites (groups of replicas). If the steps differ periodically
+/// (program/step_kinds.h), the other figures of a Report are means over a period.
 struct SitesReport {
-  std::int64_t period = 1;                 ///< steps
-  Seconds usual_step;                      ///< of the kind of step that there is most often
-  Seconds slowest_step;                    ///< and of the one that takes longest
-  Bytes sent;                              ///< by all ranks of a site to other sites, in a period
-  std::optional<GossipSpeed> gossip = {};  ///< how fast they agree, where they talk to a few
-  std::int64_t count = 1;                  ///< the number of sites
+  std::int64_t period = 1;  ///< in steps
+  Seconds usual_step;       ///< the time of the most frequent kind of step
+  Seconds slowest_step;     ///< the time of the slowest kind of step
+  Bytes sent;               ///< bytes from one site to the others in a period
+  /// How fast the weights converge if each site averages with only a few peers.
+  std::optional<GossipSpeed> gossip = {};
+  std::int64_t count = 1;  ///< the number of sites
 };
 
 /// A switch of the framework that the scenario leaves unset.
 struct OpenSwitch {
   std::string key;            ///< as in a stack file
-  double relative_sigma = 0;  ///< what it adds to Report::input_sigma, in quadrature
+  double relative_sigma = 0;  ///< its contribution to Report::input_sigma, in quadrature
 };
 
 struct Report {
   std::shared_ptr<const StepFacts> facts;
   /// The simulated step. Breakdowns, throughput and utilization agree with it.
   Seconds step_time;
-  /// The median of the real step time, given the measured runs and the floors. Durations, money and
-  /// energy follow from it.
+  /// The median of the real step time, given the measured runs and the lower bounds below.
+  /// Durations, cost and energy derive from it.
   Seconds expected_step_time;
   Seconds step_time_low, step_time_high;  ///< 90 % interval
   Seconds step_time_p25, step_time_p75;   ///< 50 % interval
-  double relative_sigma = 0;              ///< of the logarithm of the real step time
+  double relative_sigma = 0;              ///< standard deviation of ln(real step time)
   /// The simulated step without its wait for the data loader. The evidence corrects this time.
   Seconds busy_time;
   Seconds loader_time;  ///< No step is shorter than the time to load its batch.
-  /// No correction makes the step shorter than this, such as its FLOPs at the GPUs' peak rate.
+  /// A lower bound on the corrected step time, such as the step's FLOPs divided by the GPUs' peak.
   Seconds least_busy_time;
-  /// The relative sigma that the profiles, unset switches and routes state for their own part.
+  /// The relative uncertainty from the inputs alone: profiles, unset framework options and ECMP
+  /// routes.
   double input_sigma = 0;
   Regime regime;
   Evidence evidence;
-  double cpu_load = 0;          ///< the share of the step in which a rank's CPU launches work
-  double bytes_only_share = 0;  ///< of a captured step: its kernels that are timed by bytes alone
-  double communication_share = 0;  ///< of the step: compute waits while bytes move
+  double cpu_load = 0;  ///< the share of the step in which a rank's CPU launches work
+  /// The fraction of a captured step in kernels that are timed only by their memory traffic.
+  double bytes_only_share = 0;
+  double communication_share = 0;  ///< the fraction of the step that is exposed communication
   Grade grade = Grade::kAssumed;
-  int route_draws = 1;  ///< of hashed ways; the next two as in Simulation
+  /// The number of simulated ECMP seeds. `draws_from` and `draws_to` are the 10th and 90th
+  /// percentiles of their step times.
+  int route_draws = 1;
   Seconds draws_from, draws_to;
   std::vector<std::string> network_notes;  ///< see sim/predict/result/network_notes.h
-  /// Why the figures are to be taken with care: the warnings about the inputs, `limits` and the
-  /// doubts of `facts`.
+  /// All warnings about the result: Scenario::input_warnings, `limits` and StepFacts::doubts.
   std::vector<std::string> warnings;
   std::vector<std::string> limits;  ///< the warnings about what the prediction does not cover
   std::string warning;              ///< `limits` as one text
@@ -88,26 +92,26 @@ struct Report {
   double tokens_per_s = 0;
   double model_flops_utilization = 0;     ///< mfu: 3 x forward of the model / (time x peak)
   double hardware_flops_utilization = 0;  ///< hfu: GEMM and attention flops as executed
-  FlopsPerSec achieved_per_gpu;           ///< model flops
+  FlopsPerSec achieved_per_gpu;           ///< model FLOP/s per GPU
   std::vector<Share> compute;             ///< by kernel class, largest first
   std::vector<Share> idle;                ///< exposed communication by group, bubble, host, tail
-  std::vector<HotLink> hot_links;         ///< the busiest one of each place, busiest first
+  std::vector<HotLink> hot_links;         ///< the busiest link of each tier, busiest first
   std::vector<StageMemory> memory;        ///< by program
-  std::size_t fullest_stage = 0;          ///< index into memory
-  Bytes memory_capacity;                  ///< of the device that runs the fullest stage
-  std::vector<DeviceUse> devices;         ///< by number of the device
+  std::size_t fullest_stage = 0;          ///< the index in `memory` of the most loaded stage
+  Bytes memory_capacity;                  ///< the GPU memory available to the most loaded stage
+  std::vector<DeviceUse> devices;         ///< indexed by Program::device
   Fit fit = Fit::kFits;
-  std::vector<std::string> memory_savings;  ///< unmodelled_savings(), where they decide
+  std::vector<std::string> memory_savings;  ///< unmodelled_savings(), if `fit` is kMayFit
   Joules energy_per_step;
-  Watts average_power;           ///< of the whole job, at the wall
-  Dollars rent_per_step;         ///< GPU hours
+  Watts average_power;           ///< the whole job's power at the wall
+  Dollars rent_per_step;         ///< the price of the step's GPU hours
   Dollars network_per_step;      ///< the job's part of switches, cables and optics
-  Dollars electricity_per_step;  ///< were the cluster owned
+  Dollars electricity_per_step;  ///< the cost of electricity if the cluster were owned
   double steps_per_trillion_tokens = 0;
-  std::optional<WholeRun> run = {};       ///< where the scenario says how many tokens
-  std::optional<SitesReport> sites = {};  ///< where there are several
+  std::optional<WholeRun> run = {};       ///< set if the scenario gives the length of the run
+  std::optional<SitesReport> sites = {};  ///< set if the plan has several sites
   std::optional<ServersReport> servers = {};
-  std::int64_t idle_gpus = 0;  ///< unused on the job's nodes, and part of money and energy
+  std::int64_t idle_gpus = 0;  ///< unused GPUs on the job's nodes; cost and energy include them
   std::vector<OpenSwitch> open_switches = {};  ///< the most uncertain one first
   /// The share of the model FLOPs that remains without the scores that a causal mask hides.
   double causal_flops_share = 1;
@@ -140,12 +144,12 @@ struct Report {
   double expected_tokens_per_s() const { return expected_speed() * tokens_per_s; }
 };
 
-/// Only the memory part (memory, fullest_stage, memory_capacity, fit, devices without their times):
-/// needs no simulation.
+/// Returns a report with only the memory figures, which need no simulation: memory, fullest_stage,
+/// memory_capacity, fit, and devices without their times.
 Report memory_report(const Scenario& scenario, const Job& job);
 
-/// At the wall, of all GPUs, hosts and the network, when each device's GPUs compute for so long in
-/// the step.
+/// Returns the energy at the wall of all GPUs, hosts and the network in one step. `devices` gives
+/// the time for which the GPUs compute.
 Joules energy_of_step(const Scenario& scenario, Seconds step_time,
                       const std::vector<DeviceUse>& devices);
 
