@@ -1,4 +1,5 @@
-// Collects the defaults of a question, and the flags that say the same.
+// Collects the defaults that are chosen for a question, and lists them as equivalent command-line
+// flags.
 #pragma once
 
 #include <cstdint>
@@ -16,14 +17,15 @@ class AssumedValues {
   /// Keeps a reference to `given`.
   explicit AssumedValues(const Changes& given) : given_(given) {}
 
-  /// Sets `path` unless the question does. An empty `flag` keeps it out of the note.
+  /// Sets the field `path` to a default unless the user has set it. The note for the user shows the
+  /// default as `flag`, or omits it if `flag` is empty.
   void assume(std::string_view flag, const std::string& path, const std::string& value) {
     if (value_set(given_, path)) return;
     changes_.push_back(path + "=" + value);
     if (!flag.empty()) mention(std::string(flag) + " ", path, value);
   }
 
-  /// Returns the value that `path` then has.
+  /// Sets an integer default, and returns the effective value: the user's or the default.
   std::int64_t assume(std::string_view flag, const std::string& path, std::int64_t value) {
     assume(flag, path, std::to_string(value));
     return number_set(given_, path, value);

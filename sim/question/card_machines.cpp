@@ -38,9 +38,9 @@ void resolve_card(Changes& changes, const Question& question, const Library& lib
     return;
   }
   const std::int64_t gpus = question.num_gpus > 0 ? question.num_gpus : cards_needed(changes);
-  // A scenario has its own number of GPUs, and a search for that number needs the whole server.
+  // Do not select the single-card machine if the GPU count comes from a scenario file or a search.
   if (gpus == 1 && (question.open_size || !question.scenario.empty())) return;
-  // Changes of the nodes or the network are meant for the server.
+  // Nor select it if the user overrides fields of the nodes or the network, which imply a server.
   if (gpus == 1 && std::ranges::any_of(changes, [](const std::string& change) {
         return is_listed(
             change,

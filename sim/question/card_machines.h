@@ -5,8 +5,9 @@
 
 namespace stepcast {
 
-/// Replaces a card in `changes`, which are those of `question`, by its machine. The question has
-/// one card unless its GPU count or its plan needs more, or it asks for the number of GPUs.
+/// If the topology in `changes` is the name of a PCIe card, replaces it by a machine with that
+/// card. The machine has one card, unless the GPU count or the plan of `question` needs more, or
+/// the GPU count is to be searched.
 void resolve_card(Changes& changes, const Question& question, const Library& library);
 
 }  // namespace stepcast

@@ -5,7 +5,7 @@
 
 namespace stepcast {
 
-/// Returns `source` without the changes of its plan, as a search of the same flags reads it.
+/// Returns `source` without its overrides of plan fields, so that a search can choose them.
 ScenarioSource without_plan(ScenarioSource source);
 
 /// Replaces the usual plan of `source` by the one that a short search recommends, and notes that.

@@ -37,7 +37,7 @@ constexpr std::int64_t kFineTuningMicrobatch = 2;
 constexpr std::int64_t kImagesPerGpu = 64, kClipsPerGpu = 16;
 /// Without a GPU count, the usual batch is that of a node with this many GPUs.
 constexpr std::int64_t kGpusForAnySize = 8;
-/// Without a mean length, the limit covers a sample's images and a text of this mean length.
+/// The mean text length in tokens that sizes the default seq_len if the user gives none.
 constexpr std::int64_t kShortText = 128;
 
 bool changes_any(const Changes& changes, std::initializer_list<std::string_view> paths) {
@@ -256,7 +256,8 @@ class DefaultsChooser : AssumedValues {
 
   /// Chooses the settings with which the users of the stack's framework start.
   void choose_plan(const Model& model, std::int64_t gpus, std::int64_t per_gpu) {
-    // A complete plan, as a search prints it, omits the switches that are off.
+    // Add no defaults to a complete plan, such as one that a search printed: an omitted switch
+    // there means that it is off.
     if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
     changes_.emplace_back("plan={}");
     if (number_set(given_, "plan.tp", 1) > 1) changes_.emplace_back("plan.sequence_parallel=true");
@@ -277,7 +278,8 @@ class DefaultsChooser : AssumedValues {
                                        "plan.overlap_param_gather=true"});
   }
 
-  /// The scripts of image and audio models run a GPU's batch at once, under DDP.
+  /// Chooses the plan for a model that counts samples instead of tokens. The scripts of image and
+  /// audio models run a GPU's batch at once, under DDP.
   void choose_plan_for_samples(std::int64_t gpus, std::int64_t per_gpu) {
     constexpr std::int64_t kLargestMicrobatch = 256;
     const std::int64_t batch = std::max<std::int64_t>(
@@ -291,7 +293,8 @@ class DefaultsChooser : AssumedValues {
   }
 
   void choose_fine_tuning_plan(const Software& software, std::int64_t gpus, std::int64_t per_gpu) {
-    // A pair of DPO is two sequences already, and a packed sequence is several samples.
+    // Use a microbatch of 1 for DPO, whose pair is two sequences already, for packed sequences,
+    // which hold several samples, and if the usual microbatch does not divide the batch.
     const bool is_single = changes_any(given_, {"training.objective=dpo"}) || packs_samples() ||
                            (question_.accumulation_steps == 0 &&
                             number_set(given_, "training.global_batch_size", per_gpu * gpus) %
@@ -300,14 +303,15 @@ class DefaultsChooser : AssumedValues {
     assume("--mbs", "plan.micro_batch_size", is_single ? 1 : kFineTuningMicrobatch);
     assume("--recompute", "plan.recompute", "full");
     if (gpus == 1 || software.framework == Framework::kTorchtitan) return;
-    // Adapters have little state to shard, but some software has no DDP.
+    // Shard in full fine-tuning. Adapters have little state, so they are sharded only if the
+    // software has no DDP.
     const bool shards = uses_fsdp() || (!changes_adapters(given_) &&
                                         software.memory_options.contains(MemoryOption::kFsdp));
     const std::int64_t stage = assume("--zero-stage", "plan.zero_stage", shards ? 3 : 0);
     if (stage == 0 || value_set(given_, "plan.zero_stage") == "0")
       return assume("", "plan.overlap_grad_reduce", "true");
-    // The Trainer runs all microbatches but the last under no_sync(). A remedy that sets the stage
-    // with --set does not count on that.
+    // The Trainer runs all microbatches but the last under no_sync(). Skip this default if only
+    // --set selects ZeRO-3, because the advice for a job that does not fit is predicted without it.
     if (stage == 3 && follows_trl() && stack_->traits.fsdp2 &&
         number_set(question_.flags, "plan.zero_stage", shards ? 3 : 0) == 3)
       assume("", "plan.defer_grad_sync", "true");
@@ -347,7 +351,8 @@ class DefaultsChooser : AssumedValues {
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
     const std::int64_t unit = gpus * number_set(given_, "plan.micro_batch_size", 1);
-    // Other counts get the usual multiple, so that nearby powers of two divide the batch as well.
+    // If `unit` is not a power of two, round to a larger multiple, so that more GPU counts divide
+    // the batch.
     const std::int64_t multiple =
         unit *
         (std::has_single_bit(static_cast<std::uint64_t>(unit)) ? 1 : kPretrainingSequencesPerGpu);
@@ -381,7 +386,8 @@ class DefaultsChooser : AssumedValues {
   }
 
   void choose_seq_len(const Model& model, std::int64_t image_tokens) {
-    // With the default spread, three times the mean cuts fewer than 1 % of the samples.
+    // With the default standard deviation, fewer than 1 % of the samples exceed three times the
+    // mean.
     const std::int64_t text = 3 * number_set(given_, "training.lengths.mean", kShortText);
     const auto covering =
         static_cast<std::int64_t>(std::bit_ceil(static_cast<std::uint64_t>(image_tokens + text)));
@@ -391,7 +397,8 @@ class DefaultsChooser : AssumedValues {
            model.max_positions > 0 ? std::min(model.max_positions, usual) : usual);
   }
 
-  /// Completes what the fine-tuning flags begin. --set alone keeps the defaults of the fields.
+  /// Adds the defaults that belong to fine-tuning flags, such as the rank for --lora. A field that
+  /// is given with --set does not bring them.
   void choose_for_flags() {
     const Changes& flags = question_.flags;
     if (changes_adapters(flags) && !file_has("adapters")) {
@@ -404,7 +411,7 @@ class DefaultsChooser : AssumedValues {
     if (!question_.scenario.empty() && changes_any(flags, {"training.images."}) &&
         !file_has("images"))
       assume("--images", "training.images.count", 1);
-    // Orca Math's lengths vary by half of their mean.
+    // The default standard deviation is half of the mean length, as in the Orca Math data set.
     if (const std::int64_t mean = number_set(flags, "training.lengths.mean", 0); mean > 0)
       assume("--length-sd", "training.lengths.sd", mean / 2);
   }
@@ -413,7 +420,7 @@ class DefaultsChooser : AssumedValues {
   const Library& library_;
   bool is_fine_tuning_;
   std::optional<JsonValue> training_of_file_;
-  std::optional<Stack> stack_;  ///< of a question without a file
+  std::optional<Stack> stack_;  ///< set only if the question has no scenario file
 };
 
 }  // namespace

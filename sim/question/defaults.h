@@ -26,8 +26,8 @@ struct OpenSize {
 
 struct OpenQuestion {
   std::string scenario;  ///< a name, a path or JSON text; empty: the flags give the whole question
-  Changes flags;         ///< the changes of the named flags
-  Changes given;         ///< those, followed by the values of --set
+  Changes flags;         ///< the overrides from flags such as --tp
+  Changes given;         ///< `flags`, followed by the values of --set
   bool needs_plan = false;
   std::int64_t num_gpus = 0;            ///< replaces the number in `given`, unless it is 0
   std::int64_t accumulation_steps = 0;  ///< 0: not given
@@ -39,12 +39,12 @@ struct OpenQuestion {
 
 struct QuestionDefaults {
   Changes changes;            ///< to be applied before the given ones
-  std::string note;           ///< the flags that say the same, as lines of text; may be empty
+  std::string note;           ///< the defaults as equivalent flags, in lines of text; may be empty
   MessageFields values = {};  ///< the values that `note` names, by the paths of their fields
 };
 
-/// Returns the defaults of common practice for what `question` leaves open. With a scenario, only
-/// the fine-tuning flags have any. Throws Error(kUsage) for flags that contradict each other.
+/// Returns the usual values for the fields that `question` does not set. With a scenario file, only
+/// the fine-tuning flags bring defaults. Throws Error(kUsage) for flags that contradict each other.
 QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library);
 
 }  // namespace stepcast

@@ -18,7 +18,7 @@
 namespace stepcast {
 namespace {
 
-/// How the folders of probes count, by their paths.
+/// Which results of a `stepcast probe` folder are used. ProbeUses has this for each folder's path.
 enum class ProbeUse : std::uint8_t { kNotAtAll, kOnlyRuns, kWithProfiles };
 using ProbeUses = std::map<std::string, ProbeUse>;
 
@@ -103,7 +103,7 @@ bool is_same_measured_run(const Observation& one, const Observation& other) {
     return std::tie(r.model, r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp,
                     r.cp, r.ep, r.zero_stage);
   };
-  // A stored figure is rounded.
+  // Compare with a tolerance, because figures are rounded when they are stored.
   const auto agree = [](double a, double b) { return std::abs(a - b) <= 1e-9 * a; };
   return job_of(one.regime) == job_of(other.regime) &&
          agree(one.regime.seq_len, other.regime.seq_len) &&
@@ -130,7 +130,7 @@ std::string part_argument(const ScenarioSource& source, const Library& library,
 
 }  // namespace
 
-// Callers that show no notes after an error need the reasons in its message.
+// The message repeats the first warning, because some callers show no notes after an error.
 void reject_without_runs(std::span<const std::string> paths, std::span<const Note> notes) {
   const auto reason = std::ranges::find(notes, Note::Kind::kWarning, &Note::kind);
   reject_measured(
@@ -155,7 +155,7 @@ void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
     if (scenario.published.step_time == Seconds(0)) return;
     add_plausible_run({.file = file, .scenario = std::move(scenario)}, context, stated);
   } catch (const Error&) {
-    return;  // A search also takes a scenario whose plan is missing or invalid, and reports that.
+    return;  // A search accepts a missing or invalid plan, and reports other errors itself.
   }
   if (stated.empty()) return;
   Observation& run = stated.front().observation;
@@ -215,7 +215,8 @@ std::string calibrated_network_argument(const ScenarioSource& source, const Libr
   std::optional<JsonValue> profile = document.root().member("network_profile");
   if (const auto topology = document.root().member("topology"); !profile && topology)
     profile = topology->member("network_profile");
-  // A shipped profile is a name, and a variant of one has "like".
+  // Ignore shipped profiles, which are given by name, and their variants, which have the key
+  // "like".
   if (!profile || profile->member("like") || !profile->member("grade") ||
       profile->member("grade")->as_string() != name_of(Grade::kFitted))
     return "";

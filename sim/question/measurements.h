@@ -25,9 +25,9 @@ struct MeasurementContext {
 
 struct UserMeasurements {
   Changes profiles;               ///< the profiles that folders of probes hold
-  std::vector<Observation> runs;  ///< They were simulated with those profiles.
+  std::vector<Observation> runs;  ///< the measured runs, each simulated with `profiles`
 
-  /// Returns the changes that give both to a scenario.
+  /// Returns the overrides that add `profiles` and `runs` to a scenario.
   Changes changes() const;
   /// Adds the step time that `source` states for its own plan, unless `runs` has it. A time that
   /// cannot be right becomes a warning.

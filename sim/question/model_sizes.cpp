@@ -15,12 +15,12 @@
 namespace stepcast {
 namespace {
 
-/// The families whose models a bare size means, the most likely first. All their models that are
-/// named after one size are dense.
+/// The model families in which a size such as "7b" is looked up, in order of preference. All their
+/// models that are named after a single size are dense.
 constexpr std::string_view kCommonFamilies =
     "llama3.1 llama3.2 llama3 llama2 qwen3 qwen2.5 gemma3 gpt3";
 
-/// Returns a smaller number for a family that a size more likely means.
+/// Returns the position of the model's family in kCommonFamilies; a smaller number is preferred.
 std::ptrdiff_t rank_of_family(const std::string& model) {
   const std::vector<std::string> families = split_at(kCommonFamilies, " ");
   // The size begins after the first dash that a digit follows.
@@ -126,7 +126,7 @@ std::string dense_model_json(double size, const DenseShape& shape) {
 std::string model_of_size(const std::string& name, const Library& library, Notes& notes) {
   constexpr double kLeastSize = 5e7, kMaxSize = 1e13;
   if (name.find_first_of("0123456789") != 0) return "";
-  // Elsewhere a lower-case m could mean minutes.
+  // Accept "350m" for 350M. The general parser does not, because m could mean minutes.
   const std::string text = name.ends_with('m') ? name.substr(0, name.size() - 1) + "M" : name;
   const auto size = suffixed_number("parameters", text);
   if (const auto models = shipped_models_of_size(text, library);

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// A log of A100s says nothing of an H100's NVLinks. GPUs that no shipped device is named after are
-/// taken for those of the topology.
+/// Rejects a log from another GPU generation than the topology's, since their NVLinks differ. A GPU
+/// whose name matches no shipped device is assumed to be the topology's.
 void require_generation(const NcclTestsRun& run, const Topology& topology, const Library& library) {
   for (const auto& [name, file] : shipped_files(library, &Library::device_file)) {
     const Device device = load_device(file, library);

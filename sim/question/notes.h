@@ -1,4 +1,4 @@
-// What stepcast tells the user while it reads a question.
+// Collects the assumptions, source files and warnings that arise while a question is resolved.
 #pragma once
 
 #include <string>
@@ -34,7 +34,8 @@ class Notes {
     add(omission_note(code, what, std::move(fields)));
   }
 
-  /// Returns the notes for a result, which may outlive what the listener refers to.
+  /// Returns the notes without the listener, so that a result can keep them after the listener's
+  /// captured variables are gone.
   Notes without_listener() && {
     listener_ = {};
     return std::move(*this);

@@ -18,7 +18,7 @@ std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library
   if (!faster) return std::nullopt;
   const double speedup = usual.expected_step_time / faster->expected_step_time;
   if (speedup < 1 + kSearchMargin) return std::nullopt;
-  // A summary omits what is off, but that is often the whole difference.
+  // A plan's summary omits disabled options, but disabling recomputation is often the only change.
   if (usual.regime.recompute > 0 && faster->plan.recompute == Recompute::kNone)
     faster->summary += ", recompute none";
   return PlanGap{std::move(*faster), speedup};

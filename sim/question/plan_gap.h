@@ -1,4 +1,4 @@
-// States how much faster than a framework's usual settings the plan of a search is.
+// Computes how much faster a searched plan is than a framework's default settings.
 #pragma once
 
 #include <optional>
@@ -17,8 +17,9 @@ struct PlanGap {
   double speedup = 1;  ///< the expected step of the usual plan over that of `faster`
 };
 
-/// Returns the gap between `usual`, the report of `source`, and the plan of a short search with the
-/// given economies. Returns nothing unless the source has its usual plan, and the gap is clear.
+/// Returns the speedup of a short search's plan over `usual`, the report of `source`. The search
+/// may use the memory savings `economies`. Returns nothing unless `source` has its default plan and
+/// the speedup is significant.
 std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library& library,
                                      const Report& usual, std::vector<Economy> economies);
 

@@ -47,8 +47,9 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
       calibrate_to_all(set, target.network_profile, target.topology.name + "-network");
   for (const std::string& warning : note_texts(calibration.warnings))
     notes.warn("network_calibration", folder + ": " + warning, {{"folder", folder}});
-  // Corrections hold only at the measured number of ranks. They would hide from the probes what
-  // the fitted constants miss, and the larger target would not get it.
+  // Drop the profile's corrections, which apply only at the measured number of ranks. With them,
+  // the probes would not show the error of the fitted constants, and the larger target job would
+  // not be corrected for it.
   calibration.profile.corrections.clear();
   try {
     return checked_profile_text(calibration.profile, "nccl-tests of stepcast probe");

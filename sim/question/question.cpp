@@ -96,7 +96,8 @@ bool leaves_plan_open(const Question& question) {
          std::ranges::none_of(question.sets, sets_plan);
 }
 
-/// The runs of shipped scenarios are part of the published evidence already.
+/// Returns whether the question names a scenario of the user's with a measured run. The runs of
+/// shipped scenarios are part of the published evidence already.
 bool states_own_run(const Question& question, const Library& library) {
   const std::string& name = question.scenario;
   if (name.empty() || shipped_files(library, &Library::scenario_file).contains(name)) return false;

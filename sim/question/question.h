@@ -29,8 +29,8 @@ std::shared_ptr<DataSetCache> new_data_set_cache();
 
 struct Question {
   std::string scenario = {};  ///< a name, a path or JSON text; empty: the changes give everything
-  /// Changes as the named flags make them, such as "training.base_weights=nf4_double" for --qlora.
-  /// They bring the defaults that belong to them.
+  /// The overrides from named flags, such as "training.base_weights=nf4_double" for --qlora. Unlike
+  /// `sets`, they also select related defaults, such as the LoRA rank.
   Changes flags = {};
   Changes sets = {};                       ///< the values of --set, which follow the flags
   std::vector<std::string> measured = {};  ///< the paths of --measured
@@ -39,7 +39,8 @@ struct Question {
   std::int64_t num_gpus = 0;            ///< replaces the number in the changes, unless it is 0
   std::int64_t accumulation_steps = 0;  ///< 0: not given
   std::optional<OpenSize> open_size = {};
-  bool has_several_clusters = false;  ///< Its topology is only the first of those to be compared.
+  /// The topology is only the first of several that are compared.
+  bool has_several_clusters = false;
   NoteListener on_note = {};
   std::function<void(const std::string& work)> on_work = {};  ///< called before long work
   std::shared_ptr<DataSetCache> data_sets = {};
@@ -54,10 +55,11 @@ struct Question {
 struct ScenarioSource {
   std::string scenario;
   Changes changes;
-  /// The name on the Hub and the data set that the flags gave, and that the changes no longer have.
+  /// The Hugging Face model name and the data set path as the user gave them. In `changes` they are
+  /// replaced by a model and by sample lengths.
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
-  /// The question left the plan open, and it was not chosen for its speed (plan_gap.h).
+  /// The plan is the framework's default: neither the user nor a search chose it (plan_gap.h).
   bool has_usual_plan = false;
 
   /// These load the scenario with its warnings. They throw as load_scenario() does.
@@ -80,7 +82,8 @@ ScenarioSource resolve(const Question& question, const Library& library);
 /// override a change, such as `rl.steps`.
 ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
-/// Returns `changes` with "gpus" as num_gpus and "3T" as its number.
+/// Returns `changes` with abbreviations expanded: the key "gpus" to num_gpus, and "3T" to its
+/// digits.
 Changes spelled_out(Changes changes);
 
 }  // namespace stepcast

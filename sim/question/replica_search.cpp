@@ -18,7 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// So many winners in a row are captured on their own GPU count, if each loses by that.
+/// A winner that was extrapolated from another GPU count is captured again on its own count, after
+/// which another offer may win. This is repeated at most this many times.
 constexpr int kMaxConfirmations = 3;
 
 class ReplicaSearch {
@@ -56,7 +57,8 @@ class ReplicaSearch {
   }
 
  private:
-  /// Throws Error(kInfeasible) if the record cannot tell.
+  /// Predicts an offer on `gpus` GPUs from `record`. Throws Error(kInfeasible) if the record cannot
+  /// be extrapolated to them.
   ClusterAnswer predicted(std::size_t offer, std::int64_t gpus, const RecordOrigin& record) const {
     std::vector<std::string> changes = changes_to_record(base_, record.file, record.ranks, gpus);
     ClusterAnswer answer{.topology = question_.offers[offer].topology, .num_gpus = gpus};
@@ -108,7 +110,8 @@ class ReplicaSearch {
     }
   }
 
-  /// Uses the record with the nearest GPU count that can tell, and otherwise a new one.
+  /// Predicts from the usable record with the nearest GPU count. If there is none, captures the
+  /// script again if that is allowed.
   ClusterAnswer answer_for(std::size_t offer, std::int64_t gpus, bool may_capture) {
     std::vector<RecordOrigin> records = records_[topologies_[offer].device.generation];
     std::ranges::stable_sort(records, {},

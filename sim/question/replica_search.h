@@ -1,4 +1,5 @@
-// Chooses the cluster and the number of replicas for a captured script, whose plan is its own.
+// Chooses the cluster and the number of replicas for a captured script. The script fixes the rest
+// of its parallelism.
 #pragma once
 
 #include <functional>
@@ -14,7 +15,7 @@ using CaptureOnGpus = std::function<std::string(const Topology& topology, std::i
 
 struct ReplicaOptions {
   double headroom = 0;  ///< the share of a GPU's memory that a choice must leave free
-  /// Without it, a choice that needs another capture is rejected with that reason.
+  /// If this is empty, choices that need a new capture are rejected.
   CaptureOnGpus capture = {};
 };
 

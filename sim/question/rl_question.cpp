@@ -101,7 +101,8 @@ class RlDefaults : AssumedValues {
     return stack.find("megatron") != std::string::npos;
   }
 
-  /// The weights take at most a third of a GPU, which leaves about as much for the KV cache.
+  /// Chooses the TP size of the generation engine. The weights take at most a third of a GPU, which
+  /// leaves about as much for the KV cache.
   void choose_engine(const Model& model, const Topology& topology, std::int64_t gpus) {
     std::int64_t tp = 1;
     while (6 * count_parameters(model).total / tp > topology.device.memory_capacity.value() &&
@@ -176,8 +177,8 @@ std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
   return files;
 }
 
-/// Returns why the measured phases cannot be those of the step, or "". They are medians of their
-/// own, so their sum may exceed the step by a little.
+/// Returns why the measured phase times contradict the step time, or "". Each phase is a separate
+/// median, so their sum may slightly exceed the step.
 std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simulated) {
   constexpr double kMaxRatioToStep = 1.5;
   const MeasuredPhases& measured = rl.measured;

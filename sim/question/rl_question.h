@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// Returns what defaults_for() does. The settings are those of verl's examples.
+/// Implements defaults_for() for RL, with the settings of verl's examples.
 QuestionDefaults rl_defaults(const OpenQuestion& question, const Library& library);
 
 /// Reads logs of verl, and scenarios with `rl.measured`, and returns the change that gives their

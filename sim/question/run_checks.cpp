@@ -15,7 +15,7 @@ namespace {
 constexpr double kPlausibleFactor = 2;
 /// Only a slow network, or a framework's overhead on CPUs, explains a time beyond this factor.
 constexpr double kUnexplainedFactor = 3;
-/// A run is an outlier if it is this factor away from similar runs that agree within the next one.
+/// An outlier differs by kOutlierFactor from similar runs that agree within kAgreementFactor.
 constexpr double kOutlierFactor = 1.4, kAgreementFactor = 1.2;
 
 bool is_beyond(double ratio, double factor) {
@@ -31,7 +31,8 @@ std::string time_ratio_text(const Observation& observation) {
 std::string slow_network_text(const Observation& observation) {
   const Regime& regime = observation.regime;
   if (observation.time_ratio <= 1 || regime.network_load == 0) return "";
-  // The wait grows with the slowdown, and overlapped traffic limits the step once it fills it.
+  // Exposed communication grows in proportion to the slowdown. Overlapped traffic lengthens the
+  // step only once it takes longer than the step.
   double slowdown = observation.time_ratio / regime.network_load;
   if (regime.network_wait > 0)
     slowdown = std::min(slowdown, 1 + (observation.time_ratio - 1) / regime.network_wait);
@@ -48,7 +49,7 @@ std::string implausible_time(const RunScenario& run, const Report& report,
   const std::string given = "step_time = " + to_text(measured);
   if (std::string text = wrong_unit_text(measured, report.step_time, observation); !text.empty())
     return text;
-  // The kernels of CPUs may exceed their nominal peak, which the floor then is not.
+  // CPU kernels can beat the nominal peak, so skip this check if the simulation does too.
   if (measured < report.least_busy_time && report.least_busy_time < report.busy_time)
     return given + " is less than the " + to_text(report.least_busy_time) +
            " that its FLOPs take at the peak rate of " + run.scenario.topology.device.name +
@@ -69,7 +70,7 @@ std::string implausible_time(const RunScenario& run, const Report& report,
 
 std::string implausible_memory(const RunScenario& run, const Report& report,
                                const Observation& observation) {
-  // A GPU has a little more than its nominal memory in some units.
+  // Allow for confused units: a GiB is 7.4 % more than a GB.
   constexpr double kCapacityTolerance = 1.08;
   Bytes weights = report.memory_capacity, capacity = report.memory_capacity;
   for (const StageMemory& stage : report.memory) {
@@ -102,7 +103,7 @@ std::string implausible_memory(const RunScenario& run, const Report& report,
 void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
   std::map<std::string, std::string> first_files;
   std::erase_if(runs, [&](const CheckedRun& run) {
-    // A copy of a timed run may lack the memory.
+    // Compare timed runs without their memory, which a duplicate of the run may lack.
     Observation figures = run.observation;
     figures.name.clear();
     if (figures.time_ratio > 0) figures.memory_ratio = 0;
@@ -116,7 +117,7 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
   });
 }
 
-/// Returns whether the same constants decide the errors of both runs.
+/// Returns whether two runs are so similar that their prediction errors should agree.
 bool are_similar_runs(const CheckedRun& one, const CheckedRun& other) {
   const Regime &a = one.observation.regime, &b = other.observation.regime;
   return !one.is_probe && !other.is_probe && a.framework == b.framework && a.gpu == b.gpu &&

@@ -11,8 +11,9 @@
 
 namespace stepcast {
 
-/// Beyond this factor from the simulation, a figure is taken to have a wrong unit. A network that
-/// falls back to sockets stays below it, and minutes for seconds do not.
+/// A measurement that differs from the simulation by more than this factor is assumed to have a
+/// wrong unit. NCCL's fallback to sockets causes less, and confusing minutes with seconds causes
+/// more.
 inline constexpr double kWrongUnitFactor = 30;
 
 struct CheckedRun {
@@ -25,7 +26,7 @@ struct CheckedRun {
 std::string implausibility(const RunScenario& run, const Report& report,
                            const Observation& observation);
 
-/// Returns that reason if the step time has a wrong unit, or "".
+/// Returns a message if the measured step time seems to have a wrong unit, and otherwise "".
 std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observation& observation);
 
 /// Returns a warning about a step time that is far from the simulated one but still counts, or "".

@@ -27,7 +27,7 @@ struct SortedFile {
   std::string path;
   std::string stem;  ///< the path without the extensions of its format and its compression
   RunFileKind kind;
-  std::string source = {};  ///< of a scenario's measurements
+  std::string source = {};  ///< for a scenario: the `source` field of its measurements
 
   bool describes_run() const {
     return kind == RunFileKind::kScenario || kind == RunFileKind::kConfiguration;
@@ -125,7 +125,8 @@ std::vector<RunFiles> runs_among(const std::vector<SortedFile>& files) {
   return runs;
 }
 
-/// Returns the probes. Their other files are scripts, profiles and the output of failures.
+/// Returns the runs in a folder of `stepcast probe`, without its scripts, profiles and failure
+/// logs.
 std::vector<RunFiles> probes_among(std::vector<SortedFile> files, const std::string& folder) {
   std::erase_if(files, [](const SortedFile& file) {
     return is_beside_probes(file.path) || file.kind == RunFileKind::kConfiguration;
@@ -181,7 +182,8 @@ void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, N
     found.probe_folders.push_back(folder);
     runs = probes_among(std::move(files), folder);
   } else if (is_one_run) {
-    // A scenario that the user has imported into the folder has the user's corrections.
+    // Prefer a scenario that the user has imported into the folder, because it has their
+    // corrections.
     for (const SortedFile& file : files)
       if (!file.source.empty()) runs.push_back({.file = file.path, .is_scenario = true});
     if (runs.empty()) runs.push_back({.file = folder});
@@ -194,7 +196,8 @@ void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, N
     add_runs_in_folder(subfolder, found, notes);
 }
 
-/// Returns the run of one file, with the log or the description that has its name.
+/// Returns the run that `path` belongs to, paired with the log, scenario or configuration of the
+/// same base name.
 RunFiles run_of_file(const std::filesystem::path& path) {
   const SortedFile named = sorted_file(path);
   if (named.kind == RunFileKind::kMeasuredScenario) return {.file = path, .is_scenario = true};

@@ -128,7 +128,8 @@ void add_logged_figures(const std::string& file, Scenario& scenario) {
   scenario.published = measurement.figures;
 }
 
-/// Gives a probe that ran out of GPU memory the least memory that it can have needed.
+/// Records the GPU's full capacity as the memory of a probe that ran out of it, which is a lower
+/// bound.
 void add_exhausted_memory(const std::string& file, Scenario& scenario, Notes& notes) {
   scenario.published.reserved_memory = scenario.topology.device.memory_capacity;
   notes.warn(

@@ -14,14 +14,15 @@ struct RunScenario {
   bool is_probe = false;
 };
 
-/// The log of a run names another GPU than its scenario has.
+/// Thrown if a run's log names a different GPU than its scenario.
 class OtherGpuError : public Error {
  public:
   using Error::Error;
 };
 
-/// Reads `files`. A scenario gets the changes `profiles`. Throws Error, with the command that
-/// works, if they are no run, contradict each other or have no measurement, and OtherGpuError.
+/// Reads `files`, and applies the overrides `profiles` if they include a scenario. Throws Error,
+/// which suggests a command, if the files describe no run, contradict each other or have no
+/// measurement. Throws OtherGpuError if the log is from another GPU.
 RunScenario read_run_scenario(const RunFiles& files, const Changes& profiles,
                               const MeasurementContext& context);
 

@@ -26,7 +26,8 @@ std::optional<JsonValue> field_of_scenario(const Question& question, const Libra
   return field;
 }
 
-/// Returns nothing for a scenario without a model, which its reader reports.
+/// Loads the question's model. Returns nothing for a scenario without a model, which its reader
+/// reports.
 std::optional<Model> model_asked_about(const Changes& changes, const Question& question,
                                        const Library& library) {
   if (const auto name = value_set(changes, "model"))
@@ -38,7 +39,8 @@ std::optional<Model> model_asked_about(const Changes& changes, const Question& q
   return load_model(field->as_string().value_or(json.text()), library);
 }
 
-/// Returns the pixels on a side of the square of a token, or 0 if images have a fixed size.
+/// Returns the side, in pixels, of the square that one image token covers, or 0 if images have a
+/// fixed size.
 std::int64_t token_side_of(const std::optional<Model>& model) {
   const auto side = model && model->vision ? model->vision->member("token_side") : std::nullopt;
   return side ? std::clamp<std::int64_t>(side->as_integer().value_or(0), 0, 10'000) : 0;

@@ -13,7 +13,8 @@
 
 namespace stepcast {
 
-/// Advice and searches ask the same question again in variants, and tokenizing takes seconds.
+/// Caches the lengths of data sets. Advice and searches resolve many variants of one question, and
+/// tokenizing takes seconds.
 class DataSetCache {
  public:
   const DataSet& read(const std::string& file, const DataSetOptions& options) {
@@ -88,7 +89,8 @@ bool scenario_has(const std::optional<JsonValue>& scenario, const char* section,
   return field && (value.empty() || field->as_string() == value);
 }
 
-/// Returns the scenario, unless it is the second data set of a shell pattern.
+/// Opens the scenario file. Throws Error(kUsage) if it looks like a second data set, as happens
+/// when the shell expands --lengths *.jsonl.
 JsonValue scenario_beside(const std::string& data_set, const std::string& scenario,
                           const Library& library) {
   const std::filesystem::path extension = std::filesystem::path(data_set).extension();
@@ -114,7 +116,8 @@ void resolve_lengths(UserFiles& files, const std::string& file, const DataSet& d
                           scenario_has(scenario, "run", "tokens");
   const std::string samples = "run.samples=" + std::to_string(data.samples);
   if (data.is_list_of_lengths) {
-    // Such a list may also describe the documents of pretraining, so it selects no other default.
+    // A list of lengths may also describe pretraining documents, so it does not select the defaults
+    // of fine-tuning.
     if (has_length || scenario_has(scenario, "run", "samples")) return;
     files.defaults.push_back(samples);
   } else {

@@ -10,8 +10,8 @@ namespace stepcast {
 
 struct UserFiles {
   Changes changes;        ///< the given changes, with a model and lengths that a scenario accepts
-  Changes defaults = {};  ///< to be applied before them
-  /// The name on the Hub that the model replaces, and the data set. Each may be empty.
+  Changes defaults = {};  ///< to be applied before `changes`
+  /// The Hugging Face model name and the data set path that were replaced. Each may be empty.
   std::string checkpoint = {}, data_set = {};
 };
 

@@ -21,11 +21,12 @@ enum class WorkloadKind : std::uint8_t {
   kRl,         ///< generation, and training on its responses
 };
 
-/// Returns the kind of `scenario`, a name, a path or JSON text, after `changes`. It may be empty.
+/// Returns the kind of `scenario` after `changes`. `scenario` is a name, a path, JSON text or
+/// empty.
 WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
                      const Library& library);
 
-/// The options of a comparison of offers that only some kinds read.
+/// The options for comparing offers that apply only to some kinds of workload.
 struct WorkloadOptions {
   ReplicaOptions replicas = {};
   RlSearchOptions rl = {};
@@ -49,14 +50,15 @@ class Workload {
   /// plan are dropped.
   Workload with(const Changes& changes) const;
 
-  /// Returns the workload with as many GPUs as it needs to be loaded, if flags alone describe it
-  /// and a search will choose among at most `gpus`.
+  /// Returns a workload that can be loaded before a search has chosen among at most `gpus` GPUs.
+  /// Only RL changes: it gets `gpus` GPUs, and at least one more than its generation pool.
   Workload loadable_on(std::int64_t gpus) const;
 
   /// Returns the scenario with its warnings. It throws for RL, which needs rl().
   Scenario scenario() const { return source_.load(*library_); }
   RlScenario rl() const;
-  /// Returns the scenario that trains, whose plan may be missing, on `gpus` GPUs or on its own.
+  /// Returns the training scenario, which for RL is that of the trainer. Its plan may be missing.
+  /// `gpus` is its GPU count, or 0 to keep the scenario's.
   Scenario trainer(std::int64_t gpus = 0) const;
 
   /// Ranks the offers of `question`, whose scenario must be this workload's.
@@ -65,8 +67,9 @@ class Workload {
   /// Returns the changes that give this workload the GPUs and the plan of `answer`.
   Changes changes_to(const ClusterAnswer& answer) const;
 
-  /// Returns the scenario without its plan, if the launch script is that of its framework. That of
-  /// RL is verl's. Throws Error(kUnsupported) for a capture, which has its own script.
+  /// Returns the scenario, without requiring a plan, whose framework the launch script is written
+  /// for. Returns nothing for RL, which always uses verl. Throws Error(kUnsupported) for a capture,
+  /// which has its own script.
   std::optional<Scenario> exported_trainer(std::int64_t gpus) const;
   /// Returns a script that starts the job. Throws Error(kUnsupported) if none can be written.
   std::string launch_script(const LaunchOptions& options) const;
