@@ -28,8 +28,8 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
 /// Adds the settings that decide the memory of a fine-tuning job, without their alternatives.
 void add_assumed_memory(Document& document, const WorkloadFacts& facts);
 
-/// Adds a line for each warning. Unless the document is verbose, it counts those after the first
-/// few.
+/// Adds a line for each warning. Unless the document is verbose, shows only the first few and the
+/// number of the others.
 void add_warnings(Document& document, const std::vector<std::string>& warnings);
 
 /// Adds a bar for each of the largest `shares` and one for the rest. The percentages add up to 100.

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// By byte, for eight bits at once.
+/// The lookup table for computing CRC-32C one byte at a time.
 constexpr std::array<std::uint32_t, 256> kCrcTable = [] {
   std::array<std::uint32_t, 256> table{};
   for (std::uint32_t byte = 0; byte < 256; ++byte) {
@@ -25,7 +25,8 @@ constexpr std::array<std::uint32_t, 256> kCrcTable = [] {
   return table;
 }();
 
-/// A CRC over bytes that hold a CRC says little, so that of a record is turned and shifted.
+/// Returns TFRecord's masked CRC. It is rotated and offset, because a plain CRC is a weak check of
+/// data that itself contains CRCs.
 std::uint32_t masked_crc(std::string_view bytes) {
   return std::rotr(crc32c(bytes), 15) + 0xA282EAD8u;
 }

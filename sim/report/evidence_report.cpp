@@ -15,7 +15,7 @@ namespace {
 
 struct UnknownWords {
   const char* subject;
-  const char* run;  ///< the run that measures it
+  const char* run;  ///< describes a run that would measure this unknown
 };
 /// The entries are in the order of Unknown.
 constexpr UnknownWords kUnknownWords[] = {
@@ -172,7 +172,8 @@ LabeledLines evidence_lines(const Report& report) {
   if (const std::string limit = close_limit_text(report); !limit.empty())
     lines.emplace_back("near a limit", limit);
   add_loader_line(report, lines);
-  // A measurement cannot narrow a step at its floor, nor one whose kernels are measured already.
+  // Suggest no measurement if the data loader determines the step time, or if the kernels are
+  // measured already: it would not narrow the interval.
   if (evidence.unknowns.empty() || report.step_time_high == report.loader_time ||
       report.facts->stack_sigma == 0)
     return lines;

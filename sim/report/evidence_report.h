@@ -1,4 +1,4 @@
-// Says how sure a prediction is, and on which measured runs that rests.
+// Formats the uncertainty of a prediction, and the measured runs on which it is based.
 #pragma once
 
 #include <string>
@@ -15,7 +15,8 @@ std::string nearest_run_text(const Report& report);
 /// Returns a clause about the limit that the step is close to, or "" if there is none.
 std::string close_limit_text(const Report& report);
 
-/// Returns labeled lines: the user's runs, the nearest run, a close limit and the widest unknown.
+/// Returns labeled lines: the user's runs, the most similar measured run, a nearby bottleneck, and
+/// the largest source of uncertainty.
 LabeledLines evidence_lines(const Report& report);
 
 /// Returns the lines on what has moved the expected time: the user's runs, and a limiting data
@@ -29,9 +30,9 @@ LabeledLines decisive_evidence_lines(const Report& report);
 /// Returns labeled lines that name the user's runs which have moved the time and the memory, each
 /// with its measurement against its own simulation. They are empty without such runs.
 LabeledLines own_run_lines(const Scenario& scenario);
-/// Returns the same as sentences, or "".
+/// Returns own_run_lines() as sentences, or "".
 std::string own_runs_paragraph(const Scenario& scenario);
-/// Writes the same as the member "measured_runs", unless there are no runs.
+/// Writes the user's runs as the member "measured_runs", unless there are none.
 void write_own_runs(JsonWriter& json, const Scenario& scenario);
 
 /// Writes the members for the expected step time and its intervals.

@@ -12,7 +12,7 @@ namespace stepcast {
 void write_facts(JsonWriter& json, std::span<const Fact> facts);
 
 /// Returns the lines about the features of the workload, with their rates in the expected step. A
-/// report of memory alone has only those that explain it.
+/// memory-only report gets only the features that affect memory.
 LabeledLines feature_lines(const Report& report);
 /// Writes a member for each of those features. Their rates are those of the simulated step, with
 /// the expected ones beside them.
@@ -21,12 +21,12 @@ void write_features(JsonWriter& json, const Report& report);
 /// Returns the lines about what sites and parameter servers exchange, if the plan has them.
 LabeledLines exchange_lines(const Report& report);
 
-/// Returns what the plan depends on to fit, or "".
+/// Returns the condition under which the plan fits in memory, or "" if there is none.
 std::string fit_condition_text(const Report& report);
 
 /// Returns the assumptions that decide the memory as one paragraph, or "".
 std::string memory_assumptions_text(const WorkloadFacts& facts);
-/// Writes them as the member "assumptions", an object by topic, unless there are none.
+/// Writes the memory assumptions as the member "assumptions", an object by topic, if there are any.
 void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts);
 
 /// Writes "warnings" and "coded_notes" for a Report or a Scenario. These hold the texts separately,

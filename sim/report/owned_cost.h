@@ -22,8 +22,8 @@ inline constexpr Ownership kUsualOwnership = {.capital = {},
 /// and with `electricity`.
 Dollars cost_of_owning(Dollars purchase, Seconds time, Dollars electricity);
 
-/// Returns the power of a network that predictions and upkeep() do not include, with the facility's
-/// overhead. They include only the figures that the topology states.
+/// Returns the part of the network's power, with the facility's overhead, that predictions and
+/// upkeep() omit because the topology does not state it.
 Watts unstated_network_power(const Topology& topology, const Switchgear& gear);
 
 /// Returns cost_of_owning() for servers and the network `gear`, which together were bought for
@@ -31,8 +31,8 @@ Watts unstated_network_power(const Topology& topology, const Switchgear& gear);
 Dollars cost_of_owning_cluster(const Topology& topology, const Switchgear& gear, Dollars purchase,
                                Seconds time, Dollars electricity);
 
-/// Returns the purchase price of a network. If only its hourly price is stated, that is the price
-/// which costs as much.
+/// Returns the purchase price of a network. If only an hourly price is stated, returns the purchase
+/// price that has the same cost per hour.
 Dollars network_purchase(const Switchgear& gear);
 
 /// Returns whether the cluster has a purchase price and no rent.
@@ -48,7 +48,8 @@ Dollars owned_hour_of(const Topology& topology, std::int64_t num_gpus);
 
 struct OwnedCost {
   Dollars per_step = {};
-  Dollars run = {};  ///< of the whole run with its spare nodes; 0 if it has no length or no end
+  /// The cost of the whole run with its spare nodes; 0 if the run has no length or never finishes.
+  Dollars run = {};
   DollarsPerHour per_gpu_hour = {};
 };
 

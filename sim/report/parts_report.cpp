@@ -37,7 +37,8 @@ bool serves_line(const PartsList& list, const CableTier& tier, const PartsLine& 
   });
 }
 
-/// A switch with links of several speeds is described by the speed of those from below.
+/// Returns the link speed and port count of a part. For a switch with several speeds, uses that of
+/// its downlinks.
 PartUse use_of_part(const PartsList& list, const PartsLine& line) {
   const NetworkPart& part = line.part;
   const auto tier = std::ranges::find_if(
@@ -103,7 +104,7 @@ void add_parts_total(Table& table, const PartsList& list) {
              part_power_text(list.power()), ""});
 }
 
-/// A terminal is too narrow for a column of levels, so each level heads its lines.
+/// Puts each network level in a heading row, because a terminal is too narrow for another column.
 Table parts_table_for_terminal(const PartsList& list) {
   Table table = empty_parts_table();
   const auto add = [&](const PartsLine& line) {

@@ -18,7 +18,7 @@
 namespace stepcast {
 namespace {
 
-/// Figures in JSON have twelve digits.
+/// The relative tolerance for equal step times. JSON stores them with twelve digits.
 constexpr double kSame = 1e-11;
 
 std::string print_of(std::uint64_t fingerprint) {
@@ -31,7 +31,7 @@ struct KnownFile {
 struct Quote {
   std::string version;
   Seconds step_time;
-  std::string inputs;  ///< print of the scenario
+  std::string inputs;  ///< the fingerprint of the scenario
   std::vector<KnownFile> files;
 };
 
@@ -53,13 +53,15 @@ Quote read_quote(const JsonValue& value) {
   return quote;
 }
 
-/// The file below the library, so that it is found on another machine; else as it is.
+/// Returns the path of `file` relative to the library, so that it is valid on other machines. Other
+/// paths are returned unchanged.
 std::string name_in(const Library& library, const std::string& file) {
   const std::string below = library.root + "/";
   return file.starts_with(below) ? file.substr(below.size()) : file;
 }
 
-/// Those of the files that are there and say something else today.
+/// Returns the names of the snapshot's source files that still exist, but whose contents have
+/// changed.
 std::string changed_files(const Quote& quote, const Library& library) {
   std::string names;
   for (const KnownFile& known : quote.files) {
@@ -96,7 +98,7 @@ std::string quotation(const std::string& name_or_path, const Library& library,
   std::string quote;
   for (const char c : json.text()) quote += c == '\n' ? "\n  " : std::string(1, c);
   quote.resize(quote.size() - 3);  // the last line break
-  // Before the brace that ends the scenario.
+  // Insert the snapshot's member before the closing brace of the scenario.
   std::string text = written.text.substr(0, written.text.rfind('}'));
   while (text.back() == '\n') text.pop_back();
   return text + ",\n  \"quote\": " + quote + "\n}\n";

@@ -69,7 +69,7 @@ void add_stages(Document& document, const Report& report) {
                          cell(stage.host_capacity) + " " + unit + " per rank");
 }
 
-/// "16 x A100-SXM-80GB and 8 x H100-SXM-80GB"
+/// Returns "16 x A100-SXM-80GB and 8 x H100-SXM-80GB".
 std::string devices_text(const Report& report) {
   std::string text;
   for (const DeviceUse& device : report.devices) {
@@ -79,7 +79,7 @@ std::string devices_text(const Report& report) {
   return text;
 }
 
-/// "data 80 %, pipeline 20 %"
+/// Returns the link's traffic by process group: "data 80 %, pipeline 20 %".
 std::string loads_text(const HotLink& link) {
   std::string text;
   for (const auto& [group, share] : link.loads)
@@ -174,7 +174,7 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
   if (report.model_flops_utilization > 0) document.line("utilization", utilization_text(report));
 }
 
-/// "15.3 USD rent, 6.27 kWh, 0.627 USD electricity"; what has no price is left out.
+/// Returns "15.3 USD rent, 6.27 kWh, 0.627 USD electricity", without the items that have no price.
 std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electricity, Dollars owned) {
   if (owned > Dollars(0))
     return to_text(owned) + " as owned, " + to_text(energy) +
@@ -234,7 +234,7 @@ void add_run(Document& document, const Scenario& scenario, const Report& report)
   std::string parts = duration_text(run.time) + ": " + duration_text(run.training) + " of training";
   for (const auto& [time, what] : losses)
     if (time / run.time >= kLeastShare) parts += ", " + duration_text(time) + " " + what;
-  if (scenario.run.counts_epochs())  // A short run loses next to nothing.
+  if (scenario.run.counts_epochs())  // Omit the breakdown if under 1 % of the time is lost.
     parts = (run.goodput() > 0.99 ? duration_text(run.time) : parts) + ", " +
             with_thousands(run.steps) + (run.steps == 1 ? " step, " : " steps, ") +
             count_text(run.tokens) + " " + report.facts->unit;
@@ -282,7 +282,7 @@ void add_memory(Document& document, const Scenario& scenario, const Report& repo
 
 void add_step_details(Document& document, const Scenario& scenario, const Report& report) {
   add_headline(document, scenario, report);
-  if (report.facts->is_fine_tuning)  // Whether it fits is then the first question.
+  if (report.facts->is_fine_tuning)  // In fine-tuning, users first ask whether the job fits.
     document.line("memory", std::string(name_of(report.fit)) + ": " +
                                 to_text(report.memory[report.fullest_stage].reserved) + " of " +
                                 to_text(report.memory_capacity) + " per GPU");

@@ -1,4 +1,4 @@
-// Describes a predicted step for people: first what was asked for, then why.
+// Builds the text or HTML report of a predicted step: first the answer, then its breakdown.
 #pragma once
 
 #include <functional>
@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// `more` has further lines for the answer, and `add_to_answer` adds blocks at its end. The figures
-/// are "answer", "timeline", "links", "memory" and "run".
+/// Returns the full report. `more` has further lines for the answer, and `add_to_answer` adds
+/// blocks at its end. The document has slots for the charts "answer", "timeline", "links", "memory"
+/// and "run".
 Document report_document(const Scenario& scenario, const Report& report, Detail detail,
                          const LabeledLines& more = {},
                          const std::function<void(Document&)>& add_to_answer = {});

@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// `more` has further lines, such as those about a straggler. The figure is "answer".
+/// Adds the short answer, with a slot for the chart "answer". `more` has further lines, such as
+/// those about a straggler.
 void add_step_answer(Document& document, const Scenario& scenario, const Report& report,
                      const LabeledLines& more);
 

@@ -10,12 +10,13 @@
 namespace stepcast {
 namespace {
 
-/// Published runs above this share are 27 % off, and others 13 %.
+/// The fraction of the step in exposed communication from which a warning is given. Predictions of
+/// published runs are 27 % off above it, and 13 % below it.
 constexpr double kMuchExposedShare = 0.3;
 constexpr double kFewOptimizerSteps = 20;
 
 std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
-  // A run of the user's replaces the fit.
+  // No warning is needed if the user has measured a similar run.
   if (report.evidence.nearest_is_own && report.evidence.has_near_run()) return "";
   for (std::uint32_t number = 0; number < report.devices.size(); ++number) {
     const Device& device = device_of(scenario, number);
@@ -81,7 +82,8 @@ std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround
 
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
-  // A report has stack_warning(), which also covers precisions and sequence lengths.
+  // Report::warnings already reports an unfitted GPU through stack_warning(), which also covers
+  // precisions and sequence lengths.
   std::erase_if(grounds, [](const WeakGround& ground) {
     return ground.code == WeakGround::Code::kUnfittedGpu;
   });
