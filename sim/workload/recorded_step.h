@@ -12,14 +12,16 @@ namespace stepcast {
 /// The record from which a step was made.
 struct RecordOrigin {
   std::string file;
-  std::int64_t ranks = 0;   ///< as captured; the job may have more or fewer replicas
+  /// The number of captured ranks; the predicted job may have more or fewer.
+  std::int64_t ranks = 0;
   bool is_sharded = false;  ///< The number of replicas changes the memory of a rank.
 };
 
 struct RecordedStep {
   Job job;  ///< It has passed verify().
   StepFacts facts;
-  /// By program; empty if the memory is that of the programs' buffers.
+  /// The recorded allocations of each program. If this is empty, memory is computed from the
+  /// programs' buffers.
   std::vector<AllocationLog> allocations = {};
   RecordOrigin origin = {};
   double tensor_core_load = 1;  ///< the step's mean FLOP/s over that of a large GEMM

@@ -1,6 +1,7 @@
-// The facts about a training step that its programs do not show. Whoever writes a Job states them:
-// lowering for a described model, or the reader of a recorded step. Reports, the evidence and the
-// pricing of a run read them, so that they serve both. Searches also need the model and the plan.
+// The facts about a training step that its programs do not show, such as the batch and the model
+// FLOPs. They come from lowering for a described model, or from the reader of a recorded step.
+// Reports, evidence and pricing use these facts, and so work for both. Searches also need the model
+// and the plan.
 #pragma once
 
 #include <cstdint>
@@ -29,19 +30,19 @@ struct Fact {
 
 /// An amount per step, which reports divide by the step time.
 struct StepAmount {
-  std::string label;  ///< of its line; empty: it has none
-  std::string key;    ///< in JSON; empty: it is not there
+  std::string label;  ///< the label in text reports; empty: not printed
+  std::string key;    ///< the key in JSON; empty: not written
   double per_step = 0;
   bool is_bytes = false;
 };
 
 /// What reports say about one feature of a workload, such as its teacher or its images.
 struct FeatureFacts {
-  std::string key;  ///< of its object in JSON
+  std::string key;  ///< the key of the feature's object in JSON
   std::vector<Fact> values = {};
   LabeledLines lines = {};
   std::vector<StepAmount> amounts = {};
-  bool explains_memory = false;  ///< A report of memory alone shows it too.
+  bool explains_memory = false;  ///< A memory-only report also shows this feature.
 };
 
 /// A setting that changes the memory by over 10 %, and that users often do not know of.
@@ -53,7 +54,7 @@ struct MemoryAssumption {
 
 /// The facts that hold under any parallel plan. A count is 0 if it is not known.
 struct WorkloadFacts {
-  std::string model;            ///< its name
+  std::string model;            ///< the model's name
   std::string unit = "tokens";  ///< what throughput counts: "tokens", "images", ...
   std::string batch;            ///< "512 x 8192 tokens"
   std::int64_t global_batch_size = 0, seq_len = 0;
@@ -66,7 +67,7 @@ struct WorkloadFacts {
   std::string precision_name;      ///< "bf16", "mxfp8"
   double checkpoint_bytes = 0;
   std::vector<MemoryAssumption> memory_assumptions;
-  /// What the model's name may not say: "MoE with 3.35 B active parameters, LoRA of rank 16".
+  /// Details that the model's name may omit: "MoE with 3.35 B active parameters, LoRA of rank 16".
   std::string remark = {};
 
   bool counts_tokens() const { return unit == "tokens"; }
@@ -74,23 +75,23 @@ struct WorkloadFacts {
 
 struct StepFacts : WorkloadFacts {
   std::string plan;                 ///< the parallelism in words: "tp 8, pp 2, dp 4"
-  std::string plan_summary;         ///< the same as its users say it: "TP 8, PP 2, DP 4"
+  std::string plan_summary;         ///< a summary for headlines: "TP 8, PP 2, DP 4"
   std::string description;          ///< one line: the model's size, the plan and the batch
   std::vector<Fact> configuration;  ///< further members of a JSON report, such as "tp"
   std::vector<FeatureFacts> features;
-  Regime regime;  ///< without the figures that need a simulation
-  /// How well the stack's costs are founded for this workload.
+  Regime regime;  ///< features for finding similar runs, except those that need a simulation
+  /// The grade and the relative error of the software stack's costs for this workload.
   Grade stack_grade = Grade::kAssumed;
   double stack_sigma = 0;
   std::vector<std::string> warnings;  ///< limits of the prediction
   std::vector<Problem> doubts;        ///< inputs that are likely mistakes
-  bool has_memory = true;             ///< The programs have their buffers.
-  bool is_captured = false;           ///< It is the user's script, recorded operator by operator.
+  bool has_memory = true;             ///< The programs declare buffers, so memory can be predicted.
+  bool is_captured = false;           ///< The step was recorded from the user's script.
   bool is_fine_tuning = false;        ///< Reports then begin with the memory verdict.
-  bool microbatches_differ = false;   ///< The programs have the largest one.
+  bool microbatches_differ = false;   ///< Lengths vary; the programs have the largest microbatch.
   bool overlaps_expert_dispatch = false;
-  /// These are the share of a capture's kernel time that was measured on its device, and the share
-  /// of the time of kernels for any operator that was not.
+  /// `profiled_share` is the fraction of a capture's kernel time that was measured on its device.
+  /// `untimed_operator_share` is the unmeasured fraction of the time in generic operator kernels.
   double profiled_share = 0, untimed_operator_share = 1;
   std::vector<Note> coded_warnings = {};  ///< `warnings` with their codes
 
