@@ -135,7 +135,7 @@ class GuardTest(ServerCase):
         for name in ("topology", "stack"):
             job = self.ask("predict", fields={**SMALL, name: "mine"})["job"]
             eventually(lambda: "exit_code" in self.ask("poll", job=job))
-            self.assertRegex(self.ask("poll", job=job)["messages"], f'^--{name} "?mine"?: ')
+            self.assertRegex(self.ask("poll", job=job)["message"], f'^--{name} "?mine"?: ')
 
     def test_typed_names_are_resolved_in_the_library_alone(self) -> None:
         for name, model in (("meta-llama/Llama-3.2-1B-Instruct", "Llama 3.2 1B"), ("200m", "dense 200M")):
@@ -152,6 +152,56 @@ class GuardTest(ServerCase):
             self.assertIn(text, self.ask(kind, name=name)["description"])
             for other in ("mine", "mine.json", "./mine.json", "1b000", "99T", ""):
                 self.assertEqual(self.ask(kind, name=other), {"description": ""})
+
+    def finish(self, action: str, **request: object) -> Any:
+        job = self.ask(action, **request)["job"]
+        eventually(lambda: "exit_code" in self.ask("poll", job=job))
+        return {"job": job, **self.ask("poll", job=job)}
+
+    def test_an_edited_plan_is_repaired_without_undoing_the_last_edit(self) -> None:
+        def fields(text: str) -> dict[str, str]:
+            pairs = (setting.split("=") for setting in text.split())
+            return {key if key == "num_gpus" else f"plan.{key}": value for key, value in pairs}
+        plan = {"pp": 2, "virtual_stages": 2, "schedule": "interleaved", "zero_stage": 1,
+                "overlap_grad_reduce": True, "overlap_param_gather": True, "bucket_size": "40 MB"}
+        job = self.finish("predict", fields={**SMALL, "gpus": "4", "global-batch-size": "40",
+                                             "plan": json.dumps(plan)})["job"]
+        no_pipeline = "virtual_stages=1 schedule=one_f_one_b"
+        no_overlap = "overlap_grad_reduce=false overlap_param_gather=false bucket_size=null"
+        for edits, followed in (("recompute=full", ""), ("pp=1", no_pipeline), ("tp=4", f"pp=1 {no_pipeline}"),
+                                ("virtual_stages=3 schedule=zb_v", "virtual_stages=2"),
+                                ("schedule=zb_v virtual_stages=3", "schedule=interleaved"),
+                                ("pp=5", "num_gpus=5 stage_balance=balanced"),  # The model has 12 layers.
+                                ("overlap_grad_reduce=false", "overlap_param_gather=false bucket_size=null"),
+                                ("offload=weights", f"zero_stage=3 {no_overlap} pp=1 {no_pipeline}")):
+            with self.subTest(edits):
+                self.assertEqual(self.ask("repair", job=job, fields=fields(edits))["followed"], fields(followed))
+                self.assertEqual(self.finish("predict", after=job, fields=fields(f"{edits} {followed}"))["message"], "")
+        for edits in ("tp=0", "tp=many", "num_gpus=0", "unknown=1"):
+            self.assertIn("followed", self.ask("repair", job=job, fields=fields(edits)))
+        self.assertIn("must be a name", self.ask("repair", job=job, fields=fields("schedule=mine.csv"))["error"])
+
+    def test_new_prices_give_the_rows_of_a_search_at_those_prices(self) -> None:
+        def search(price: str) -> Any:
+            fields = {"model": "gpt2-small", "gpus": "2", "tokens": "1e10", "deadline": "2d", "budget": "30"}
+            return self.finish("search", fields=fields, quotes={"dgx-h100": "2", "dgx-h200": price})
+        first = search("9")
+        for price in (0.5, 2.5):
+            repriced = self.ask("reprice", job=first["job"], prices={"dgx-h200": price})
+            self.assertEqual(json.loads(repriced["output"])["plans"], json.loads(search(str(price))["output"])["plans"])
+        self.assertIn("above 0", self.ask("reprice", job=first["job"], prices={"dgx-h200": -1})["error"])
+        # Only the three comparisons that were used last keep their process.
+        for _ in range(3):
+            search("3")
+        self.assertEqual((self.ask("reprice", job=first["job"], prices={}), len(self.children())), ({}, 3))
+
+    def test_a_problem_names_the_flag_that_caused_it(self) -> None:
+        for flag, value in (("tokens", "many"), ("deadline", "soon"), ("setup-time", "long"), ("gpus", "some"),
+                            ("global-batch-size", "4M"), ("samples", "50.000"), ("seq-len", "long"), ("stack", "no"),
+                            ("topology", "no"), ("price", "low"), ("budget", "low")):
+            with self.subTest(flag):
+                problem = self.finish("search", fields={**SMALL, "deadline": "1d", flag: value})["problems"][0]
+                self.assertIn(f"--{flag}", [problem["file"], problem["path"], *problem["related"]], problem["text"])
 
     def upload(self, number: int, name: str, content: bytes) -> Any:
         return self.ask("upload", id=f"{number:032x}", name=name, data=base64.b64encode(content).decode())
@@ -174,7 +224,7 @@ class GuardTest(ServerCase):
             job = self.ask("predict-rl", fields=fields, **more)["job"]
             eventually(lambda: "exit_code" in self.ask("poll", job=job))
             ended = self.ask("poll", job=job)
-            self.assertEqual(ended["exit_code"], 0, ended["messages"])
+            self.assertEqual(ended["exit_code"], 0, ended["message"])
             return json.loads(ended["output"])
         before = answer()["expected_step_time_s"]
         run = {"model": "qwen2.5-1.5b", "topology": "h100", "stack": "transformers", "num_gpus": 8,
@@ -277,6 +327,7 @@ class PageTest(ServerCase):
     def type_into(self, selector: str, text: str) -> None:
         self.on(selector, "node.focus(); node.select()")
         self.page.value(f"document.execCommand('insertText', false, {json.dumps(text)})")
+        self.wait()
 
     def fill(self, values: dict[str, str]) -> None:
         for name, value in values.items():
@@ -483,13 +534,15 @@ class PageTest(ServerCase):
         self.assertEqual(["market_low_usd_per_gpu_hour" in offer for offer in expected["offers"]], [False, True])
         self.audit("clusters")
 
-        price, requests = "#report [data-cluster=mi300x-8x400]", len(self.page.requests)
+        price, searches = "#report [data-cluster=mi300x-8x400]", self.children()
         self.type_into(price, "free")
         self.assertIn("Enter a price", self.on(price, "node.validationMessage"))
-        self.type_into(price, "1.20")
+        self.type_into(price, "1")
+        self.page.type(".20")  # The field keeps its focus and its cursor when the rows move.
+        self.wait()
         headline, rows = self.first_screen()
         self.assertRegex(" ".join(headline), r"^Rent \d+ x MI300X.* ROCm .* NVIDIA choice is \d+ x H100 in row")
-        self.assertEqual((len(self.page.requests), self.on(":focus", "node.value")), (requests, "1.20"))
+        self.assertEqual((self.children(), self.on(":focus", "node.value")), (searches, "1.20"))
         self.audit("repriced")
         self.visit(self.page.value("location.href"))
         self.assertEqual(self.first_screen(), (headline, rows))
@@ -552,8 +605,10 @@ class PageTest(ServerCase):
         self.click("#views [value=plan]")
         self.assertEqual(self.text("#opened"), "Closest: 1 x MI300X")
         self.click("#views [value=search]")
+        [search] = self.children()
+        os.kill(int(search.name), signal.SIGKILL)  # The page must then search again.
         self.type_into("#report [data-cluster]", "0.5")
-        self.assertRegex(" ".join(self.first_screen()[0]), r"^Rent \d x MI300X .* 0\.\d+ USD >90 %")
+        self.assertRegex(" ".join(self.first_screen()[0]), r"^Rent \d x MI300X .* 0\.\d+ USD >95 %")
         self.fill({"job": "lora"})
         self.assertIn("previous", self.text("#stale"))
 
