@@ -30,8 +30,9 @@ Cluster accepted_cluster(const std::string& text, const std::vector<Note>& messa
   return read_cluster(*whole, library);
 }
 
-/// Prints where the parts list of `topology` differs from a file that has `switches` switches. A
-/// topology states neither its core switches nor the spines of a graph, so the list has the fewest.
+/// Prints where the parts list of `topology` differs from an imported file with `switches`
+/// switches. They can differ because a topology states neither its core switches nor the spines of
+/// a graph, so the list assumes the minimum.
 void compare_parts_list(const Topology& topology, std::int64_t switches) {
   const PartsList list = list_parts(topology, topology.num_gpus());
   if (const std::int64_t listed = list.count(PartType::kSwitch); switches > 0 && listed != switches)

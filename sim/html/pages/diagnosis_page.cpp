@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// More ranks are only listed in the table.
+/// The chart has bars for at most this many ranks; the others appear only in the table.
 constexpr std::size_t kMaxRankBars = 32;
 
 using NamedSplits = std::vector<std::pair<std::string, StepSplit>>;

@@ -103,7 +103,8 @@ class DecisionWriter {
     return priced_plan(unlimited_, plan.offer, plan.answer);
   }
 
-  /// The cards say all that the summary says of an hourly rental within the limits.
+  /// Returns whether the page needs the summary sentence. For an hourly rental within the limits,
+  /// the cards already have all of its facts.
   bool needs_summary() const {
     return !first_.meets_limits() || first_.bill.owned ||
            comparison_.offers[first_.offer].min_hours > 0;
@@ -228,7 +229,8 @@ class DecisionWriter {
     page_.end_group();
   }
 
-  /// Names the first offers without any choice. The details have all.
+  /// Returns a sentence for each of the first offers that cannot run the job at any size. The
+  /// page's details list all of them.
   std::vector<std::string> refusals() const {
     constexpr std::size_t kMaxNamed = 2;
     std::set<std::size_t> offers;
@@ -295,7 +297,7 @@ class DecisionWriter {
   const PricedPlan& first_;
   const RunLimits& limits_;
   const std::chrono::year_month_day today_;
-  std::vector<const PricedPlan*> choices_;  ///< those that are not rejected
+  std::vector<const PricedPlan*> choices_;  ///< the plans that were not rejected
 };
 
 }  // namespace

@@ -30,8 +30,8 @@ struct FieldFlag {
   const char* names;
   const char* path;
   const char* help;
-  const char* category = "";    ///< of `stepcast list`, for completion
-  const char* value = nullptr;  ///< what a switch sets; null: the flag takes a value
+  const char* category = "";    ///< the category of `stepcast list` that completes the value
+  const char* value = nullptr;  ///< the value that a switch sets; null: the flag takes a value
   std::string (*convert)(const std::string&) = nullptr;  ///< from the flag's value to the field's
 };
 
@@ -181,7 +181,7 @@ std::string first_name(const FieldFlag& flag) {
   return names.substr(0, names.find(','));
 }
 
-/// Rejects "50.000" for a flag that counts something.
+/// Rejects an ambiguous count such as "50.000", whose point may separate thousands.
 void require_clear_count(const FieldFlag& flag, const std::string& text) {
   const std::string_view path = flag.path;
   if (!takes_suffix(path.substr(path.rfind('.') + 1))) return;
@@ -432,7 +432,8 @@ ResizedNodes ScenarioArguments::resized(const Library& library) const {
   if (gpus_per_node_ == 0) return {};
   const std::string topology = topology_for("--gpus-per-node", library);
   ResizedNodes nodes = resized_nodes(topology, gpus_per_node_, library);
-  // The changes suit this machine, so no other may be chosen for a card.
+  // The overrides were computed for this topology. Name it, so that a card's name is not resolved
+  // to another one later.
   if (const std::string machine = library_name(topology, library, &Library::topology_file);
       machine != topology)
     nodes.changes.insert(nodes.changes.begin(), "topology=" + machine);
@@ -496,7 +497,8 @@ ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t 
   question.num_gpus = num_gpus;
   question.tokens = tokens_.value_or(0);
   if (!fixes_plan_) return resolve_and_print_notes(std::move(question), library, is_quiet_);
-  // The fixed fields shape the defaults, but are no plan of the user's.
+  // The plan flags of a search influence the defaults. They are removed afterwards, so that the
+  // search does not take them for the user's own plan.
   Changes fixed = spelled_out(question.flags);
   std::erase_if(fixed, std::not_fn(is_plan_change));
   if (!question.scenario.empty()) std::erase_if(question.flags, is_plan_change);

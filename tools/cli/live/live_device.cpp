@@ -38,7 +38,7 @@ std::string count_of(std::size_t ranks) {
   return std::to_string(ranks) + (ranks == 1 ? " rank" : " ranks");
 }
 
-/// "GPU 0 (NVIDIA H200) of node-7".
+/// Describes a GPU, as in "GPU 0 (NVIDIA H200) of node-7".
 std::string text_of(const GpusInSight& sight, int number) {
   return "GPU " + std::to_string(number) + " (" +
          sight.gpus[static_cast<std::size_t>(number)].name + ")" +
@@ -58,7 +58,7 @@ std::int64_t num_communicators(const RankPlace& place) {
 
 enum class RankMemory : std::uint8_t { kDevice, kDeviceAndHost };
 
-/// The ranks of one GPU, side by side, in what is free on it.
+/// Throws unless all `ranks` that share one GPU fit into its free memory together.
 void check_room(const std::string& gpu, const std::vector<int>& ranks, const GpuRoom& room,
                 Bytes further_context, Bytes libraries, const Job& job,
                 const std::vector<std::vector<PostponedSend>>& postponed, RankMemory counted) {
@@ -147,8 +147,9 @@ std::string unexpected_sharing(const Scenario& scenario, const std::vector<GpuSt
                          : "; CUDA_VISIBLE_DEVICES hides the others");
 }
 
-/// mpirun puts ranks where a file of hosts or a scheduler says, out of the user's sight: so GPUs
-/// are to be those that the scenario means, and no more ranks on them than it says.
+/// Throws unless each rank has the scenario's kind of GPU, and no GPU has more ranks than the
+/// topology allows. Under mpirun, a host file or a scheduler places the ranks, so the user may not
+/// notice a mismatch.
 void check_placement(const std::vector<GpusInSight>& sights, const GpuPlacement& placement,
                      const Scenario& scenario) {
   check_alike(sights, placement);
@@ -171,7 +172,7 @@ void check_placement(const std::vector<GpusInSight>& sights, const GpuPlacement&
   }
 }
 
-/// Each GPU that ranks compute on, once.
+/// Returns the distinct GPUs that the ranks use.
 std::vector<GpuFacts> gpus_in_use(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
                                   const GpuPlacement& placement) {
   std::vector<GpuFacts> gpus;
@@ -187,7 +188,8 @@ std::vector<GpuFacts> gpus_in_use(const GpuRooms& rooms, const std::vector<GpusI
   return gpus;
 }
 
-/// All ranks of this machine in what it has left; what the system does not tell is not checked.
+/// Throws unless all ranks fit into this machine's available memory. The check is skipped if the
+/// system does not report that memory.
 void check_host_room(const Job& job) {
   const std::optional<HostMemory> memory = host_memory();
   if (!memory) return;

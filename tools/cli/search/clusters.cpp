@@ -29,9 +29,11 @@
 namespace stepcast::cli {
 namespace {
 
-/// Without any limit, the cheapest choice would be the fewest GPUs that fit, for years.
+/// The deadline if the user gives no limit. Without one, the cheapest choice would be the fewest
+/// GPUs that fit, running for years.
 constexpr const char* kAssumedDeadline = "90d";
-/// A tight budget alone would buy the same. Its owner is ready to wait, but not without end.
+/// The deadline if the user gives only a budget, which may also select the fewest GPUs. Such a user
+/// is assumed to accept a longer wait.
 constexpr const char* kAssumedDeadlineOfBudget = "180d";
 
 const char* assumed_deadline(const RunLimits& limits) {
@@ -103,7 +105,8 @@ Changes rental_settings(const SearchArguments& arguments) {
   return changes;
 }
 
-/// `prices` is the text of --price, which has a price for each of --topologies or is empty.
+/// Returns the offers of --offers and --topologies. `prices` is the text of --price, which has a
+/// price for each of --topologies or is empty.
 std::vector<Offer> named_offers(const SearchArguments& arguments, const std::string& prices,
                                 const Library& library, std::vector<Note>& warnings) {
   std::vector<Offer> offers;
@@ -152,8 +155,8 @@ struct ComparedTopologies {
   }
 };
 
-/// Gives `question` the user's offers, or else the catalog, of which `listings` keeps the vendor's
-/// part.
+/// Keeps the user's offers that match --vendor, and gives `question` that vendor's part of the
+/// catalog, which is stored in `listings`. Returns all compared topologies.
 ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
                                  std::vector<Listing>& listings, std::vector<Note>& warnings,
                                  const Library& library) {
@@ -178,7 +181,8 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
   ComparedTopologies topologies;
   for (const Offer& offer : question.offers)
     topologies.add(offer.topology, load_topology(offer.topology, library));
-  // The defaults of a GPU without bf16 must not turn a saving into another job.
+  // If no named GPU has bf16, the job has other defaults, such as fp16. A saving from the catalog
+  // would then describe a different job, so none is searched.
   if (!is_open && topologies.with_bf16.empty()) listings.clear();
   for (const Listing& listing : listings) topologies.add(listing.offer.topology, listing.topology);
   question.catalog = listings;
@@ -370,7 +374,8 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
 
-/// A capture needs some cluster, so a current GPU at its list price is not yet the user's choice.
+/// Returns whether other GPUs are compared for a captured scenario. Every capture must name a
+/// cluster, so a current GPU at its list price does not count as the user's choice.
 bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
                            const Library& library) {
   return captured.topology.is_current && !arguments.changes_cluster() && !captured.own_prices &&

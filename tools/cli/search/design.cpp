@@ -95,7 +95,7 @@ DesignQuestion design_question(const SearchArguments& arguments,
     question.kinds.push_back(&network_kind_named(word, "--networks"));
   question.options_for = [&arguments](const Scenario& scenario) {
     SearchOptions options = arguments.search_options(scenario);
-    options.exhaustive = false;  // Here, the flag is about designs.
+    options.exhaustive = false;  // In this mode, --exhaustive applies to designs and not to plans.
     return options;
   };
   return question;
@@ -106,7 +106,7 @@ std::vector<std::string> predict_command(const SearchArguments& arguments,
                                          const std::vector<std::string>& names, std::size_t job,
                                          const JobStep& step) {
   std::vector<std::string> words = job_command("predict", *arguments.declared, false);
-  // The saved file already has what these words change.
+  // Drop the arguments that change the cluster, since the saved topology includes their effect.
   std::erase_if(words, [&](const std::string& word) {
     return is_listed(word.substr(0, word.find(' ')),
                      "--topology --network --nodes --gpus --gpus-per-node") ||
@@ -168,7 +168,7 @@ int search_design(const SearchArguments& arguments, const Library& library) {
   std::vector<Note> warnings;
   for (const Workload& workload : workloads)
     for (Note& warning : workload.source().notes.warnings()) warnings.push_back(std::move(warning));
-  // The answer says that the file is saved, so it follows the saving.
+  // Save the file first, since the printed answer says that it has been saved.
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);
   if (arguments.json)
