@@ -17,7 +17,8 @@ auto named_by(std::string_view option, Load load) {
     return load();
   } catch (const Error& error) {
     if (error.problems().size() != 1 || error.problems().front().line > 0) throw;
-    throw Error(error.kind(), std::string(option) + " " + error.problems().front().text());
+    throw Error(error.kind(), std::string(option) + " " + error.problems().front().text(),
+                {std::string(option)});
   }
 }
 

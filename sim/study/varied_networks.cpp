@@ -69,7 +69,7 @@ struct NamedNetwork {
 
 NamedNetwork read_named_network(const std::string& value, std::size_t num_fields) {
   const auto refuse = [&](const std::string& rule) {
-    return Error(ErrorKind::kUsage, "--networks " + value + ": " + rule);
+    return Error(ErrorKind::kUsage, "--networks " + value + ": " + rule, {"--networks"});
   };
   const std::size_t equals = std::min(value.find('='), value.size());
   const NetworkKind* const kind = &network_kind_named(value.substr(0, equals), "--networks");
@@ -213,8 +213,10 @@ NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedFie
     chosen.insert(chosen.end(), answer.economies.begin(), answer.economies.end());
     if (!compares_kinds || !candidate.report) continue;
     if (candidate.report->num_nodes == 1)
-      throw Error(ErrorKind::kUsage, "--networks: the job's " + counted(answer.num_gpus, "GPU") +
-                                         " are in one node, and use no network; raise --gpus");
+      throw Error(ErrorKind::kUsage,
+                  "--networks: the job's " + counted(answer.num_gpus, "GPU") +
+                      " are in one node, and use no network; raise --gpus",
+                  {"--networks"});
     if (question.now) question.now(name + ", with a failed uplink");
     std::vector<std::string> planned = chosen;
     planned.insert(planned.end(),

@@ -129,7 +129,13 @@ int refuse(const std::string& mistake, const std::vector<std::string>& words) {
         mistake.find(word) != std::string::npos)
       throw Error(ErrorKind::kUnsupported,
                   "stepcast: " + std::string(word) + ": " + std::string(kRlIsNotModeled));
-  throw Error(ErrorKind::kUsage, text);
+  // CLI11 identifies the option that it has rejected only in its message.
+  std::vector<std::string> flags;
+  for (const std::string& word : words)
+    if (word.starts_with("--") && (mistake.find(word + ":") != std::string::npos ||
+                                   mistake.find(word + " ") != std::string::npos))
+      flags.push_back(word);
+  throw Error(ErrorKind::kUsage, text, std::move(flags));
 }
 
 /// Finds outputs that cannot be written before the command does any work.

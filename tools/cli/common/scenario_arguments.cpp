@@ -66,7 +66,8 @@ std::string sequence_count(const std::string& count) {
   if (!count.ends_with('M')) return count;
   throw Error(ErrorKind::kUsage,
               "--global-batch-size " + count +
-                  ": the batch counts sequences; divide its tokens by --seq-len");
+                  ": the batch counts sequences; divide its tokens by --seq-len",
+              {"--global-batch-size"});
 }
 
 constexpr FieldFlag kQuestionFlags[] = {
@@ -186,7 +187,7 @@ void require_clear_count(const FieldFlag& flag, const std::string& text) {
   const std::string_view path = flag.path;
   if (!takes_suffix(path.substr(path.rfind('.') + 1))) return;
   if (const std::string error = ambiguous_point(text); !error.empty())
-    throw Error(ErrorKind::kUsage, first_name(flag) + ": " + error);
+    throw Error(ErrorKind::kUsage, first_name(flag) + ": " + error, {first_name(flag)});
 }
 
 }  // namespace

@@ -16,7 +16,8 @@ std::int64_t gpus_of(const std::string& text) {
   if (const auto gpus = suffixed_number("gpus", text)) return gpus_of(number_text(*gpus));
   if (!text.empty() && text.size() < 8 && text.find_first_not_of("0123456789") == std::string::npos)
     if (const std::int64_t gpus = std::stoll(text); gpus > 0) return gpus;
-  throw Error(ErrorKind::kUsage, "--gpus " + text + ": expected GPU counts such as 64,128");
+  throw Error(ErrorKind::kUsage, "--gpus " + text + ": expected GPU counts such as 64,128",
+              {"--gpus"});
 }
 
 /// Returns the techniques of the scenario's software and plan, and those that the user wants tried.

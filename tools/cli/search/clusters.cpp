@@ -81,7 +81,8 @@ Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) 
               "--deadline " + text +
                   ": expected a duration with a unit, such as 90min, 12h, 60d, 8w or 3mo, "
                   "of at most 100 years, or a date after " +
-                  stepcast::to_text(today));
+                  stepcast::to_text(today),
+              {"--deadline"});
 }
 
 std::string time_setting(const std::string& path, Seconds time) {
@@ -97,7 +98,8 @@ Changes rental_settings(const SearchArguments& arguments) {
     if (!time)
       throw Error(
           ErrorKind::kUsage,
-          flag + " " + text + ": expected 0 or a duration with a unit, such as 20min, 1h or 7d");
+          flag + " " + text + ": expected 0 or a duration with a unit, such as 20min, 1h or 7d",
+          {flag});
     changes.push_back(time_setting(path, *time));
   };
   add("--setup-time", "run.setup", arguments.setup_time);
@@ -129,7 +131,8 @@ std::vector<Offer> named_offers(const SearchArguments& arguments, const std::str
     throw Error(ErrorKind::kUsage,
                 "--price " + prices +
                     ": a comparison needs a positive price for each of its topologies, as in "
-                    "--topologies h100,b200 --price 2.10,4.80");
+                    "--topologies h100,b200 --price 2.10,4.80",
+                {"--price"});
   for (std::size_t i = 0; i < arguments.topologies.size(); ++i) {
     Offer& offer = offers.emplace_back(named_by(
         "--topologies", [&] { return offer_of_topology(arguments.topologies[i], library); }));
@@ -177,7 +180,8 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
   if (is_open ? !has_current() : question.offers.empty())
     throw Error(ErrorKind::kUsage,
                 "--vendor " + arguments.vendor +
-                    ": none of the compared clusters has its GPUs; remove the flag");
+                    ": none of the compared clusters has its GPUs; remove the flag",
+                {"--vendor"});
   ComparedTopologies topologies;
   for (const Offer& offer : question.offers)
     topologies.add(offer.topology, load_topology(offer.topology, library));
@@ -197,7 +201,8 @@ void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bo
   if (arguments.budget) limits.budget = Dollars(*arguments.budget);
   if (arguments.confidence) {
     if (!limits.any())
-      throw Error(ErrorKind::kUsage, "--confidence applies to a limit; add --deadline or --budget");
+      throw Error(ErrorKind::kUsage, "--confidence applies to a limit; add --deadline or --budget",
+                  {"--confidence"});
     limits.confidence = *arguments.confidence / 100;
   }
   question.searches_sizes = question.gpus.empty() && (limits.any() || lacks_size);
@@ -245,7 +250,8 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   if (question.keeps_topology && !arguments.vendor.empty())
     throw Error(ErrorKind::kUsage,
                 "--vendor limits a comparison of several GPUs, but the question names "
-                "its cluster; remove one of them, or add --topologies");
+                "its cluster; remove one of them, or add --topologies",
+                {"--vendor"});
   question.names_topologies = arguments.offers.empty() && !arguments.topologies.empty();
   std::vector<Note> warnings;
   ComparedTopologies topologies;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/pages/rl_page.h"
 #include "sim/rl/rl_report.h"
@@ -51,12 +52,12 @@ std::vector<RlChoice> search_rl_with_progress(const RlScenario& question,
   throw Error(
       ErrorKind::kInfeasible,
       {{.file = question.trainer.file,
-        .message =
-            "no settings fit in memory on " + counted(question.num_gpus(), "GPU") +
-            (options.headroom > 0 ? " with --headroom" : "") +
-            (options.pattern.fields.empty() ? "" : " with the given degrees") +
-            (flags.empty() ? "; use" : "; it fits with " + flags + ". Otherwise use") +
-            " more GPUs or a lower --max-response-length, or let --deadline choose the GPUs"}});
+        .message = "no settings fit in memory on " + counted(question.num_gpus(), "GPU") +
+                   (options.headroom > 0 ? " with --headroom" : "") +
+                   (options.pattern.fields.empty() ? "" : " with the given degrees") +
+                   (flags.empty() ? "; use" : "; it fits with " + flags + ". Otherwise use") +
+                   " more GPUs or a lower --max-response-length, or let --deadline choose the GPUs",
+        .code = problem_code::kOutOfMemory}});
 }
 
 }  // namespace
