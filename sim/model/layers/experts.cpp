@@ -1,21 +1,21 @@
-// A mixture of experts: of many MLPs every token passes through a few, which a router chooses, and
-// gets the sum of what they give, each times its weight [Shazeer et al. 2017; Fedus et al. 2021].
+// A mixture-of-experts (MoE) layer: a router sends each token to a few of many MLPs, and the output
+// is the weighted sum of their results [Shazeer et al. 2017; Fedus et al. 2021].
 //
-// Tokens become rows that lie expert by expert. Each expert has equally many, `capacity` from every
-// rank that sends, so that all shapes are known before the step begins. Ranks that share out the
-// experts pass rows on to those that hold theirs, and get them back; ranks that share out each
-// expert gather them, and add up what they give:
+// Tokens are permuted into rows that are grouped by expert. Each expert gets `capacity` rows from
+// every sending rank, so all shapes are static. Expert-parallel ranks dispatch the rows to the
+// ranks that hold their experts, and receive the results. Expert-tensor-parallel ranks all-gather
+// the rows and reduce their partial results:
 //
-//   router, routing     which experts, and with which weights
+//   router, routing     selects each token's experts and weights
 //   permute             (tokens, H) -> (experts, capacity, H)
 //   dispatch, gather    -> (senders, local experts, capacity, H)
 //   order               -> (local experts, senders, capacity, H)
 //   up, activation, down
-//   and the same way back
+//   the inverse of order, gather, dispatch and permute
 //
-// Other dispatchers move tokens, and make rows of them where their experts are: all tokens to all
-// ranks, or one copy of a token for each node and each rank that has an expert of it [DeepSeek-AI
-// 2024 (DeepSeek-V3), section 3.2.2].
+// Other dispatchers send tokens and permute them on the receiving rank. They send either all tokens
+// to all ranks, or one copy of a token to each node and each rank that holds one of its experts
+// [DeepSeek-AI 2024 (DeepSeek-V3), section 3.2.2].
 #include <algorithm>
 #include <cmath>
 #include <utility>
