@@ -306,8 +306,8 @@ static std::vector<std::byte> numbers_of(const BatchSource& source, std::int64_t
   return bytes;
 }
 
-/// Fills an input buffer with the sequences that Program::batch assigns to this rank. A buffer with
-/// an activation dtype gets sample values, and any other gets token IDs.
+/// Fills an input buffer with the sequences that Program::batch assigns to this rank. An activation
+/// buffer gets sample values, such as pixels, and any other buffer gets token IDs.
 void Executor::fill_ids(BufferId buffer, const BatchSource& source, std::int64_t shift) {
   const Batch& batch = program_.batch;
   const Buffer& held = program_.buffers[buffer];
