@@ -11,8 +11,7 @@ const KeyRow kNanotronEarlyModel[] = {
     {"model.hidden_size", "importing the early format (no model.model_config) without --model"},
 };
 
-// The following tables map the values of nanotron's settings to stepcast's.
-
+/// The nanotron setting that each scenario field is imported from.
 constexpr FieldSettings kNanotronSources[] = {
     {"plan.tp", "parallelism.tp"},
     {"plan.pp", "parallelism.pp"},
