@@ -1,10 +1,10 @@
-// Lays the kernel times of a GPU over the profile that would predict it otherwise. A time replaces
-// only the model of its own kernel, and only for the stacks that run that kernel:
+// Merges a GPU's measured kernel times into the device profile that would otherwise predict it. A
+// measurement replaces only the model of its own kernel, and only for stacks that run that kernel:
 //
-//   GEMMs                                       all stacks   cuDNN's attention
-// stacks whose attention is cuDNN's   stepcast's attention, memory-bound kernels  stepcast's live
-// stacks (DeviceProfile::library)   convolutions                                stepcast's live
-// stacks, as points
+//   GEMMs                                       all stacks
+//   cuDNN's attention                           stacks whose attention is cuDNN's
+//   stepcast's attention, memory-bound kernels  stepcast's live stacks (DeviceProfile::library)
+//   convolutions                                stepcast's live stacks, as points
 #pragma once
 
 #include "kernels/profiler/profile_run.h"
