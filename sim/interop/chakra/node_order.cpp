@@ -174,10 +174,10 @@ class ListScheduler {
   std::map<const TracedGraph*, Followers> followers_;
   std::vector<std::vector<State>> states_;  ///< by rank and node
   std::vector<Resource> resources_;         ///< the GPUs by rank, then the communicators
-  std::vector<std::uint32_t> arrived_;      ///< by transfer: the members that are ready
+  std::vector<std::uint32_t> arrived_;      ///< number of ready members of each transfer
   std::vector<NodeRef> released_;           ///< nodes that are ready and not queued yet
   std::vector<std::size_t> changed_;        ///< resources that may be able to start a node
-  MinHeap<std::pair<std::uint64_t, NodeRef>> running_;  ///< by end time
+  MinHeap<std::pair<std::uint64_t, NodeRef>> running_;  ///< running nodes, ordered by end time
   std::uint64_t now_ = 0;                               ///< nanoseconds
   std::uint32_t round_ = 0;                             ///< counts the advances of now_
 };

@@ -67,12 +67,12 @@ struct HostSpan {
 };
 
 struct TracedCollective {
-  std::string_view operation;  ///< as collective_in_name() returns it
+  std::string_view operation;  ///< a name from collective_in_name(), such as "all_reduce"
   std::int64_t bytes = 0;      ///< the size as nccl-tests defines it; 0 if it is unknown
   std::string group;           ///< the process group's name; empty if it is unknown
   /// The members of the group; empty if they are unknown.
   std::vector<std::uint32_t> ranks;
-  int direction = 0;       ///< as direction_in_name() returns it
+  int direction = 0;       ///< 1: send, -1: receive, 0: both or neither
   std::int64_t peer = -1;  ///< the other rank of a send or receive; -1 if it is unknown
 
   /// Identifies a process group by its name, which disjoint groups may share, and its first rank.

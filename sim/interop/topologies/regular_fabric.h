@@ -27,7 +27,7 @@ struct WiredNodes {
 /// Uplinks of one leaf that have failed or are slow.
 struct UplinkFault {
   std::size_t leaf = 0, uplinks = 0;
-  double speed = 0;  ///< as a fraction of the nominal one
+  double speed = 0;  ///< remaining fraction of the nominal speed
   std::string leaf_name;
 };
 

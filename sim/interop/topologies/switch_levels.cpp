@@ -124,7 +124,7 @@ class LevelFinder {
         totals[sets_.find(above)][index] += count;
     std::vector<std::string> missing;
     for (const auto& group : totals) {
-      std::map<std::size_t, std::size_t> switches_with, example_with;  // by number of uplinks
+      std::map<std::size_t, std::size_t> switches_with, example_with;  // keyed by uplink count
       for (const auto& [index, total] : group.second) {
         ++switches_with[total];
         example_with[total] = index;

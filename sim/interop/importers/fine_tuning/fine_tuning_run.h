@@ -22,7 +22,7 @@ inline constexpr std::string_view kCustomProgramFormat = "custom-program";
 inline constexpr std::size_t kMaxRunFileBytes = std::size_t{4} << 20;
 
 struct RunFile {
-  std::string format;  ///< as format_of() names it
+  std::string format;  ///< the file's format, as returned by format_of()
   std::string path;
   std::string text;
   /// Command-line arguments that override or extend the settings in `text`. An argument without

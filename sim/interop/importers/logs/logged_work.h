@@ -5,7 +5,7 @@ namespace stepcast {
 
 /// The Trainer's counts for a mean step on all GPUs. Each is 0 if it is not logged.
 struct LoggedWork {
-  double flops = 0;  ///< by total_flos: 6 x padded tokens x parameters without the embedding
+  double flops = 0;  ///< from total_flos: 6 x padded tokens x non-embedding parameters
   double padded_tokens = 0, real_tokens = 0;
   double samples = 0;  ///< approximate, since it is derived from the logged throughput
   /// Transformers before 4.34 counts a byte with two 4-bit weights as one parameter.

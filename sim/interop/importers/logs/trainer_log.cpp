@@ -68,9 +68,8 @@ struct TrainerRun {
   std::int64_t bar_with_losses = 0;
   std::array<std::optional<double>, kMemoryTerms.size()> memory_terms = {};
   double runtime = 0, steps_per_second = 0;
-  double flops = 0;  ///< total_flos, of all steps
-  double adapted_parameters =
-      0;  ///< as PEFT and LLaMA-Factory print them before the Trainer starts
+  double flops = 0;               ///< total_flos, of all steps
+  double adapted_parameters = 0;  ///< trainable parameters, as printed by PEFT or LLaMA-Factory
   bool has_trained = false, is_resumed = false, has_final_dictionary = false;
 
   std::int64_t total_steps() const { return header[kSteps].value; }

@@ -60,7 +60,7 @@ struct TrainingLog {
   std::string file = {};
   LogFormat format = LogFormat::kUnknown;
   std::map<RunFact, LoggedFact> facts = {};
-  std::string gpu = {};  ///< as the driver names it; empty: not logged
+  std::string gpu = {};  ///< the GPU's name as the driver reports it; empty: not logged
 
   /// Seconds per step. For torchtitan, seconds per token and GPU.
   StepSeries steps = {};
