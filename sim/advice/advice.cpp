@@ -30,7 +30,8 @@ struct Trial {
   const Report* before;
   Seconds step_time = {};
   bool is_checked = false;
-  std::optional<Report> report = {};  ///< Replaying the allocator is slow, so most have none.
+  /// Most trials have no full report, since replaying the allocator is slow.
+  std::optional<Report> report = {};
 
   const Report& predicted() {
     return report ? *report : report.emplace(predict(script.scenario(*before)).report);
@@ -39,8 +40,9 @@ struct Trial {
 
 Bytes reserved_in(const Report& report) { return report.memory[report.fullest_stage].reserved; }
 
-/// No profile has timed the operators that an edit adds. Comparing their modeled times with the
-/// measured ones that they replace would count the model's error as a gain.
+/// Returns `scenario` without its measured operator times. The operators that an edit adds have
+/// only modeled times, and comparing those with measured ones would count the model's error as a
+/// gain.
 Scenario without_timed_operators(Scenario scenario) {
   scenario.device_profile.operators = {};
   return scenario;
@@ -113,7 +115,8 @@ class Advisor {
     return options_.capture && !finding.edit.forced.empty();
   }
 
-  /// The adopted edits that cannot be forced are rewritten in the new record.
+  /// Tries an edit by capturing the script again with it. Edits that were adopted earlier, and that
+  /// the recorder cannot apply, are made by rewriting the new record.
   std::optional<Trial> by_capture(const Rule& rule, const Finding& finding) {
     std::vector<std::string> forced = forced_;
     forced.push_back(finding.edit.forced);
@@ -165,7 +168,8 @@ class Advisor {
       trial = std::move(*captured);
   }
 
-  /// A rule is tried again only if its last saving would beat the best one, or if there is none.
+  /// Returns the trial with the shortest step among the rules of `stage`. To save time, a rule is
+  /// tried again only if its previous saving exceeds the best saving found so far.
   std::optional<Trial> fastest(Stage stage) {
     const auto last_saving = [&](const Rule* rule) {
       return savings_.contains(rule) ? savings_[rule] : captured_.expected_step_time;
@@ -198,7 +202,7 @@ class Advisor {
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how = "It is faster, but needs more memory than the GPU has.";
     } else if (stage == Stage::kCompiler && lacks_memory(report_) && !best->is_checked) {
-      // No claim that the job fits rests on the estimate of a compiler's memory.
+      // The memory of compiled code is only estimated, so do not claim that it makes the job fit.
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how =
           "It is faster, and needs roughly " + to_text(reserved_in(best->predicted())) + ".";
@@ -208,8 +212,8 @@ class Advisor {
     return true;
   }
 
-  /// Lowers the threshold if the remaining edits matter together, as when one relieves the CPU and
-  /// another the GPU.
+  /// Lowers the speedup that an edit needs for adoption, if the remaining edits matter together, as
+  /// when one relieves the CPU and another the GPU.
   bool admit_minor_edits() {
     constexpr double kLeastJointSpeedup = 1.06, kLeastMinorSpeedup = 1.005;
     std::vector<const Rule*> minor;
@@ -224,8 +228,9 @@ class Advisor {
     return true;
   }
 
-  /// Adopts the fastest edit with which the job fits, or else the one that saves most. A job that
-  /// then just fits gets the edits that cost no time as well, since fragmentation is uncertain.
+  /// Adopts the fastest edit with which the job fits into memory, or else the one that saves the
+  /// most memory. If the job then barely fits, it also gets the edits that cost no time, since
+  /// fragmentation is uncertain.
   bool save_memory() {
     if (!lacks_memory(captured_) || report_.fit == Fit::kFits) return false;
     const bool is_needed = lacks_memory(report_);
@@ -240,7 +245,8 @@ class Advisor {
       std::optional<Trial> trial = attempt(rule);
       if (!trial || rank_of(*trial).first / reserved_in(report_) > 1 - kLeastMemorySaving) continue;
       if (!is_needed && trial->step_time > step_time() * 1.001) continue;
-      // An edit for speed may only shift the blocks of the allocator.
+      // A speed edit may lower the reserved memory by chance, through other fragmentation. Count it
+      // only if it also shrinks the tensors.
       if (rule.stage == Stage::kSpeed &&
           outcome_of(*trial->report, {}).tensors / advice_.edited().tensors >
               1 - kLeastMemorySaving)
@@ -286,7 +292,8 @@ class Advisor {
       forced_.push_back(edit.edit.forced);
     else
       rewritten_.push_back(trial.rule);
-    // Alignment and layout matter only on tensor cores, so earlier savings say little.
+    // Alignment and layout matter only on tensor cores, so a change of precision outdates the
+    // savings of earlier trials.
     if (edit.edit.numerics == Numerics::kPrecision) savings_.clear();
     advice_.edits.push_back(std::move(edit));
     script_ = std::move(trial.script);
@@ -307,13 +314,13 @@ class Advisor {
   const AdviceOptions& options_;
   const TrainingCost cost_;
   EditedScript script_;
-  Report report_;  // of `script_`
+  Report report_;  // the prediction of `script_`
   Advice advice_;
   double profiled_over_modeled_ = 1;
   double least_speedup_ = kLeastSpeedup;
-  std::map<const Rule*, Seconds> savings_;  // in the latest trial
+  std::map<const Rule*, Seconds> savings_;  // the time that each rule saved in its latest trial
   std::set<const Rule*> closed_, unforceable_;
-  // These are the adopted edits, by the way in which they were made.
+  // The adopted edits: those that the recorder applied, and those made by rewriting the record.
   std::vector<std::string> forced_;
   std::vector<const Rule*> rewritten_;
 };
@@ -332,7 +339,8 @@ Advice advise(const Scenario& scenario, const Report& report, const AdviceOption
 }
 
 std::optional<Advice> incidental_advice(const Scenario& scenario, const Report& report) {
-  constexpr std::size_t kMaxOps = 100'000;  // A step of 30,000 operators has about so many.
+  // A step of 30,000 PyTorch operators has about this many program ops.
+  constexpr std::size_t kMaxOps = 100'000;
   if (!report.facts->is_captured) return {};
   std::size_t ops = 0;
   for (const Program& program : scenario.recorded->job.programs)

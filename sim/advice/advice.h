@@ -19,28 +19,30 @@ struct ScriptOutcome {
   Seconds step_time;
   Bytes tensors, reserved;  ///< the peaks of the most loaded rank
   Fit fit = Fit::kFits;
-  Dollars rent;  ///< for Advice::amount
+  Dollars rent;  ///< the GPU rent for training on Advice::amount
 };
 
 struct PricedEdit {
   Edit edit;
   ScriptOutcome after;  ///< includes all earlier edits
-  /// These are relative to the step before the edit, and equal unless the gain is uncertain.
+  /// The expected speedup over the step before this edit, and its range. All three are equal unless
+  /// the gain is uncertain.
   double speedup = 1, least_speedup = 1, max_speedup = 1;
   bool is_checked = false;                    ///< The script was captured with this edit.
-  std::vector<PricedEdit> alternatives = {};  ///< smaller changes in its place
+  std::vector<PricedEdit> alternatives = {};  ///< smaller edits that could be made instead
 
   bool is_firm() const { return least_speedup == max_speedup; }
 };
 
 struct MinorEdit {
   Edit edit;
-  double speedup = 1;  ///< after all priced edits
+  double speedup = 1;  ///< the edit's speedup if it is made after all of Advice::edits
 };
 
 struct Advice {
   ScriptOutcome captured;
-  std::string amount;  ///< such as "1 T tokens"; empty if the run has no price
+  /// The amount of training that is priced, such as "1 T tokens"; empty if the run has no price.
+  std::string amount;
   std::vector<PricedEdit> edits = {};
   std::vector<Edit> unpriced = {};
   std::vector<MinorEdit> minor = {};
@@ -50,25 +52,27 @@ struct Advice {
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }
   bool has_findings() const { return !edits.empty() || !unpriced.empty(); }
-  /// Returns whether a capture can force any of the edits.
+  /// Returns whether the recorder can apply any of the edits itself (Edit::forced), so that another
+  /// capture can check its gain.
   bool can_be_checked() const;
 };
 
-/// Captures the script with the edits of some Edit::forced, and returns the file of the record.
-/// Throws Error if the script fails with them.
+/// Captures the script again while the recorder applies the edits in `forced` (see Edit::forced),
+/// and returns the path of the new record. Throws Error if the script fails with them.
 using CaptureWithEdits = std::function<std::string(const std::vector<std::string>& forced)>;
 
 struct AdviceOptions {
-  CaptureWithEdits capture = {};  ///< Without it, all edits are rewrites.
+  /// If this is empty, edits are predicted only by rewriting the existing record.
+  CaptureWithEdits capture = {};
   std::function<void(std::string_view rule)> on_trial = {};
 };
 
-/// `scenario` must be a captured one, and `report` its prediction. Throws what load_record()
-/// throws.
+/// Returns the edits for the captured script of `scenario`, whose prediction is `report`. Throws
+/// the errors of load_record().
 Advice advise(const Scenario& scenario, const Report& report, const AdviceOptions& options = {});
 
-/// Returns advice for an answer to another question, which it must neither delay nor fail. Returns
-/// nothing for a described or a very long step, or after an error, which advise() reports.
+/// Returns advice as an extra in another command's output, which it must neither delay nor make
+/// fail. Returns nothing if the step was not captured or is very long, or if advise() throws.
 std::optional<Advice> incidental_advice(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

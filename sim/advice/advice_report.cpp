@@ -39,7 +39,8 @@ std::string change_with_lines(const Edit& edit) {
   return edit.change + (edit.sources.empty() ? "" : " (" + lines_text(edit) + ")");
 }
 
-/// Returns the first line of an edit, with as much of its file's name as fits in the table.
+/// Returns the first source location of an edit, with as much of the file name as fits in the
+/// table.
 std::string line_cell(const Edit& edit, const Advice& advice) {
   constexpr std::size_t kOtherColumns = 41, kShortestCell = 12;
   std::size_t used = kOtherColumns + kChangeTitle.size();

@@ -12,7 +12,7 @@ namespace stepcast {
 /// Returns a clause such as "3 edits make the step about 8.2 times as fast".
 std::string advice_headline(const Advice& advice);
 
-/// Returns the priced edits with their lines, separated by semicolons.
+/// Returns the edits that have a predicted gain, with their source lines, separated by semicolons.
 std::string edits_text(const Advice& advice);
 
 /// Adds the table of edits, their notes, and what was not checked.

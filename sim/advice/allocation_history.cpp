@@ -35,7 +35,8 @@ class HistoryWriter {
   }
 
  private:
-  /// Returns false for a call on an allocation that does not exist.
+  /// Appends an allocator call to the new history. Returns false for a call on an allocation that
+  /// does not exist.
   bool write_call(AllocatorCall call) {
     if (call.kind > kRecordStream) return log_.calls.push_back(call), true;
     const std::uint32_t id = call.allocation;
@@ -58,7 +59,8 @@ class HistoryWriter {
     return !call || write_call(*call);
   }
 
-  /// The setup ends with the first activation.
+  /// Copies the allocator calls of the script's setup, which ends when the first activation is
+  /// allocated.
   void write_setup() {
     const std::vector<AllocatorCall> calls = std::exchange(log_.calls, {});
     for (std::size_t i = 0; i < log_.step_begin; ++i) {
@@ -119,7 +121,7 @@ class HistoryWriter {
   AllocationLog& log_;
   const std::vector<EarlierTensor>& earlier_;
   const std::vector<Allocation> old_allocations_;
-  // These two are indexed by the old numbers.
+  // Both vectors are indexed by an allocation's number in the original record.
   std::vector<std::uint32_t> numbers_;
   std::vector<bool> is_alive_;
 };

@@ -20,8 +20,9 @@ struct FrequentWaits {
   std::map<std::uint32_t, double> by_source;
 };
 
-/// Returns the waits at those lines of the user's code that wait repeatedly, or none if they are
-/// as few as a tuned script has for its batch and its log.
+/// Returns the CPU's waits for the GPU at those lines of the user's code that wait repeatedly.
+/// Returns none if there are no more than a tuned script needs to upload its batch and log its
+/// loss.
 FrequentWaits frequent_waits(const EditableStep& step, WaitCause cause);
 
 }  // namespace stepcast::advice

@@ -1,5 +1,5 @@
-// Which operator reads what another has written. Allocations alone do not say that, since in-place
-// operators and compiled code reuse them.
+// Finds which operator of a step reads the tensor that another has written. Allocation IDs alone do
+// not show that, since in-place operators and compiled code reuse allocations.
 #pragma once
 
 #include <cstdint>

@@ -16,10 +16,11 @@ inline constexpr std::string_view kNumericsNames[] = {"same", "rounding", "preci
 
 struct Edit {
   std::vector<SourceLocation> sources;  ///< the lines to edit, the most important first
-  std::string change;                   ///< in the words of PyTorch or the framework; fits a table
-  std::string how = {};                 ///< whole sentences with the details and the pitfalls
+  std::string change;    ///< a short summary for a table, in the terms of PyTorch or the framework
+  std::string how = {};  ///< whole sentences with the details and the pitfalls
   Numerics numerics = Numerics::kSame;
-  /// The word by which tools/python/stepcast_capture/forced_edits.py makes the edit, if it can.
+  /// The name under which the recorder applies this edit without changing the script
+  /// (tools/python/stepcast_capture/forced_edits.py), or empty if it cannot.
   std::string forced = {};
   bool fails_without = false;  ///< The run will end with an error unless the edit is made.
   std::string_view rule = {};

@@ -45,7 +45,8 @@ void EditableStep::find_successors() {
   }
 }
 
-/// Earlier records have sources only for allocations.
+/// Gives each operator without a source line that of the allocation just before it. Older records
+/// have source lines only for allocations.
 void EditableStep::borrow_sources() {
   std::uint32_t latest = 0;
   for (StepEntry& entry : rank_.step) {
@@ -70,7 +71,8 @@ bool EditableStep::is(const RecordedOperator& op, std::string_view names) const 
   return is_listed(name(op), names);
 }
 
-/// Rules may rely on an output on the device for every kind but kOpaque.
+/// An operator without an output on the device counts as kOpaque, so rules may rely on such an
+/// output for every other kind.
 OperatorKind EditableStep::kind(const RecordedOperator& op) const {
   if (op.outputs.empty() || op.outputs[0].allocation == kNone) return OperatorKind::kOpaque;
   const OperatorKind kind = kinds_[op.name];
@@ -190,7 +192,8 @@ void EditableStep::place_allocator_calls() {
     if (predates_step(id) || !storages_[id].was_used) continue;
     const Uses& use = all[id];
     const bool is_released = storages_[id].was_saved && !use.is_saved && phase == Phase::kBackward;
-    // FSDP frees a weight that recomputation names, and gathers it again in another allocation.
+    // A free before the tensor's last use must move, except for weights: FSDP frees a weight that
+    // recomputation still refers to, and gathers it again into another allocation.
     const bool is_needed = at < use.last && allocation(id).category != BufferCategory::kParameters;
     if (use.first == kNone || is_freed[id] || (call->kind == kAllocate && at > use.first) ||
         (call->kind == kFree && (is_released || is_needed)))

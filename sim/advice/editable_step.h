@@ -29,9 +29,10 @@ class EditableStep {
   const RecordedOperator& op(Position at) const {
     return std::get<RecordedOperator>(rank_.step[at]);
   }
-  /// Returns "add" for "aten.add" and "aten.add_". The view is valid until an operator is named.
+  /// Returns "add" for "aten.add" and "aten.add_". The view is valid until text_of() or
+  /// new_operator() adds a name.
   std::string_view name(const RecordedOperator& op) const;
-  /// Returns whether name() is among `names`, as is_listed() takes them.
+  /// Returns whether name(op) is among `names`, a space-separated list in which * is a wildcard.
   bool is(const RecordedOperator& op, std::string_view names) const;
   OperatorKind kind(const RecordedOperator& op) const;
   bool has(std::string_view names) const;
@@ -44,16 +45,18 @@ class EditableStep {
 
   Bytes excess() const { return excess_; }  ///< see excess_of_other_steps()
 
-  /// Gives access to the settings of the rank, and to entries that are no operators.
+  /// Returns the record for direct changes to its settings, and to entries other than operators.
   RankRecord& changed_rank() { return rank_; }
   RecordedOperator& change(Position at) { return std::get<RecordedOperator>(rank_.step[at]); }
-  /// Returns the index of a text with the name of an operator.
+  /// Returns the index of an operator's name in the record's string table, and adds the name if
+  /// needed.
   std::uint32_t text_of(const std::string& name);
   /// Returns an operator with the stream, phase, module and source of `like`.
   RecordedOperator new_operator(const std::string& name, const RecordedOperator& like,
                                 std::vector<RecordedTensor> inputs,
                                 std::vector<RecordedTensor> outputs);
-  /// Returns `like` in a new allocation, which lives from its first use to its last.
+  /// Returns a tensor with the shape and dtype of `like` in a new allocation, which lives from its
+  /// first use to its last.
   RecordedTensor new_tensor(RecordedTensor like, const RecordedOperator& maker);
   void resize(std::uint32_t id, double factor);
   void remove(Position at) { is_removed_[at] = true; }
@@ -66,8 +69,9 @@ class EditableStep {
   /// the backward pass no longer reads is freed after its last use.
   void commit();
 
-  /// Returns the record of the edited script. A record has no operators for its earlier steps, so
-  /// the allocator gets the script's setup, and then the edited step twice.
+  /// Returns the record of the edited script. The steps before the predicted one cannot be edited,
+  /// since a record lacks their operators. The allocator's history is therefore rebuilt from the
+  /// script's setup and two runs of the edited step.
   RankRecord record() const;
   /// Returns a record with the same step time, but without the allocator's calls.
   RankRecord record_for_timing() const;
@@ -76,12 +80,13 @@ class EditableStep {
   struct Storage {
     bool predates_step = false, outlives_step = false;
     bool was_used = false, was_saved = false;
-    /// If the step frees this tensor of the previous step: the one that it leaves in its place.
+    /// If this tensor is left from the previous step and is freed in this one: the allocation that
+    /// replaces it for the next step.
     std::uint32_t successor = kNone;
   };
   struct Uses {
     Position first = kNone, last = kNone;
-    bool is_saved = false;  ///< The backward pass uses it.
+    bool is_saved = false;  ///< The backward pass uses the tensor.
   };
 
   void find_lifetimes();
@@ -95,11 +100,12 @@ class EditableStep {
   RankRecord rank_;
   Bytes excess_;
   std::vector<Storage> storages_;    // by allocation
-  std::vector<OperatorKind> kinds_;  // by text
+  std::vector<OperatorKind> kinds_;  // indexed like the record's string table
   std::map<std::string, std::uint32_t> new_names_;
   std::vector<Position> operators_;
   std::vector<bool> is_removed_;
-  std::multimap<std::uint32_t, StepEntry> inserted_;  // by twice the position, plus 1 if after it
+  // The pending insertions. The key 2p is before position p, and 2p + 1 is after it.
+  std::multimap<std::uint32_t, StepEntry> inserted_;
 };
 
 }  // namespace stepcast::advice

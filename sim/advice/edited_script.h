@@ -11,8 +11,8 @@ namespace stepcast::advice {
 
 class EditedScript {
  public:
-  /// Reads the record in `file` for the GPUs of `scenario`, which must outlive all copies, and
-  /// must have no timed operators.
+  /// Reads the record in `file` for the GPUs of `scenario`. The scenario must outlive this object
+  /// and its copies, and its device profile must have no measured operator times.
   EditedScript(const Scenario& scenario, const std::string& file);
 
   const EditableStep& first_rank() const { return ranks_.front(); }
@@ -22,7 +22,7 @@ class EditedScript {
   bool apply(const Rule& rule, const Report& report);
   /// Returns the scenario of the edited script. Throws what with_record() throws.
   Scenario scenario(const Report& report) const;
-  /// Returns Report::busy_time of that scenario, with less work.
+  /// Returns Report::busy_time of the edited script, faster than a full prediction would.
   Seconds busy_time(const Report& report) const;
 
  private:

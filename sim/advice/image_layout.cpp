@@ -19,7 +19,7 @@ bool has_grouped_convolutions(const EditableStep& step) {
 }
 
 void use_channels_last(EditableStep& step) {
-  // Both formats are the same for one channel or one pixel.
+  // With one channel or one pixel, channels_first and channels_last are the same layout.
   const auto has_two_formats = [](const RecordedTensor& tensor) {
     return tensor.shape.size() == 4 && tensor.layout == TensorLayout::kContiguous &&
            tensor.shape[1] > 1 && (tensor.shape[2] > 1 || tensor.shape[3] > 1);

@@ -11,7 +11,8 @@ bool is_channels_first(const EditableStep& step, const RecordedOperator& op);
 /// Returns whether the step has a convolution with groups of more than one channel.
 bool has_grouped_convolutions(const EditableStep& step);
 
-/// Gives channels last to the weights of convolutions, from which it spreads to the results.
+/// Converts the weights of convolutions to channels_last, and propagates that format to the
+/// results.
 void use_channels_last(EditableStep& step);
 
 }  // namespace stepcast::advice

@@ -29,7 +29,7 @@ bool is_in_place(const RecordedOperator& op) {
 }
 
 bool is_fp32(const RecordedTensor& tensor) {
-  // A record gives fp64 the same dtype.
+  // A record's fp64 tensors are read as kFp32 too, so check the element size.
   return tensor.is_floating && tensor.dtype == Dtype::kFp32 &&
          tensor.bytes <= 4 * tensor.elements();
 }
@@ -49,7 +49,8 @@ int capability_of(const RankHeader& header) {
   return static_cast<int>(default_cuda_features(header.generation, header.gpu).compute_capability);
 }
 
-/// tools/python/stepcast_capture/attention.py has all of PyTorch's conditions.
+/// This is a simplified choice. tools/python/stepcast_capture/attention.py has all of PyTorch's
+/// conditions.
 std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
                                bool has_mask) {
   const int capability = capability_of(header);

@@ -12,10 +12,10 @@ namespace stepcast::advice {
 enum class OperatorKind : std::uint8_t {
   kGemm,
   kConvolution,
-  kAttention,  ///< a fused one
+  kAttention,  ///< a fused attention kernel
   kCompiled,
   kOpaque,  ///< a copy to or from the host, or another kernel that Inductor does not generate
-  kEmpty,   ///< It allocates, and launches nothing.
+  kEmpty,   ///< an operator such as aten.empty, which allocates but launches no kernel
   kFusable,
 };
 
@@ -23,7 +23,7 @@ enum class OperatorKind : std::uint8_t {
 OperatorKind kind_of_operator(std::string_view name);
 inline bool uses_tensor_cores(OperatorKind kind) { return kind <= OperatorKind::kAttention; }
 
-/// Counts recomputation as a forward pass.
+/// Returns whether `op` belongs to the forward pass or to its recomputation.
 inline bool is_forward(const RecordedOperator& op) {
   return op.phase == Phase::kForward || op.phase == Phase::kRecompute;
 }

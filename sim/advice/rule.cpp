@@ -35,7 +35,8 @@ bool is_in_library(const EditableStep& step, std::uint32_t source) {
 
 bool has_double_backward(const EditableStep& step) {
   if (step.header().has_double_backward) return true;
-  // Older records call every backward pass with gradients enabled a recomputation.
+  // Older records lack that flag, and label a backward pass with create_graph=True as
+  // recomputation.
   return std::ranges::any_of(step.operators(), [&](Position at) {
     return step.op(at).phase == Phase::kRecompute &&
            step.is(step.op(at), "*_backward *_backward_data");

@@ -17,39 +17,44 @@
 
 namespace stepcast::advice {
 
-/// The gain of an edit is between these powers of its predicted speedup.
+/// The uncertainty of an edit's gain: if the predicted speedup is s, the real one is between
+/// s^least and s^most.
 struct GainRange {
   double least = 1, most = 1;
 };
 
 struct Finding {
   Edit edit;
-  /// It takes a copy of the step in which the finding was made. Without it, the edit is only named.
+  /// Applies the edit to a copy of the step in which it was found. If this is empty, the edit is
+  /// listed without a predicted gain.
   std::function<void(EditableStep&)> rewrite = {};
   GainRange range = {};
 };
 
-/// An edit of an earlier stage is preferred.
+/// The order in which rules are tried. An edit of an earlier stage is preferred.
 enum class Stage : std::uint8_t {
   kSpeed,
-  kCompiler,  ///< Its rewrite follows all others, since a compiler sees the edited script.
-  kMemory,    ///< It is tried only while the job does not fit.
-  kRemark,    ///< It is about the step after all other edits.
+  kCompiler,  ///< rewritten after all other edits, since a compiler sees the edited script
+  kMemory,    ///< tried only while the job does not fit into GPU memory
+  kRemark,    ///< a remark on the step that remains after all other edits
 };
 
 struct Rule {
-  /// `report` predicts `step`. Its memory is up to date from Stage::kMemory on.
+  /// Looks for the rule's kind of waste in `step`, whose prediction is `report`. The report's
+  /// memory figures are up to date only for rules of Stage::kMemory and later.
   std::optional<Finding> (*find)(const EditableStep& step, const Report& report) = nullptr;
   Stage stage = Stage::kSpeed;
-  std::string_view alternative_to = {};  ///< the rule for which this is a smaller change
+  /// Another rule, to whose edit this rule offers a smaller alternative.
+  std::string_view alternative_to = {};
   bool needs_gpu = true;
-  std::string_view name = {};  ///< that of its file
+  std::string_view name = {};  ///< the name of the rule's source file
 };
 
 /// Returns all rules, sorted by name.
 const std::vector<Rule>& rules();
 
-/// The words of an edit for a plain script, and for the frameworks that have a setting for it.
+/// The description of an edit for a plain PyTorch script, and for each framework that has a setting
+/// for it.
 struct Wording {
   std::string plain;
   std::string trainer = {}, lightning = {}, accelerate = {};
@@ -58,14 +63,16 @@ std::string worded_for(const EditableStep& step, const Wording& wording);
 
 /// Returns whether the script has run code in a file whose path contains `part`.
 bool runs_code_in(const EditableStep& step, std::string_view part);
-/// Returns whether the text `source` names a line inside a library, which the user cannot edit.
+/// Returns whether the source location with the index `source` is inside a library, which the user
+/// cannot edit.
 bool is_in_library(const EditableStep& step, std::uint32_t source);
 
 /// Returns whether the step differentiates a gradient, as for a gradient penalty, which neither
 /// compiled code nor fused attention supports.
 bool has_double_backward(const EditableStep& step);
 
-/// Counts or weights, by the text of a source.
+/// The importance of source lines, such as a count of calls or bytes. The key is the line's index
+/// in the record's string table.
 using SourceWeights = std::map<std::uint32_t, double>;
 std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights);
 std::vector<SourceLocation> optimizer_sources(const EditableStep& step);

@@ -1,4 +1,5 @@
-// Most FLOPs are in fp32. The rewrite follows the CUDA lists of aten/src/ATen/autocast_mode.h.
+// Suggests autocast if most FLOPs are in fp32. The rewrite follows the CUDA operator lists of
+// aten/src/ATen/autocast_mode.h.
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -18,7 +19,7 @@ constexpr std::string_view kAutocastsToFp32 =
 constexpr std::string_view kBackwardInFp32 =
     "*_softmax_backward_data native_layer_norm_backward native_group_norm_backward *_loss_backward "
     "nll_loss2d_backward softplus_backward";
-/// These keep the dtype of their input, with weights and statistics in fp32.
+/// Under autocast, these norms keep the dtype of their input, with weights and statistics in fp32.
 constexpr std::string_view kMixedNorms =
     "*_batch_norm *_batch_norm_backward _native_batch_norm* _batch_norm* batch_norm_elemt "
     "batch_norm_backward batch_norm_backward_elemt _fused_rms_norm*";
@@ -69,7 +70,8 @@ class Autocaster {
     }
   }
 
-  /// Inductor fuses the casts of activations into the kernels that write and read them.
+  /// Converts the fp32 activations of a compiled step's tensor-core operators to 16 bits. No cast
+  /// kernel is added, since Inductor fuses casts into the kernels that write and read the tensors.
   void halve_compiled_buffers() {
     for (const Position at : step_.operators())
       if (const RecordedOperator& op = step_.op(at);
@@ -137,7 +139,8 @@ class Autocaster {
     halve_output(op, op.outputs[0]);
   }
 
-  /// The gradient of an input that was cast is cast back.
+  /// Converts a backward operator to 16 bits. If the forward pass cast an input from fp32, that
+  /// input's gradient is cast back to fp32.
   void lower_backward(RecordedOperator& op) {
     const bool is_attention = step_.kind(op) == OperatorKind::kAttention;
     std::vector<std::vector<std::int64_t>> fp32_shapes;
@@ -171,7 +174,8 @@ class Autocaster {
         (is_backward ? "_backward" : ""));
   }
 
-  /// cross_entropy computes its log_softmax in the dtype of the logits.
+  /// Returns whether `op` is the log_softmax of cross_entropy, which runs in the dtype of the
+  /// logits.
   bool is_in_cross_entropy(const RecordedOperator& op) const {
     return step_.is(op, "_log_softmax") &&
            std::ranges::any_of(flow_.readers(at_, op.outputs[0]), [&](Position reader) {
@@ -227,7 +231,8 @@ class Autocaster {
       for (RecordedTensor& output : op.outputs) halve_output(op, output);
   }
 
-  /// The other matrix of a forward GEMM, whose gradient is computed from the saved one.
+  /// For an operand that a forward GEMM saves, describes the GEMM's other operand. The backward
+  /// pass computes the gradient of that operand from the saved one.
   struct Partner {
     bool is_fp32;
     std::uint32_t own_copy;
@@ -239,12 +244,14 @@ class Autocaster {
   Position at_ = 0;
   // All of these are indexed by allocation.
   std::set<std::uint32_t> halved_, made_in_half_, cached_weights_;
-  std::map<std::uint32_t, bool> widened_;  // fp32 results of half inputs, and whether by a cast
+  // The fp32 results of 16-bit inputs. The value is true if the input was cast to fp32 first.
+  std::map<std::uint32_t, bool> widened_;
   std::map<std::uint32_t, std::uint32_t> copies_;
   std::map<std::uint32_t, std::vector<Partner>> partners_;
 };
 
-/// GradScaler unscales the gradients before each update, and the CPU waits for its verdict.
+/// Adds the work of GradScaler: it unscales the gradients before each update, and the CPU waits for
+/// the result of its check for infinities.
 void add_loss_scaler(EditableStep& step) {
   std::map<std::uint32_t, RecordedTensor> unscaled;
   const bool waits = !step.has("_fused_adam* _fused_sgd");

@@ -1,4 +1,4 @@
-// The script copies many tensors to the GPU, and waits for each.
+// Detects a script that copies many tensors to the GPU, and waits for each copy.
 
 #include "sim/advice/cpu_waits.h"
 #include "sim/advice/rule.h"

@@ -1,4 +1,4 @@
-// Convolutions on tensor cores get channels first, so cuDNN transposes their tensors.
+// Suggests channels_last if convolutions on tensor cores get NCHW tensors, which cuDNN transposes.
 
 #include <algorithm>
 
@@ -8,7 +8,8 @@
 namespace stepcast::advice {
 namespace {
 
-/// InstanceNorm is a batch norm over one sample that has the channels of all.
+/// Returns whether the step has an operator that converts channels_last tensors back: GroupNorm,
+/// reflection padding or InstanceNorm. The last is recorded as a batch norm over a single sample.
 bool converts_back(const EditableStep& step) {
   return std::ranges::any_of(step.operators(), [&](Position at) {
     const RecordedOperator& op = step.op(at);

@@ -1,5 +1,6 @@
-// The activations of repeated blocks fill the memory. The rewrite follows torch.utils.checkpoint
-// without reentry, which stops recomputing at the last saved tensor.
+// Suggests activation checkpointing if the activations of repeated blocks fill the memory. The
+// rewrite follows torch.utils.checkpoint with use_reentrant=False, which stops recomputing at the
+// last saved tensor.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -26,7 +27,8 @@ struct BlockCall {
   std::vector<Position> operators = {};
 };
 
-/// A block has at least two GEMMs or convolutions, since a single layer saves only its input.
+/// Returns the calls of the blocks at `depth` that are worth checkpointing. Such a block has at
+/// least two GEMMs or convolutions, since a single layer saves only its input anyway.
 std::vector<BlockCall> block_calls(const EditableStep& step, int depth) {
   std::vector<std::string> blocks;
   for (const std::string& text : step.rank().memory.texts) blocks.push_back(block_of(text, depth));
@@ -97,7 +99,7 @@ class BlockRecomputer {
     step_.insert_before(*backward_.begin(), std::move(op));
   }
 
-  /// Autocast keeps its copy of a weight until the forward pass ends.
+  /// Frees autocast's 16-bit `copy` of a weight at the end of the forward pass, as its cache does.
   void keep_cached(const RecordedTensor& copy) {
     if (forward_end_ == kNone)
       forward_end_ = *std::find_if(
@@ -145,7 +147,7 @@ std::optional<Finding> find_checkpointing(const EditableStep& step, const Report
                      for (const BlockCall& call : calls) BlockRecomputer(edited, flow, call).run();
                    }};
   }
-  // A compiled model does not show its blocks.
+  // The record of a compiled model has no module paths, so suggest the edit without a rewrite.
   if (at_peak(report, BufferCategory::kActivations) / report.memory_capacity < 0.25) return {};
   return Finding{checkpointing_edit(step, {}, 1)};
 }

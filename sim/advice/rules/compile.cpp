@@ -1,5 +1,6 @@
-// The model runs eagerly. The rewrite imitates Inductor: connected operators between two library
-// calls become one kernel, which moves only the tensors that enter and leave it.
+// Suggests torch.compile for a model that runs eagerly. The rewrite imitates Inductor: connected
+// operators between two library calls become one kernel, which moves only the tensors that enter
+// and leave it.
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -12,7 +13,8 @@
 namespace stepcast::advice {
 namespace {
 
-/// These reduce over the batch, which takes another pass over the inputs, and two more kernels.
+/// These operators reduce over the batch, which takes another pass over the inputs, and two more
+/// kernels.
 constexpr std::string_view kReducesOverBatch =
     "*_batch_norm *_norm_backward _native_batch_norm* _batch_norm* native_group_norm";
 
@@ -48,7 +50,8 @@ class Fuser {
  private:
   using Tensors = std::map<std::uint32_t, RecordedTensor>;  // by allocation
 
-  /// Compiled code calls no modules, and allocates the results of its GEMMs itself.
+  /// Marks `op` as part of the compiled graph. Compiled code calls no modules, and allocates the
+  /// results of its GEMMs itself.
   void move_into_graph(RecordedOperator& op) {
     op.module = 0;
     if (step_.kind(op) == OperatorKind::kGemm)
@@ -56,7 +59,8 @@ class Fuser {
           step_.text_of("aten.empty_strided");
   }
 
-  /// The backward pass reaches the model with the first operator that reads one of its tensors.
+  /// Returns whether an operator belongs to the model, and not to the loss or the optimizer. The
+  /// backward pass enters the model with the first operator that reads one of the model's tensors.
   bool belongs_to_model(Position at) {
     const RecordedOperator& op = step_.op(at);
     if (op.phase == Phase::kRecompute) return true;
@@ -72,7 +76,8 @@ class Fuser {
                             });
   }
 
-  /// Autograd accumulates gradients, and DDP copies them, outside the graph.
+  /// Returns whether Inductor can fuse `op`. Gradient accumulation and DDP's copies of gradients
+  /// run outside the compiled graph.
   bool is_fusable(const RecordedOperator& op) const {
     if (step_.kind(op) < OperatorKind::kEmpty) return false;
     const RecordedTensor& output = op.outputs[0];
@@ -81,8 +86,8 @@ class Fuser {
             !step_.holds(output, BufferCategory::kGradients));
   }
 
-  /// Adds an operator to the groups that compute its inputs, unless another kernel needs them
-  /// first.
+  /// Fuses an operator with the groups of operators that compute its inputs, unless another kernel
+  /// needs a group's results earlier.
   void join(Position at, Position run_begin) {
     constexpr std::size_t kLargestGroup = 64;  // Inductor's max_fusion_size
     std::vector<Position> members = {at};
@@ -138,7 +143,8 @@ class Fuser {
     }
   }
 
-  /// `saved` gets the results that only fused operators of the backward pass read.
+  /// Adds the results that a fused kernel must write for the operator at `at` to `outputs`. Those
+  /// that only fused operators of the backward pass read go to `saved` instead.
   void add_outputs(Position at, Tensors& outputs, Tensors& saved) const {
     const RecordedOperator& op = step_.op(at);
     for (const RecordedTensor& output : op.outputs) {
@@ -169,7 +175,8 @@ class Fuser {
       if (step_.is(step_.op(at), kReducesOverBatch))
         for (const RecordedTensor& input : step_.op(at).inputs) second_pass += input.bytes;
     }
-    // The partitioner saves the smaller of a kernel's inputs and its intermediate results.
+    // For the backward pass, AOTAutograd's partitioner saves either a kernel's inputs or its
+    // intermediate results, whichever are smaller.
     if (bytes_in(inputs) <= bytes_in(saved))
       for (const auto& entry : saved) recomputed_[entry.first] = inputs;
     else
@@ -193,7 +200,8 @@ class Fuser {
 
   EditableStep& step_;
   const Dataflow flow_;
-  std::map<Position, std::vector<Position>> groups_;  // by their last operator
+  // The groups of fused operators, by the position of their last operator.
+  std::map<Position, std::vector<Position>> groups_;
   std::vector<Position> group_of_;
   std::vector<bool> is_in_model_;
   std::map<std::uint32_t, Tensors>
@@ -231,7 +239,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
 
 }  // namespace
 
-/// It needs a GPU, since compiled steps were measured to be slower on a CPU core.
+/// The rule applies only to GPUs, since compiled steps were measured to be slower on a CPU core.
 Rule compile_rule() { return {.find = find_compile, .stage = Stage::kCompiler}; }
 
 }  // namespace stepcast::advice

@@ -1,4 +1,4 @@
-// The script empties the cache of the allocator in every step.
+// Detects a script that calls torch.cuda.empty_cache() in every step.
 #include <algorithm>
 
 #include "sim/advice/rule.h"

@@ -1,4 +1,4 @@
-// The caching allocator reserves much more than the tensors need.
+// Suggests expandable segments if the caching allocator reserves much more than the tensors need.
 
 #include "sim/advice/rule.h"
 

@@ -1,4 +1,5 @@
-// FSDP wraps only the whole model, so it gathers all weights at once, and overlaps nothing.
+// Detects FSDP that wraps only the whole model, and so gathers all weights at once, without
+// overlap.
 
 #include "sim/advice/rule.h"
 #include "sim/base/quantity_text.h"

@@ -1,4 +1,4 @@
-// Adam, AdamW or SGD passes over its state several times.
+// Suggests a fused optimizer if Adam, AdamW or SGD passes over its state several times.
 #include <algorithm>
 #include <map>
 
@@ -46,7 +46,8 @@ std::vector<Update> unfused_updates(const EditableStep& step) {
   return updates;
 }
 
-/// GradScaler hands its verdict to a fused optimizer, without waiting for it.
+/// Removes the CPU's wait for GradScaler's check for infinities. A fused optimizer reads that flag
+/// on the GPU.
 void remove_wait_of_scaler(EditableStep& step, Position update) {
   for (Position at = update;
        at-- > 0 && !std::holds_alternative<RecordedOperator>(step.entries()[at]);)
@@ -58,7 +59,8 @@ void remove_wait_of_scaler(EditableStep& step, Position update) {
 void fuse_update(EditableStep& step, const Update& update) {
   using enum BufferCategory;
   std::map<std::uint32_t, RecordedTensor> by_allocation;
-  // A flat buffer has many views, all of which some kind of operator reads exactly once.
+  // Several tensors may be views of one flat buffer. Some kind of operator reads each view exactly
+  // once, so the bytes that are read by operator name give the size in use.
   std::map<std::uint32_t, std::map<std::uint32_t, double>> bytes_by_name;
   for (const Position at : update.operators) {
     step.remove(at);
@@ -83,7 +85,7 @@ void fuse_update(EditableStep& step, const Update& update) {
   RecordedOperator fused = step.new_operator(
       update.is_adam ? "aten._fused_adamw_" : "aten._fused_sgd_", step.op(first), tensors, tensors);
   fused.arguments = step.op(first).arguments;
-  if (update.is_adam) {  // It counts the steps of each weight on the device.
+  if (update.is_adam) {  // Fused Adam increments each weight's step counter on the device.
     const auto weights = std::ranges::count_if(
         tensors, [&](const RecordedTensor& tensor) { return step.holds(tensor, kParameters); });
     const std::vector counts(

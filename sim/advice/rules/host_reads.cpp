@@ -1,4 +1,4 @@
-// The script reads many values from the GPU, and waits for each.
+// Detects a script that reads many values from the GPU, as with item(), and waits for each.
 
 #include "sim/advice/cpu_waits.h"
 #include "sim/advice/rule.h"

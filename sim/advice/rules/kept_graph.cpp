@@ -1,12 +1,13 @@
-// Each step keeps activations, usually through a running sum that has not been detached. Capture
-// rejects such a script unless it is forced, but earlier releases did not.
+// Detects activations that pile up from step to step, usually through a running sum of losses that
+// has not been detached. `capture` rejects such a script without --force, but earlier releases did
+// not.
 #include "sim/advice/rule.h"
 
 namespace stepcast::advice {
 namespace {
 
 std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& report) {
-  constexpr double kLongestRun = 1000;  // steps, as in the recorder
+  constexpr double kLongestRun = 1000;  // in steps; LONGEST_RUN_THAT_FAILS of the recorder
   SourceWeights bytes, counts;
   for (std::uint32_t id = 0; id < step.num_allocations(); ++id) {
     const Allocation& tensor = step.allocation(id);
@@ -18,7 +19,7 @@ std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& r
   double growth = 0;
   for (const auto& [source, size] : bytes) growth += counts[source] != 0 ? size : 0;
   if (growth * kLongestRun < static_cast<double>(report.memory_capacity.value())) return {};
-  // A recorder that counts its steps has watched the growth for longer.
+  // Recorders that state `steps` check for growth over several steps, so rely on their warning.
   if (step.header().steps > 0 && !step.header().has_warning(kMemoryGrowthCode)) return {};
   std::erase_if(bytes, [&](const auto& line) { return counts[line.first] <= 0; });
   return Finding{{.sources = heaviest_first(step, bytes),

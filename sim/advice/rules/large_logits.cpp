@@ -1,4 +1,4 @@
-// The logits and their copies in the loss take much of a memory that is short.
+// Detects logits that, with their copies in the loss, take much of the memory when it is scarce.
 #include <algorithm>
 
 #include "sim/advice/rule.h"

@@ -1,4 +1,4 @@
-// The GPU waits for the CPU to launch its kernels, and has memory to spare.
+// Suggests a larger microbatch if the GPU waits for kernel launches, and has memory to spare.
 #include "sim/advice/rule.h"
 #include "sim/base/printed.h"
 

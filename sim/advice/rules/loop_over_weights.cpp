@@ -1,4 +1,4 @@
-// A Python loop launches kernels for each weight, as for a moving average or a gradient norm.
+// Detects a Python loop that launches kernels for each weight, as for an EMA or a gradient norm.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -22,7 +22,7 @@ using WeightLoop = std::vector<Position>;
 /// state, or results of those.
 std::vector<WeightLoop> weight_loops(const EditableStep& step) {
   const SourceWeights waiting = frequent_waits(step, WaitCause::kRead).by_source;
-  // The optimizers of PyTorch have an argument for it.
+  // Only a custom optimizer's loops count, since PyTorch's optimizers have the argument `foreach`.
   const bool has_own_optimizer = std::ranges::any_of(
       step.rank().sites.optimizers,
       [](const RecordedOptimizer& each) { return !each.name.starts_with("torch."); });
@@ -60,7 +60,8 @@ std::vector<WeightLoop> weight_loops(const EditableStep& step) {
   return loops;
 }
 
-/// Operators of one line become one call if they have the same name and depth in the loop's body.
+/// Replaces a loop by torch._foreach_* calls. Operators of one source line become one call if they
+/// have the same name and the same dependency depth in the loop's body.
 void use_foreach(EditableStep& step, const WeightLoop& loop) {
   std::map<std::uint32_t, int> depths;  // by allocation
   std::map<std::tuple<int, std::uint32_t, std::uint32_t>, std::vector<Position>> calls;

@@ -1,4 +1,4 @@
-// DDP all-reduces the gradients after every microbatch, and not only after the last.
+// Suggests no_sync() if DDP all-reduces the gradients after every microbatch, not only the last.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -11,7 +11,7 @@ namespace {
 /// The all-reduces of one backward pass, and the positions of its first and last operator.
 struct ReducingPass {
   Position begin = 0, end = 0;
-  int update = 0;  ///< counts the optimizer's operators before it
+  int update = 0;  ///< the number of optimizer operators before this pass
   std::vector<Position> reductions = {};
   std::set<std::uint32_t> buckets = {};
 };

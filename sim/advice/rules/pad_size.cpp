@@ -1,5 +1,5 @@
-// A side of a large weight, usually the vocabulary, is not a multiple of 8, so its GEMMs cannot use
-// the fastest kernels.
+// Suggests padding if a dimension of a large weight, usually the vocabulary, is not a multiple of
+// 8, so that its GEMMs cannot use the fastest kernels.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -58,7 +58,7 @@ std::optional<Finding> find_pad_size(const EditableStep& step, const Report&) {
                   : "The weight's shape changes. Ignore any added logits when you sample.",
        .numerics = Numerics::kRounding},
       [=](EditableStep& edited) { pad_side(edited, side, padded); },
-      // Inductor pads some GEMMs itself, which a capture turns off.
+      // The gain may be nil: Inductor pads some GEMMs itself, but not during a capture.
       step.has("inductor.*") ? GainRange{0, 1} : GainRange{}};
 }
 

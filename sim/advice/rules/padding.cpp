@@ -1,4 +1,4 @@
-// Much of the batch is padding, which takes as long as real tokens.
+// Detects batches with many padding tokens, which take as long as real tokens.
 
 #include "sim/advice/rule.h"
 #include "sim/base/printed.h"

@@ -1,4 +1,5 @@
-// Large batches are copied to the GPU from pageable memory, through a staging buffer.
+// Suggests pinned memory if large batches are copied to the GPU from pageable memory, which goes
+// through a staging buffer.
 
 #include "sim/advice/rule.h"
 

@@ -1,4 +1,5 @@
-// Attention materializes its scores: a batched GEMM, a softmax and another batched GEMM.
+// Suggests scaled_dot_product_attention (SDPA) if attention materializes its scores, with a batched
+// GEMM, a softmax and another batched GEMM.
 #include <algorithm>
 #include <set>
 
@@ -9,7 +10,8 @@
 namespace stepcast::advice {
 namespace {
 
-/// Fused attention can express these operators on the scores, and no others, such as tanh.
+/// The operators on attention scores that a fused kernel can replace. Any other, such as tanh,
+/// rules the edit out.
 constexpr std::string_view kScoreOperators =
     "mul div add sub masked_fill where maximum _to_copy clone _softmax _safe_softmax max amax exp "
     "sum "
@@ -22,11 +24,14 @@ struct Attention {
   std::optional<RecordedTensor> mask = {}, bias_gradient = {};
   std::int64_t heads = 1;
   bool has_softmax = false, is_causal = false, has_dropout = false;
-  bool averages_heads = false;  ///< nn.MultiheadAttention does that for its second result.
+  /// The probabilities are averaged over the heads, as nn.MultiheadAttention does for its second
+  /// result.
+  bool averages_heads = false;
   bool is_math_backend = false;
 };
 
-/// Follows the result of one batched GEMM through both passes.
+/// Recognizes an unfused attention by tracing the result of one batched GEMM through the forward
+/// and backward passes.
 class AttentionMatcher {
  public:
   AttentionMatcher(const EditableStep& step, const Dataflow& flow, Position first)
@@ -98,7 +103,9 @@ class AttentionMatcher {
     return true;
   }
 
-  /// The gradient of the probabilities reads none of the saved scores, but precedes their softmax.
+  /// Returns the GEMM that computes the gradient of the attention probabilities, or kNone. It reads
+  /// no saved scores, so it is found by its size and its position before the softmax's backward
+  /// pass.
   Position probability_gradient() const {
     constexpr Position kFarthest = 64;
     const auto softmax =
@@ -135,8 +142,9 @@ class AttentionMatcher {
     return found_.backward_gemms.size() > 1;
   }
 
-  /// A record has no values, so a constant square mask that all samples share counts as causal.
-  /// Transformers passes no mask to SDPA if nothing is padded.
+  /// Decides which mask the fused attention needs. A record has no tensor values, so a constant
+  /// square mask that all samples share counts as causal. Transformers passes no mask to SDPA if
+  /// nothing is padded.
   void classify_mask() {
     if (!found_.mask) found_.bias_gradient.reset();
     if (!found_.mask || found_.bias_gradient || found_.mask->shape.size() < 2) return;
@@ -159,7 +167,7 @@ class AttentionMatcher {
   Attention found_;
   std::int64_t queries_, keys_;
   double size_;
-  std::set<Position> pending_;  // the operators that read scores, and have not been seen
+  std::set<Position> pending_;  // the operators that read scores, and have not been visited yet
 };
 
 class AttentionFuser {
@@ -209,7 +217,8 @@ class AttentionFuser {
     removed_.insert(attention.backward.begin(), attention.backward.end());
   }
 
-  /// Also removes the operators that only served the removed ones, such as those of a causal mask.
+  /// Removes the replaced operators, and those that only served them, such as the ones that build a
+  /// causal mask.
   void finish() && {
     for (auto at = step_.operators().rbegin(); at != step_.operators().rend(); ++at) {
       const RecordedOperator& op = step_.op(*at);
@@ -245,7 +254,8 @@ class AttentionFuser {
            op.inputs[0].bytes >= op.outputs[0].bytes;
   }
 
-  /// A batched GEMM needs contiguous copies of the heads. Fused attention takes any strides.
+  /// Returns the tensor of which `input` is a contiguous copy, or else `input`. A batched GEMM
+  /// needs such copies, whereas fused attention takes any strides.
   RecordedTensor uncopied(Position at, RecordedTensor input) {
     const Position writer = flow_.writer(at, input);
     if (writer == kNone || !is_plain_copy(writer)) return input;
@@ -254,7 +264,8 @@ class AttentionFuser {
     return input;
   }
 
-  /// Its results have the heads inside the tokens, so merging the heads copies nothing.
+  /// Returns the result of `gemm`, or the copy of it that merges the heads, whose operator is
+  /// removed. Fused attention writes [tokens, heads] directly, and needs no such copy.
   RecordedTensor copied(Position gemm) {
     const std::vector<Position> readers = flow_.readers(gemm, step_.op(gemm).outputs[0]);
     if (readers.size() != 1 || !is_plain_copy(readers[0])) return step_.op(gemm).outputs[0];
@@ -315,7 +326,7 @@ std::optional<Finding> find_sdpa(const EditableStep& step, const Report&) {
     if (!is_forward(op) || step.kind(op) != OperatorKind::kGemm || left_of(op).shape.size() != 3)
       continue;
     std::optional<Attention> attention = AttentionMatcher(step, flow, at).match();
-    // Only FlashAttention pads its heads.
+    // Only FlashAttention (16 bits, no mask) pads an unaligned head size; other kernels reject it.
     const bool is_aligned = left_of(op).shape[2] * size_of(left_of(op).dtype) % 16 == 0;
     if (attention && (is_aligned || (is_half(left_of(op)) && !attention->mask)))
       found.push_back(std::move(*attention));

@@ -1,4 +1,5 @@
-// The weights, gradients and optimizer state alone leave too little memory.
+// Suggests sharding the model if weights, gradients and optimizer state alone leave too little
+// memory.
 
 #include "sim/advice/rule.h"
 #include "sim/base/quantity_text.h"

@@ -1,5 +1,5 @@
-// Every replica holds the whole state of the optimizer. With ZeRO-1, each updates its share of the
-// weights, and broadcasts them.
+// Suggests ZeRO-1 if every replica holds the full optimizer state. Each replica then updates its
+// shard of the weights, and broadcasts it.
 #include <algorithm>
 #include <map>
 #include <set>

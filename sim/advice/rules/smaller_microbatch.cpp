@@ -1,4 +1,5 @@
-// The job still does not fit, but its weights, gradients and optimizer state do.
+// Suggests a smaller microbatch if the job still does not fit after the other edits, although its
+// weights, gradients and optimizer state do.
 
 #include "sim/advice/rule.h"
 

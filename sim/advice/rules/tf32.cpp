@@ -1,4 +1,4 @@
-// GEMMs run in fp32 without tensor cores.
+// Suggests TF32 if GEMMs run in fp32 without tensor cores.
 
 #include "sim/advice/rule.h"
 
@@ -8,7 +8,8 @@ namespace {
 void allow_tf32(EditableStep& step) { step.changed_rank().header.tf32_matmul = true; }
 
 std::optional<Finding> find_tf32(const EditableStep& step, const Report&) {
-  constexpr double kLeastShare = 0.1;  // Fewer fp32 GEMMs, such as a router's, are deliberate.
+  // A smaller share of FLOPs in fp32 GEMMs, such as an MoE router's, is taken to be deliberate.
+  constexpr double kLeastShare = 0.1;
   const auto is_fp32_gemm = [&](const RecordedOperator& op) {
     return step.kind(op) == OperatorKind::kGemm && is_fp32(right_of(op));
   };
