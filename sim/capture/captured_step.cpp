@@ -48,8 +48,9 @@ Degrees degrees_of(const Record& record) {
                                transfer->kind == CollectiveKind::kAllGather &&
                                transfer->size >= kLeastPayload;
   }
-  degrees.gathers_weights &= shards_state(rank);  // A contrastive loss gathers activations.
-  // The ranks of a ring of context parallelism are captured too, but are no stages.
+  // An all-gather alone does not imply sharded weights: a contrastive loss gathers activations.
+  degrees.gathers_weights &= shards_state(rank);
+  // The ranks of a context-parallel ring are captured one by one too, but are not pipeline stages.
   if (degrees.of(GroupRole::kContext) > 1 && degrees.of(GroupRole::kPipeline) == 1)
     degrees.stages = 1;
   return degrees;
@@ -129,12 +130,14 @@ FeatureFacts counting_of(const RankHeader& header, StatedBatch stated) {
       .lines = {{"counted", text}}};
 }
 
-/// The arithmetic of one rank. The pairs are with and without the scores that a causal mask hides.
+/// The FLOPs of one rank. Each array has the count with and without the attention scores that a
+/// causal mask hides.
 struct RankFlops {
   std::array<double, 2> forward{}, backward{};
   std::map<Dtype, double> by_dtype;
 
-  /// A compiled backward pass recomputes out of sight, which is no work of the model.
+  /// Returns the model FLOPs. The backward pass counts at most twice the forward pass, since a
+  /// compiled one may include recomputation that the record does not label.
   Flops of_model(std::size_t mask) const {
     return Flops(forward[mask] + std::min(backward[mask], 2 * forward[mask]));
   }
@@ -148,7 +151,7 @@ RankFlops flops_of_rank(const RankRecord& rank) {
     const auto* const op = std::get_if<RecordedOperator>(&entry);
     if (!op || op->phase > Phase::kBackward) continue;
     for (Kernel kernel : kernels.of(*op)) {
-      // Fused attention recomputes its scores, one product of five.
+      // One of the five GEMMs in fused attention's backward pass only recomputes the scores.
       const double share = kernel.kind == KernelKind::kFlashAttentionBackward ? 0.8 : 1;
       auto& sum = op->phase == Phase::kForward ? sums.forward : sums.backward;
       sum[1] += share * flops_of(kernel).value();
@@ -249,7 +252,8 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
     facts.features.front().lines.emplace_back("stand-ins", first.stand_ins);
   }
   if (first.steps > 0) facts.features.push_back(counting_of(first, stated));
-  facts.overlaps_expert_dispatch = true;  // The script decides that, and no setting does.
+  // The script decides whether MoE dispatch overlaps, so reports must not suggest a setting for it.
+  facts.overlaps_expert_dispatch = true;
   return facts;
 }
 

@@ -49,7 +49,7 @@ constexpr TrafficRule kTrafficRules[] = {
     {"*", "elementwise"},
 };
 
-/// A tensor that is passed twice, as in x * x, is read once.
+/// Returns the total size of `tensors`. A tensor that is passed twice, as in x * x, is read once.
 double distinct_bytes(std::span<const RecordedTensor> tensors) {
   if (tensors.size() == 2 && tensors[0].allocation == tensors[1].allocation &&
       tensors[0].shape == tensors[1].shape && tensors[0].layout != TensorLayout::kStrided)
@@ -59,7 +59,8 @@ double distinct_bytes(std::span<const RecordedTensor> tensors) {
   return sum;
 }
 
-/// Other operators compute an offset for each element, or reduce, which takes longer.
+/// Returns whether all tensors of `op`, except scalars, have the same shape and layout. Otherwise,
+/// the kernel computes an offset for each element, or reduces, which takes longer.
 bool has_one_layout(const RecordedOperator& op) {
   if (op.outputs.empty() || op.outputs[0].layout == TensorLayout::kStrided) return false;
   return std::ranges::all_of(op.inputs, [&](const RecordedTensor& input) {

@@ -14,18 +14,19 @@ namespace stepcast {
 struct TrafficRule {
   enum class Reads : std::uint8_t {
     kAll,
-    kAllButFirst,  ///< It overwrites its first argument, or takes only its shape.
-    kGathered,     ///< It reads as much of its first argument as it writes.
-    kScattered,    ///< It updates as much of its first argument as it reads of the others.
-    kNothing,      ///< It fills its result, and reads next to nothing.
-    kIntoLast,     ///< It copies its other arguments into a part of its last.
+    kAllButFirst,  ///< The operator overwrites its first argument, or uses only its shape.
+    kGathered,     ///< The operator reads as many bytes of its first argument as it writes.
+    kScattered,  ///< The operator updates as much of its first argument as it reads of the others.
+    kNothing,    ///< The operator fills its result, and reads almost nothing.
+    kIntoLast,   ///< The operator copies its other arguments into a slice of its last.
     kNoKernel,
   };
-  std::string_view names;  ///< as is_listed() takes them
+  std::string_view names;  ///< space-separated patterns for bare_operator_name()
   std::string_view report_class;
   Reads reads = Reads::kAll;
-  double passes = 1;         ///< how often it reads its inputs
-  bool is_pointwise = true;  ///< PyTorch vectorizes it if its tensors have one shape and layout.
+  double passes = 1;  ///< how many times the operator reads its inputs
+  /// PyTorch vectorizes such an operator if all its tensors have the same shape and layout.
+  bool is_pointwise = true;
 };
 
 /// Returns the name of an operator without "aten." and a final "_", as the tables of rules have it.
@@ -34,7 +35,7 @@ std::string_view bare_operator_name(std::string_view name);
 /// Returns the rule for an operator such as "aten.add_".
 const TrafficRule& traffic_rule_of(std::string_view name);
 
-/// Returns the work of `op` without its pass, or nothing if it launches no kernel.
+/// Returns the work of `op`, or nothing if it launches no kernel. OperatorWork::pass is not set.
 std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const TrafficRule& rule);
 
 KernelPass pass_of(const RecordedOperator& op);

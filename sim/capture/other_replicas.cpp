@@ -16,12 +16,13 @@ void for_each_payload(const RankRecord& rank, Visit visit) {
       visit(*transfer, rank.groups[transfer->group]);
 }
 
-/// The axis of the grid of ranks along which the replicas lie.
+/// The data-parallel axis of the grid of ranks.
 struct ReplicaAxis {
   std::int64_t stride = 0, size = 1;
 
   std::int64_t index_of(std::int64_t rank) const { return rank / stride % size; }
-  /// Returns the rank that has the other coordinates of `rank`, and `index` on a new axis.
+  /// Returns the rank with the data-parallel coordinate `index` and the other coordinates of
+  /// `rank`, in a grid with `new_size` replicas.
   Rank moved(std::int64_t rank, std::int64_t index, std::int64_t new_size) const {
     return static_cast<Rank>((rank / stride / size * new_size + index) * stride + rank % stride);
   }
@@ -38,8 +39,9 @@ ReplicaAxis replica_axis(const RankRecord& rank) {
   return {stride, std::max<std::int64_t>(span / stride, 1)};
 }
 
-/// A group that reaches over the whole axis grows with it. The others, such as the shard groups of
-/// HSDP, keep their size. Returns false if the group does not fit the new axis.
+/// Renumbers the ranks of `group` for `new_size` replicas. A group that spans all replicas grows
+/// with them; others, such as HSDP's shard groups, keep their size. Returns false if the group does
+/// not fit the new grid.
 bool move_group(RecordedGroup& group, const ReplicaAxis& axis, std::int64_t new_size) {
   std::set<std::int64_t> indices;
   for (const Rank rank : group.ranks) indices.insert(axis.index_of(rank));

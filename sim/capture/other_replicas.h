@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Smaller collectives carry losses and flags, often over all ranks.
+/// Collectives below this size carry losses and flags, often over all ranks, and so do not show how
+/// the model is parallelized.
 inline constexpr Bytes kLeastPayload(1 << 16);
 
 /// Returns whether the replicas shard the optimizer's state, so that their number changes memory.

@@ -13,8 +13,8 @@ namespace {
 
 using DistinctCalls = std::map<std::string, DistinctCall>;
 
-/// The root mean squares of the first errors of fully profiled steps on CPUs, as logarithms: of
-/// those whose replay agreed with a real step, and of all (tools/manual/capture.md).
+/// The RMS log errors of the first predictions of fully profiled steps on CPUs: for the steps whose
+/// replayed operators agreed with a real step, and for all steps (tools/manual/capture.md).
 constexpr double kSigmaOfCheckedReplay = 0.13, kSigmaOfReplayOnCpus = 0.33;
 
 bool is_cpu_core(const Device& device) { return device.generation == "cpu"; }
@@ -79,7 +79,7 @@ DistinctCall call_of(const RecordedOperator& op, const std::string& name, Record
   } catch (const Error&) {  // recorded_program() reports it with its line.
     return call;
   }
-  // The rates of a CPU core are typical, and no limits.
+  // The rates of a CPU core are typical values, not upper limits, so they give no bound.
   if (!is_cpu_core(device))
     call.least_time =
         std::max(least_arithmetic_time(call, device), least_memory_time(op, call, device));
@@ -205,7 +205,7 @@ std::string provenance_of(const DeviceProfile& profile, std::string_view key) {
 }
 
 bool replay_agrees(double ratio, const Device& device) {
-  // On a CPU, the tracer and other processes slow the operators themselves.
+  // CPUs get a wider tolerance, since the profiler and other processes slow their operators down.
   return std::max(ratio, 1 / ratio) <= (is_cpu_core(device) ? 1.25 : 1.1);
 }
 

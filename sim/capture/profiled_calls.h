@@ -1,5 +1,5 @@
-// Decides which of a profile's timed operators apply to a record, and how far they narrow the
-// interval (tools/manual/capture.md, "Timing it on one GPU").
+// Decides which measured operator times of a device profile apply to a record, and how far they
+// narrow the prediction interval (tools/manual/capture.md, "Timing it on one GPU").
 #pragma once
 
 #include <array>
@@ -16,13 +16,14 @@
 
 namespace stepcast {
 
-/// The operators of a record that have the same arguments.
+/// All calls of one operator in a record that have the same arguments.
 struct DistinctCall {
-  std::string name;                   ///< such as "aten.mm"
-  std::vector<Kernel> kernels;        ///< its work on any device
-  std::vector<Kernel> launched = {};  ///< the kernels whose models time it
-  Seconds least_time;                 ///< what the device's peak rates allow; 0 on a CPU
-  std::int64_t count = 0;             ///< in the predicted step of all captured ranks
+  std::string name;             ///< such as "aten.mm"
+  std::vector<Kernel> kernels;  ///< the call's work as device-independent kernels
+  /// The kernels that it launches, whose cost models give its time.
+  std::vector<Kernel> launched = {};
+  Seconds least_time;      ///< the lower bound from the device's peak rates; 0 on a CPU
+  std::int64_t count = 0;  ///< the number of calls in the predicted step of all captured ranks
 };
 
 /// Returns the calls that launch kernels, by their keys.
@@ -53,18 +54,19 @@ std::string replay_ratio_text(double ratio);
 struct ProfiledCalls {
   TimedOperators timed = {};  ///< the profile's operators, without impossible times
   std::vector<Note> warnings = {};
-  /// The shares of the record's timed kernel time that a real step has confirmed, that one has
-  /// contradicted, and that were timed on a CPU without a real step.
+  /// Fractions of the record's measured kernel time: the one that agrees with a traced real step,
+  /// the one that disagrees with it, and the one that was timed on a CPU without such a check.
   double agreed_share = 0, contradicted_share = 0, unchecked_cpu_share = 0;
-  double contradiction = 0;  ///< the mean |log(replay_ratio)| of the second share
+  double contradiction = 0;  ///< the mean |log(replay_ratio)| within `contradicted_share`
 
   /// Returns the relative sigma of a step that has `sigma` without the profile, if the timed
   /// operators take `profiled_share` of its kernel time.
   double step_sigma(double sigma, double profiled_share) const;
 };
 
-/// Returns no operators if `profile` was not timed on `device`. Throws Error(kInput) if it has
-/// timed a call of `record` under a setting that selects another kernel.
+/// Returns the measured operator times of `profile` that apply to `record`; none if the profile was
+/// not timed on `device`. Throws Error(kInput) if it has timed a call under a PyTorch setting that
+/// selects another kernel.
 ProfiledCalls profiled_calls(const Record& record, const Device& device,
                              const DeviceProfile& profile);
 

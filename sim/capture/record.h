@@ -22,12 +22,12 @@ inline constexpr std::size_t kMaxCapturedRanks = 32;
 enum class TensorLayout : std::uint8_t { kContiguous, kChannelsLast, kTransposed, kStrided };
 
 struct RecordedTensor {
-  std::uint32_t allocation = kNone;  ///< kNone: it is on the host, or empty
+  std::uint32_t allocation = kNone;  ///< kNone if the tensor is on the host, or empty
   Dtype dtype{};                     ///< fp32 for types that stepcast has no rates for
   bool is_floating = false;
   TensorLayout layout{};
   std::vector<std::int64_t> shape;
-  double bytes = 0;  ///< without repeating the elements of a broadcast
+  double bytes = 0;  ///< the size of its distinct elements; a broadcast dimension counts once
 
   double elements() const {
     double product = 1;
@@ -37,11 +37,12 @@ struct RecordedTensor {
 };
 
 struct RecordedOperator {
-  std::uint32_t name = 0, module = 0;  ///< They index the texts of the rank's AllocationLog.
-  std::uint32_t source = 0;            ///< the text with its line in the user's code, or 0
+  std::uint32_t name = 0, module = 0;  ///< indices into the string table, for RankRecord::text()
+  /// Its line in the user's code, for RankRecord::location(); 0 if unknown.
+  std::uint32_t source = 0;
   std::uint32_t stream = 0;
   Phase phase{};
-  int line = 0;                ///< of the record
+  int line = 0;                ///< its line number in the record file
   std::uint32_t call = kNone;  ///< an index into RankRecord::call_keys
   std::vector<RecordedTensor> inputs, outputs;
   std::vector<std::pair<std::string, std::vector<std::int64_t>>> arguments;
@@ -58,7 +59,7 @@ struct RecordedTransfer {
   Bytes size;
   Dtype dtype{};
   std::int64_t peer = -1;
-  std::vector<std::uint32_t> written;  ///< allocations
+  std::vector<std::uint32_t> written;  ///< the allocations that the transfer writes
   std::uint32_t source = 0;
 };
 
@@ -67,8 +68,8 @@ struct StreamCall {
   enum class Kind : std::uint8_t { kRecord, kWait, kJoin, kSyncStream, kSyncEvent, kSyncDevice };
   Kind kind{};
   std::uint32_t stream = 0;
-  std::uint32_t number = 0;  ///< of the event, or of the transfer that the stream joins
-  std::uint32_t source = 0;  ///< Only a wait of the CPU has one.
+  std::uint32_t number = 0;  ///< the ID of the event, or of the transfer that the stream waits for
+  std::uint32_t source = 0;  ///< as RecordedOperator::source; set only if the CPU waits
 };
 
 using StepEntry = std::variant<RecordedOperator, RecordedTransfer, StreamCall, AllocatorCall>;
@@ -86,7 +87,8 @@ struct RecordedGroup {
 inline constexpr const char* kCudaGraphsCode = "cuda_graphs_not_captured";
 inline constexpr const char* kMemoryGrowthCode = "memory_growth";
 
-/// The counts of the batch are those of this rank in the predicted step, and 0 if unknown.
+/// Describes one captured rank. `samples`, `tokens` and `seq_len` are those of this rank in the
+/// predicted step, and 0 if unknown.
 struct RankHeader {
   Rank rank = 0;
   std::int64_t ranks = 0;
@@ -95,9 +97,10 @@ struct RankHeader {
   std::int64_t samples = 0, tokens = 0, seq_len = 0;
   bool tf32_matmul = false, tf32_convolution = false, cudnn_benchmark = false;
   std::vector<Note> warnings;
-  std::string batch_source = {}, batch_doubt = {};  ///< how it was counted; why it may be wrong
+  /// Texts for the user: how the batch was counted, and why that count may be wrong.
+  std::string batch_source = {}, batch_doubt = {};
   std::int64_t steps = 0;   ///< optimizer steps that the capture saw; 0 if the record does not say
-  std::int64_t period = 1;  ///< The predicted step consists of this many of them.
+  std::int64_t period = 1;  ///< the number of optimizer steps in the predicted step
   bool parameters_are_per_rank = false;
   bool has_double_backward = false;  ///< A backward pass has create_graph=True.
   /// The compute capability that the script saw, or 0 if it is the default for `generation` and
@@ -112,12 +115,12 @@ struct RecordedOptimizer {
   SourceLocation source;  ///< the line that constructs it
 };
 
-/// The lines at which a script would be edited. Earlier records have none.
+/// The source lines and facts that advice needs to suggest edits. Older records lack them.
 struct EditSites {
   std::vector<SourceLocation> model_calls;  ///< the largest trained model first
   std::vector<RecordedOptimizer> optimizers;
   std::string loader_without_workers;
-  SourceLocation empty_cache;     ///< its last call in the predicted step
+  SourceLocation empty_cache;     ///< the last call of empty_cache() in the predicted step
   std::optional<double> padding;  ///< the share of zeros in the models' `attention_mask`
   bool lacks_sdpa = false;        ///< A model of Transformers rejects attn_implementation="sdpa".
 };
@@ -127,9 +130,11 @@ struct RankRecord {
   EditSites sites;
   std::vector<RecordedGroup> groups;
   AllocationLog memory;
-  std::vector<StepEntry> step;         ///< the predicted step, in the order of issue
-  std::vector<std::string> call_keys;  ///< under which device profiles know the distinct calls
-  double update_share = 1;  ///< the factor on the optimizer's work, if the job has other shards
+  std::vector<StepEntry> step;  ///< the predicted step, in the order of issue
+  /// The key of each distinct call, under which a device profile stores its time.
+  std::vector<std::string> call_keys;
+  /// Scales the optimizer's work if the job has another number of shards than the capture had.
+  double update_share = 1;
 
   const std::string& text(std::uint32_t index) const { return memory.texts[index]; }
   /// Returns the location that the `source` of an operator, a wait or an allocation refers to.

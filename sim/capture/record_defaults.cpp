@@ -50,7 +50,7 @@ void replace_cudnn_attention(RankRecord& rank) {
 void complete_record(Record& record) {
   for (RankRecord& rank : record.ranks) {
     infer_pinned_memory(rank);
-    // That recorder wrote the calls of operators, but not yet the number of steps.
+    // Records of release d5d8a3f8 are recognized by having call keys, but no count of steps.
     if (!rank.call_keys.empty() && rank.header.steps == 0 && rank.header.torch.starts_with("2.10."))
       replace_cudnn_attention(rank);
   }

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::string_view kFormatWord = "stepcast-capture";
 constexpr std::int64_t kMaxRanks = 1'000'000, kMaxRecordedStreams = 256, kMaxNumber = kNone - 1;
-/// These keep all sums of sizes within 64 bits.
+/// These limits keep all sums of sizes within 64 bits.
 constexpr std::int64_t kMaxTensorBytes = std::int64_t{1} << 44;
 constexpr std::int64_t kMaxAllocatedBytes = std::int64_t{1} << 60;
 constexpr std::size_t kMaxTensorDims = 64, kLongestText = 1000, kLongestQuote = 40;
@@ -111,7 +111,7 @@ class RecordReader {
     return static_cast<std::size_t>(found - words.begin());
   }
 
-  /// Storages are numbered from 1, so this returns kNone for 0.
+  /// Parses a storage number, which counts from 1, as an allocation index. Returns kNone for 0.
   std::uint32_t allocation_in(std::string_view text, std::int64_t least) {
     const std::int64_t count = std::ssize(rank().memory.allocations);
     return static_cast<std::uint32_t>(number_in(text, "a storage", least, count) - 1);
@@ -143,7 +143,8 @@ class RecordReader {
     if (!waits || place_ == Place::kInStep) add_to_step(call);
   }
 
-  /// The header lists the sources of the step's waits, collectives and calls of empty_cache.
+  /// Returns the source line of the step's next wait, collective or call of empty_cache, or 0. The
+  /// header lists these lines in order.
   std::uint32_t next_source() {
     if (place_ != Place::kInStep || unread_sources_.empty()) return 0;
     return source_in(take_until(' ', unread_sources_));
@@ -178,7 +179,8 @@ class RecordReader {
       reject_damaged("rank " + std::to_string(rank().header.rank) + " has no complete step");
   }
 
-  /// Texts are printed in reports.
+  /// Returns `text` in a form that reports can print: long texts are truncated, and control
+  /// characters are rejected.
   std::string checked(std::string_view text) const {
     if (has_control_characters(text)) reject_damaged("a text has control characters");
     if (text.size() <= kLongestText) return std::string(text);
@@ -301,7 +303,7 @@ class RecordReader {
     rank().groups.push_back(std::move(group));
   }
 
-  /// Only `stepcast profile` reads the description that follows the key.
+  /// Reads the key of a `call` line. The description after it is only for `stepcast profile`.
   void read_call() {
     rank().call_keys.push_back(checked(word()));
     rest_ = {};
@@ -375,7 +377,8 @@ class RecordReader {
         op.source = source_in(next.substr(7));
         continue;
       }
-      if (next.starts_with("at=")) continue;  // It places the tensors for `stepcast profile`.
+      // Only `stepcast profile` needs the storage offsets of tensors.
+      if (next.starts_with("at=")) continue;
       auto& values = op.arguments.emplace_back(take_until('=', next), 0).second;
       do values.push_back(number_in(take_until(',', next), "an integer", INT64_MIN, INT64_MAX));
       while (!next.empty());

@@ -7,7 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Each channel has a stream, and so have the kernels, the CPU's waits and a few side streams.
+/// Each channel needs one of a program's kMaxStreams streams. The rest are left for compute, the
+/// CPU's waits and a few side streams.
 constexpr std::size_t kMaxRecordedChannels = 24;
 
 constexpr std::string_view kLinesOfRoles[] = {

@@ -1,5 +1,5 @@
 // Extends the process groups and peers of the captured ranks to all ranks of the job. A rank that
-// was not captured runs the program of a captured one, and its partners lie at the same distances.
+// was not captured runs the program of a captured one, with peers at the same rank offsets.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@ class RecordedChannels {
   /// Throws Error(kUnsupported) if the ranks use more channels than a program can have.
   explicit RecordedChannels(const Record& record);
 
-  /// Returns the rows that all programs share.
+  /// Returns the channels (communicators and point-to-point directions) that all programs share.
   const std::vector<ChannelRow>& rows() const { return rows_; }
   /// Returns the channel of a transfer of the captured rank `program`.
   Channel of(std::size_t program, const RecordedTransfer& transfer) const;
@@ -24,7 +24,7 @@ class RecordedChannels {
   void place_ranks(Job& job) const;
 
  private:
-  /// These are a transfer's way, and its group or its peer.
+  /// Identifies a channel by its kind (collective, send or receive), and its group or peer.
   using Use = std::pair<ChannelKind, std::int64_t>;
 
   Channel group_channel(const RecordedGroup& group, const std::map<Use, Channel>& taken);
@@ -34,7 +34,8 @@ class RecordedChannels {
 
   const Record& record_;
   std::vector<ChannelRow> rows_;
-  /// By channel: the distances of a group's ranks from its first one, or that of the peer.
+  /// For each channel: the offsets of a group's ranks from its first rank, or the offset of the
+  /// peer.
   std::vector<std::vector<std::int64_t>> distances_;
   std::vector<std::map<Use, Channel>> channels_;  // by program
 };

@@ -17,7 +17,8 @@ struct ShapedOperator;
 
 struct LaunchedKernels {
   std::vector<Kernel> kernels;
-  /// The CPU's time besides one launch for each of `kernels`, counted in such launches.
+  /// The operator's CPU time beyond one launch for each of `kernels`, in multiples of a launch's
+  /// time.
   double further_launches = 0;
 };
 
@@ -26,13 +27,14 @@ class RecordedKernels {
   /// Keeps references to both arguments.
   RecordedKernels(const RankRecord& rank, const TimedOperators& timed);
 
-  /// Returns the work of `op` as kernels that are the same on every device. Throws Error(kInput),
-  /// without a place, if its tensors do not fit its name.
+  /// Returns the work of `op` as device-independent kernels. Throws Error(kInput), without file and
+  /// line, if the tensors are invalid for that operator.
   std::vector<Kernel> of(const RecordedOperator& op);
   /// Returns the kernels that PyTorch launches for `op` on the rank's device, or one kernel with
   /// the measured time if the operator was timed. Call it in the order of the step. Throws as of().
   LaunchedKernels launched(const RecordedOperator& op);
-  /// Returns the kernel of a collective that a CPU was timed to run on its own core, if it was.
+  /// Returns a collective as a kernel with its measured time, if a profile has timed it on CPU
+  /// ranks, where it occupies the rank's own core.
   std::optional<Kernel> as_timed(const RecordedTransfer& transfer) const;
 
  private:
@@ -47,8 +49,8 @@ class RecordedKernels {
 
   const RankRecord& rank_;
   const TimedOperators& timed_;
-  std::vector<Rule> rules_;   // by the text of the operator's name, once it was seen
-  std::uint32_t module_ = 0;  // of the operator that was launched last
+  std::vector<Rule> rules_;   // a cache, by the index of the operator's name in the string table
+  std::uint32_t module_ = 0;  // the module of the operator that was launched last
 };
 
 /// Returns the name under which profiles know the fused attention of the operator `name`, such as

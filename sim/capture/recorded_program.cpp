@@ -13,10 +13,12 @@
 namespace stepcast {
 namespace {
 
-/// The memory curve of reports has a point for each block.
+/// The step is split into blocks of this many ops, because a report's memory curve has one point
+/// for each block.
 constexpr std::size_t kOpsPerBlock = 256;
 
-/// For each stream of the program, the position after an op that must have ended, or 0.
+/// A set of dependencies: for each stream, 1 + the position of the op that must have ended, or 0
+/// for none.
 using OpsToAwait = std::array<std::uint32_t, kMaxStreams>;
 
 void merge(const OpsToAwait& from, OpsToAwait& into) {
@@ -126,7 +128,8 @@ class RecordedProgramWriter {
     for (const std::uint32_t allocation : transfer.written) writers_[allocation] = transfer.number;
   }
 
-  /// An event or a transfer of an earlier step has ended, and is empty here.
+  /// Translates a synchronization call. Events and transfers of earlier steps have ended, and add
+  /// no dependency.
   void operator()(const StreamCall& call) {
     using enum StreamCall::Kind;
     if (call.kind == kSyncDevice)
@@ -147,7 +150,8 @@ class RecordedProgramWriter {
   }
 
  private:
-  /// A program counts whole launches, so a fraction waits for the next operator.
+  /// Adds CPU time, in multiples of a kernel launch. A program counts only whole launches, so the
+  /// fraction is carried over to the next operator.
   void keep_cpu_busy(double launches) {
     owed_launches_ += launches;
     if (owed_launches_ < 1) return;
@@ -158,7 +162,8 @@ class RecordedProgramWriter {
                     .origin = origin_});
   }
 
-  /// Side streams that find no row of their own share the last one.
+  /// Returns the program's stream for a recorded CUDA stream. Streams beyond kMaxStreams share the
+  /// last one.
   std::size_t stream_of(std::uint32_t recorded) {
     const auto [known, is_new] = streams_.try_emplace(
         recorded, std::min<std::size_t>(program_.streams.size(), kMaxStreams - 1));
@@ -168,7 +173,8 @@ class RecordedProgramWriter {
     return known->second;
   }
 
-  /// Futures wait out of the recorder's sight, so the first user of a result waits in their place.
+  /// Makes `stream` wait for the transfer that writes `allocation`. The recorder cannot see waits
+  /// on futures, so the first operator that uses the result waits instead.
   void await_writer(std::uint32_t allocation, std::size_t stream) {
     const auto writer = writers_.find(allocation);
     if (writer == writers_.end()) return;
@@ -198,7 +204,8 @@ class RecordedProgramWriter {
     return op.signals = static_cast<EventId>(program_.events.size() - 1);
   }
 
-  /// A storage that crosses an end of the step is allocated at its start, or freed at its end.
+  /// Declares the buffers that are alive when the step begins. A buffer that crosses only one
+  /// boundary of the step is treated as allocated at the step's start, or as freed at its end.
   void declare_earlier_buffers() {
     const AllocationLog& log = rank_.memory;
     std::vector<std::size_t> freed_at(buffers_.size(), log.calls.size());

@@ -13,9 +13,11 @@ namespace {
 
 using Kernels = std::vector<Kernel>;
 
-/// cuBLAS multiplies matrices with a shorter side by kernels that stream them once.
+/// If a GEMM dimension is below this size, cuBLAS uses memory-bound kernels that read the matrices
+/// once.
 constexpr std::int64_t kThinSide = 16;
-/// It splits a long sum over thread blocks until a GPU has about this many tiles of 128 x 128.
+/// cuBLAS splits a long reduction dimension over thread blocks (split-K), until the GEMM has about
+/// kTilesToFill tiles of 128 x 128.
 constexpr std::int64_t kTilesToFill = 128, kTileSide = 128, kShortestSplit = 1024;
 
 void require(bool holds) {
@@ -59,7 +61,8 @@ Kernels product(const RecordedOperator& op, KernelKind kind, Dtype dtype, Produc
   return {{.kind = kind, .dtype = dtype, .dims = {d.m, d.n, d.k, d.batch > 1 ? d.batch : 0}}};
 }
 
-/// Autograd computes a weight's gradient from the transposed gradient of the output.
+/// Returns whether a GEMM is a forward pass, an input gradient or a weight gradient. Autograd
+/// computes the last from the transposed gradient of the output.
 KernelKind gemm_kind(const RecordedOperator& op, bool is_transposed) {
   if (op.phase != Phase::kBackward) return KernelKind::kGemmForward;
   return is_transposed ? KernelKind::kGemmWgrad : KernelKind::kGemmDgrad;
@@ -73,7 +76,8 @@ Kernels recorded_gemm(const RecordedOperator& op, const RankHeader& header, std:
                  {a.shape[0], b.shape[1], a.shape[1] * packed, 1});
 }
 
-/// A batch of one is a linear layer that was written with einsum, and no part of attention.
+/// Returns the kernels of a batched GEMM. With a batch of one, it is a linear layer that was
+/// written with einsum, and does not count as attention.
 Kernels recorded_batched_gemm(const RecordedOperator& op, const RankHeader& header,
                               std::size_t first) {
   const RecordedTensor &a = input_of(op, first, 3, 3), &b = input_of(op, first + 1, 3, 3);
@@ -84,7 +88,8 @@ Kernels recorded_batched_gemm(const RecordedOperator& op, const RankHeader& head
       arithmetic_dtype(a, header.tf32_matmul), {a.shape[1], b.shape[2], a.shape[2], a.shape[0]});
 }
 
-/// The experts get equal shares of the dimension that the offsets divide.
+/// Returns the kernels of a grouped GEMM. A record lacks the values of the group offsets, so all
+/// experts get groups of equal size.
 Kernels recorded_grouped_gemm(const RecordedOperator& op, const RankHeader& header, std::size_t) {
   const RecordedTensor &a = input_of(op, 0, 2, 3), &b = input_of(op, 1, 2, 3);
   require(!op.outputs.empty() && op.outputs[0].shape.size() >= 2);
@@ -113,7 +118,8 @@ std::array<std::int64_t, 4> attention_shape(const RecordedOperator& op, std::siz
   return {(shape[0] + tokens / 2) / tokens, shape[1], tokens, shape[2]};
 }
 
-/// FlashAttention's own operators have the tokens before the heads.
+/// Returns the kernel of a fused attention. `kHasHeadsFirst` is false for FlashAttention's own
+/// operators, whose tensors have the token dimension before the heads.
 template <KernelKind kKind, bool kHasHeadsFirst = true>
 Kernels recorded_attention(const RecordedOperator& op, const RankHeader&, std::size_t first) {
   const auto [batch, heads, queries, head_dim] = attention_shape(op, first, kHasHeadsFirst, "q");
@@ -161,7 +167,8 @@ ConvolutionDims equivalent_convolution(const RecordedOperator& op, const Recorde
   return exact.out_height() == results[0] && exact.out_width() == results[1] ? exact : c;
 }
 
-/// PyTorch adds the bias, and sums its gradient, with separate kernels.
+/// Returns the kernels of a convolution. PyTorch adds the bias, and sums its gradient, with
+/// separate kernels.
 Kernels recorded_convolution(const RecordedOperator& op, const RankHeader& header,
                              std::size_t first) {
   const RecordedConvolution convolution = convolution_of(op, header, first);

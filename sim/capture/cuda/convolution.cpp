@@ -26,8 +26,9 @@ KernelWork pass_work(const RecordedConvolution& c) {
           .report_class = "convolution"};
 }
 
-/// A thread sums one window, and its offsets cost as much as eight more elements. In 16 bits with
-/// channels last, it is taken to sum two channels at once.
+/// Adds one pass of a depthwise convolution. Each thread sums one filter window, and its index
+/// arithmetic costs as much as eight more elements. In 16 bits with channels_last, a thread is
+/// assumed to sum two channels at once.
 void add_depthwise_pass(const RecordedConvolution& c, Launches& l) {
   KernelWork work = pass_work(c);
   const bool sums_pairs = size_of(c.dtype) == 2 && is_channels_last(c);
@@ -36,8 +37,9 @@ void add_depthwise_pass(const RecordedConvolution& c, Launches& l) {
   l.add(CudaKernel::kDepthwiseConvolution, work);
 }
 
-/// Each tile of output channels loads the windows again, in words of 4 bytes. That limits a
-/// layer with few channels before the tensor cores do.
+/// Adds one pass of a convolution as an implicit GEMM. Each tile of output channels reloads the
+/// input windows, 4 bytes at a time. In a layer with few channels, these loads are the bottleneck
+/// instead of the tensor cores.
 void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& l) {
   constexpr double kLongestPackedWindow = 49, kTileDepth = 32, kLeastWideChannels = 64;
   const ConvolutionDims& d = c.dims;
@@ -45,8 +47,9 @@ void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& 
   const bool is_wgrad = pass == KernelKind::kConvolutionWgrad;
   const double read = real((is_dgrad ? d.out_channels : d.in_channels) / d.groups);
   const double written = real((is_dgrad ? d.in_channels : d.out_channels) / d.groups);
-  // Only the kernels for short windows fill a tile's depth from several pixels. Those for images
-  // pad three channels to four.
+  // The input channels are padded to a multiple of `unit`. Kernels for large patches pad them to
+  // the tile's depth, since only those for small filters pack several pixels into it. Kernels for
+  // RGB images pad three channels to four.
   const bool is_patch = window_of(d) > kLongestPackedWindow && d.stride == d.window_width;
   const double unit = is_patch ? kTileDepth : read <= 4 ? 4 : kChannelVector;
   const double positions = real(d.results() / d.out_channels);
@@ -55,7 +58,7 @@ void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& 
   KernelWork work = pass_work(c);
   work.accesses = positions * window_of(d) * std::ceil(read / unit) * unit * column_tiles *
                   real(size_of(c.dtype)) / 4;
-  // The weight gradient splits its sum over all SMs.
+  // The weight gradient splits its reduction over all SMs, so it never lacks thread blocks.
   if (!is_wgrad)
     work.blocks =
         std::ceil(positions * (is_dgrad ? real(d.stride * d.stride) : 1) / (is_narrow ? 128 : 64)) *
@@ -85,7 +88,7 @@ void add_convolution_pass(const RecordedConvolution& c, KernelKind pass, Launche
                                           .launches = 3,
                                           .report_class = "copy"});
   }
-  // The profiles of GPUs before Ampere have timings of their convolutions.
+  // Before Ampere, device profiles have measured convolution times, so use those.
   if (is_gemm || find_generation(l.rank.header.generation).lowest_capability < 80)
     return l.add(profiled);
   add_implicit_gemm(c, pass, l);

@@ -26,7 +26,8 @@ constexpr CpuRule kCpuRules[] = {
     {"*"},
 };
 
-/// A module makes about 20 Python calls, with its attribute lookups and functional wrappers.
+/// The CPU time of calling an nn.Module, which makes about 20 Python calls with its attribute
+/// lookups and functional wrappers.
 constexpr double kModuleCallTime = 1.2;
 
 }  // namespace

@@ -1,5 +1,6 @@
-// The CPU's time to issue operators to a GPU. Its unit is the time of a plain elementwise operator,
-// which the stack states, so that one figure describes a faster or slower host.
+// The CPU time to issue operators to a GPU. All times are multiples of that of a plain elementwise
+// operator. The software stack's profile gives that unit, so one figure describes a faster or
+// slower host.
 #pragma once
 
 #include <string_view>
@@ -9,7 +10,7 @@
 namespace stepcast {
 
 struct CpuRule {
-  std::string_view names;  ///< bare names, as is_listed() takes them
+  std::string_view names;  ///< space-separated patterns for bare_operator_name()
   double time = 1;
   double time_per_input = 0;  ///< for an operator that takes lists of tensors
 };
@@ -17,7 +18,7 @@ struct CpuRule {
 /// Returns the rule for an operator such as "aten.addmm".
 const CpuRule& cpu_rule_of(std::string_view name);
 
-/// Returns the time inside `op`, with its launches.
+/// Returns the CPU time spent inside `op`, including its kernel launches.
 double cpu_time_of(const RecordedOperator& op, const CpuRule& rule);
 
 /// Returns the time of the Python calls between an operator of the module `from` and one of `to`.

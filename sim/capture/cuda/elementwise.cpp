@@ -7,8 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// A number in the script reaches a kernel as an argument. A tensor of one element on the GPU is
-/// broadcast like any other.
+/// Returns whether `tensor` is a Python number, which reaches a kernel as an argument. In contrast,
+/// a one-element tensor on the GPU is broadcast like any other.
 bool is_host_scalar(const RecordedTensor& tensor) {
   return tensor.elements() <= 1 && (tensor.allocation == kNone || tensor.bytes == 8);
 }
@@ -18,7 +18,8 @@ bool is_broadcast(const RecordedTensor& tensor, const RecordedTensor& result) {
   return tensor.elements() < result.elements() || tensor.bytes < least_size * tensor.elements();
 }
 
-/// A tensor with other strides is a dense permutation if it covers its storage.
+/// Returns whether `tensor` has no gaps in memory. One with irregular strides counts as dense if it
+/// covers its whole storage.
 bool is_dense(const RecordedTensor& tensor, const RankRecord& rank) {
   return tensor.layout != TensorLayout::kStrided ||
          (tensor.allocation != kNone &&
@@ -29,7 +30,8 @@ bool have_one_dtype(const RecordedTensor& a, const RecordedTensor& b) {
   return a.dtype == b.dtype && a.is_floating == b.is_floating;
 }
 
-/// Masks and the results of comparisons are part of a kernel's signature, and need no cast.
+/// Returns whether the kernel must cast `input` to the dtype of `result`. Masks and the results of
+/// comparisons are part of a kernel's signature, and need no cast.
 bool casts(const RecordedTensor& input, const RecordedTensor& result, bool is_copy) {
   if (!is_copy) return input.is_floating && result.is_floating && input.dtype != result.dtype;
   return !have_one_dtype(input, result) ||

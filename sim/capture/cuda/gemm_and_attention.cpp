@@ -1,4 +1,5 @@
-// The kernels that cuBLAS and SDPA run where their fastest ones, which profiles time, cannot.
+// The slower kernels to which cuBLAS and SDPA fall back when their fastest ones do not apply.
+// Device profiles describe only the fastest.
 #include <algorithm>
 #include <cmath>
 #include <numeric>
@@ -16,7 +17,8 @@ std::int64_t row_alignment(std::int64_t length, Dtype dtype) {
   return std::gcd(length % kVectorBytes * size_of(dtype), kVectorBytes);
 }
 
-/// A matrix with other strides is a slice of a wider one, along either of its dimensions.
+/// Returns the alignment of a matrix's leading dimension, in bytes. A matrix with irregular strides
+/// may be a slice along either dimension, so it gets the better alignment.
 std::int64_t alignment_of(const RecordedTensor& matrix) {
   const std::int64_t of_rows = row_alignment(matrix.shape.back(), matrix.dtype);
   const std::int64_t of_columns = row_alignment(matrix.shape.rbegin()[1], matrix.dtype);
@@ -29,11 +31,13 @@ bool is_allocated_by(std::string_view name, const RecordedTensor& tensor, const 
          rank.text(rank.memory.allocations[tensor.allocation].op) == name;
 }
 
-/// Without 16-byte rows, cuBLAS falls back to CUTLASS kernels of earlier GPUs, whose threads move
-/// 2 or 4 bytes at a time. These accesses limit them, and not the tensor cores.
+/// Adds a GEMM whose rows are not aligned to 16 bytes. cuBLAS then falls back to CUTLASS kernels of
+/// earlier GPUs, whose threads move 2 or 4 bytes at a time. These accesses are the bottleneck, not
+/// the tensor cores.
 void add_unaligned_gemm(Launches& l, std::int64_t alignment) {
   const ProductDims d = product_dims(l.portable);
-  const double rows = d.m > 64 ? 128 : 64, columns = d.n > 64 ? 128 : 64;  // of a tile
+  // The size of an output tile.
+  const double rows = d.m > 64 ? 128 : 64, columns = d.n > 64 ? 128 : 64;
   const double tiles = std::ceil(real(d.m) / rows) * std::ceil(real(d.n) / columns) * real(d.batch);
   const double elements = tiles * ((rows + columns) * real(d.k) + rows * columns);
   const double per_access =
@@ -60,20 +64,21 @@ void launch_gemm(Launches& l, std::size_t first) {
   const std::int64_t alignment =
       std::min({alignment_of(a), alignment_of(b), row_alignment(b.shape.back(), a.dtype)});
   const bool needs_vectors = dtype == Dtype::kTf32 || size_of(dtype) == 2;
-  // Inductor pads unaligned GEMMs after timing them, which it cannot do in a capture. Its GEMMs
-  // write into buffers that it has allocated.
+  // Inductor pads unaligned GEMMs after timing them, which it cannot do in a capture, so treat its
+  // GEMMs as padded. They are recognized by results that come from empty_strided.
   const bool is_padded = is_allocated_by("aten.empty_strided", l.result(), l.rank);
   if (needs_vectors && alignment < kVectorBytes && !is_padded)
     return add_unaligned_gemm(l, alignment);
   l.add(l.portable);
 }
 
-/// The memory-efficient kernel, and cuDNN's with a mask, are limited by their instructions for each
-/// score. Half of those grow with the head size, at a size of 64.
+/// Adds an attention kernel. The memory-efficient kernel, and cuDNN's with a mask, are bound by
+/// their instructions per attention score. At a head size of 64, half of that cost is fixed, and
+/// half is proportional to the head size.
 void launch_attention(Launches& l, std::size_t first) {
   const bool is_efficient = l.name().find("efficient") != std::string_view::npos;
   const bool is_masked = has_attention_mask(l.op, first);
-  // The profile's assumed models are of the memory-efficient kernel already.
+  // In fp32 and before Ampere, the device profile already describes the memory-efficient kernel.
   const bool is_assumed = size_of(l.portable.dtype) != 2 ||
                           find_generation(l.rank.header.generation).lowest_capability < 80;
   if (is_assumed ||

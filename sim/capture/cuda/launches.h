@@ -11,14 +11,14 @@
 
 namespace stepcast {
 
-/// The members are those of OperatorWork.
+/// The work of one CUDA kernel. OperatorWork documents the members.
 struct KernelWork {
   double bytes = 0, accesses = 0, blocks = 0, launches = 1, flops = 0;
   Dtype dtype = Dtype::kBf16;
-  std::string_view report_class = {};  ///< empty: the operator's
+  std::string_view report_class = {};  ///< if empty, the operator's class applies
 };
 
-/// Returns the work of reading or writing `tensor` so many `times`.
+/// Returns the work of `times` passes that each read or write all of `tensor`.
 inline KernelWork passes_over(const RecordedTensor& tensor, double times) {
   return {.bytes = times * tensor.bytes, .accesses = times * tensor.elements()};
 }
@@ -26,8 +26,8 @@ inline KernelWork passes_over(const RecordedTensor& tensor, double times) {
 /// Collects the kernels of one operator.
 class Launches {
  public:
-  /// `first` is the operator's first kernel on any device, as RecordedKernels::of() returns it.
-  /// All traffic is multiplied by `share`. The other arguments must outlive the object.
+  /// `first` is the first of the operator's device-independent kernels, from RecordedKernels::of().
+  /// All memory traffic is multiplied by `share`. The other arguments must outlive the object.
   Launches(const RecordedOperator& launched, const RankRecord& of_rank, const Kernel& first,
            double share)
       : op(launched), rank(of_rank), portable(first), share_(share) {}
@@ -45,7 +45,7 @@ class Launches {
 
   void add(CudaKernel kernel, const KernelWork& work);
   void add(const Kernel& kernel);
-  /// Adds the copy with which an operator makes `tensor` contiguous, unless it is.
+  /// Adds the copy kernel that makes `tensor` contiguous, unless it is contiguous already.
   void make_contiguous(const RecordedTensor& tensor);
 
   double count() const { return count_; }
@@ -57,11 +57,12 @@ class Launches {
 };
 
 struct CudaRule {
-  std::string_view names;  ///< bare names, as is_listed() takes them
+  std::string_view names;  ///< space-separated patterns for bare_operator_name()
   void (*launch)(Launches&);
 };
 
-/// Returns the rule for an operator that is no ShapedOperator, such as "aten.add_".
+/// Returns the rule for an operator other than a GEMM, attention or convolution, such as
+/// "aten.add_".
 const CudaRule& cuda_rule_of(std::string_view name);
 
 /// Returns the class of TensorIterator's kernel for the operator, whose first `skipped` inputs are

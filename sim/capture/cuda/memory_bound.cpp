@@ -33,8 +33,8 @@ void launch_as(Launches& l) {
   l.add(kKernel, work);
 }
 
-/// The offsets of an element cost most, so a kernel counts a load and a store for any number of
-/// operands.
+/// Adds an elementwise kernel. Index arithmetic dominates its instructions, so each element counts
+/// as one load and one store, whatever the number of operands.
 void add_elementwise(Launches& l, CudaKernel kernel) {
   l.add(kernel, {.bytes = l.bytes(), .accesses = 2 * l.result().elements()});
 }
@@ -75,7 +75,7 @@ void launch_cat(Launches& l) {
   l.add(is_dense ? CudaKernel::kCat : CudaKernel::kStridedCat, own_traffic(l));
 }
 
-/// It rolls one dimension after the other.
+/// torch.roll launches one kernel for each dimension that it shifts.
 void launch_roll(Launches& l) {
   launch_as<CudaKernel::kStrided>(l);
   if (l.op.argument("dims", 0, 0) != l.op.argument("dims", 0, 1))
@@ -102,8 +102,8 @@ void launch_embedding_backward(Launches& l) {
   l.add(CudaKernel::kScatter, work);
 }
 
-/// One launch takes up to 320 chunks of 65,536 elements, and about 110 tensors of all lists
-/// (MultiTensorApply.cuh).
+/// Adds the kernels of a _foreach_ operator. One launch takes up to 320 chunks of 65,536 elements,
+/// and about 110 tensors of all lists (MultiTensorApply.cuh).
 void launch_foreach(Launches& l) {
   KernelWork work = own_traffic(l);
   const std::vector<RecordedTensor>& inputs = l.op.inputs;
@@ -118,7 +118,7 @@ void launch_foreach(Launches& l) {
   l.add(CudaKernel::kForeach, work);
 }
 
-/// A thread block's reductions over a row take as long as this many further elements in it.
+/// The fixed cost of a thread block's reductions over one row, as a number of extra elements.
 constexpr double kRowOverhead = 1024;
 
 /// Returns `times` passes over `tensor` by one thread block for each row of `length` elements.
@@ -129,7 +129,8 @@ KernelWork passes_by_row(const RecordedTensor& tensor, double times, double leng
   return work;
 }
 
-/// The limits of SoftMax.cu: a warp's row in elements, and a thread block's in bytes.
+/// The longest rows that SoftMax.cu keeps on the chip: for one warp in elements, and for one thread
+/// block in bytes.
 constexpr double kLongestRowOfWarp = 1024, kSharedMemory = 48 << 10;
 
 double last_dimension(const RecordedTensor& x) {
@@ -141,7 +142,8 @@ bool is_along_rows(const Launches& l) {
   return dim == -1 || dim >= std::ssize(l.result().shape) - 1;
 }
 
-/// A kernel that cannot keep a row reads it for the maximum, for the sum and for the result.
+/// Adds a softmax. If a row does not fit on the chip, it is read three times: for the maximum, for
+/// the sum and for the result.
 void launch_softmax(Launches& l) {
   l.make_contiguous(l.input());
   const RecordedTensor& x = l.result();
@@ -155,7 +157,8 @@ void launch_softmax(Launches& l) {
   l.add(CudaKernel::kRereadSoftmax, work);
 }
 
-/// Without the logarithm, it first multiplies the gradient by the result.
+/// The backward pass of softmax, unlike that of log_softmax, starts with a separate kernel that
+/// multiplies the gradient by the forward result.
 void launch_softmax_backward(Launches& l) {
   if (l.name() == "aten._softmax_backward_data") add_elementwise(l, elementwise_kernel(l));
   const RecordedTensor& x = l.result();
@@ -228,7 +231,8 @@ void launch_pooling(Launches& l) {
          .accesses = std::max(results * window, l.input().elements()) + 2 * results});
 }
 
-/// A thread for each element of the input looks up the windows that contain it.
+/// In the backward pass of pooling, one thread for each input element looks up the windows that
+/// contain it.
 void launch_pooling_backward(Launches& l) {
   fill_result(l);
   l.add(CudaKernel::kPoolingBackward, {.bytes = l.result().bytes + 3 * l.input().bytes,
@@ -240,7 +244,7 @@ void launch_loss(Launches& l) {
   if (l.result().elements() == 1) l.add(CudaKernel::kReduction, passes_over(l.input(), 1));
 }
 
-/// PyTorch composes it of log_sigmoid and three binary operators.
+/// PyTorch composes binary cross-entropy with logits from log_sigmoid and three binary operators.
 void launch_logistic_loss(Launches& l) {
   KernelWork terms = passes_over(l.input(), 8);
   terms.launches = 3;
