@@ -17,7 +17,7 @@ struct Cause {
   Seconds cost = {};  ///< what a step gains if only this cause is removed
   /// The cost is an upper bound, because what would be normal is unknown.
   bool is_upper_bound = false;
-  std::vector<std::int64_t> ranks = {};    ///< on which it occurs
+  std::vector<std::int64_t> ranks = {};    ///< the ranks on which the cause occurs
   std::vector<std::string> evidence = {};  ///< one sentence each
 };
 
@@ -38,8 +38,9 @@ TimeByName host_time(const TracedRun& run, const RankTimeline& trace, HostActivi
 /// Returns the largest entries as a text such as "aten::item 3.2 ms, cudaFree 1 ms".
 std::string largest_text(const TimeByName& times);
 
-/// By trace and name, the share of a rank's time that exceeds what its peers need. Peers are the
-/// ranks that run the same collectives, and in a pipeline also the same kernels.
+/// The result of comparing each rank with its peers: the ranks that run the same collectives, and
+/// in a pipeline also the same kernels. For each trace, and each kernel or stall by name, it has
+/// the fraction of the time that exceeds the peers' time.
 struct RankExcess {
   std::vector<TimeByName> kernels, stalls;
   Cause cause;
@@ -49,15 +50,17 @@ Cause untraced_ranks(const TracedRun& run);
 
 Cause data_loading(const TracedRun& run);
 Cause launch_bound(const TracedRun& run);
-/// Leaves out the stalls that `excess` charges to a slow rank.
+/// Finds stalls of the CPU, except those that `excess` attributes to a slow rank.
 Cause host_stalls(const TracedRun& run, const RankExcess& excess);
-/// Leaves out the time of the three causes above, which synchronization only exposes.
+/// Finds the cost of CPU-GPU synchronization. It excludes data loading, launches and stalls, which
+/// synchronization only exposes.
 Cause host_synchronization(const TracedRun& run);
 /// Finds kernels that begin late although the CPU has launched them.
 Cause unexplained_gaps(const TracedRun& run);
 
-/// Returns the time that each meeting should take: on `hardware` or, without it, in the fastest
-/// other group that runs the same collective. It is negative where neither tells.
+/// Returns the time that each transfer of TracedRun::meetings should take: on `hardware` or, if
+/// that is null, in the fastest other group that runs the same collective. An unknown time is
+/// negative.
 std::vector<Micros> expected_transfers(const TracedRun& run, Hardware* hardware);
 Cause slow_collectives(const TracedRun& run, const std::vector<Micros>& expected,
                        const Hardware* hardware);

@@ -19,8 +19,8 @@ struct Diagnosis {
   std::string device;           ///< empty if the trace does not name it
   std::int64_t world_size = 0;  ///< 0 if the trace does not state it
   double steps = 0;
-  StepSplit measured;            ///< of the rank that was asked for
-  std::vector<StepSplit> ranks;  ///< of all traces
+  StepSplit measured;            ///< the step of DiagnoseOptions::rank
+  std::vector<StepSplit> ranks;  ///< the step of each traced rank
   std::optional<StepSplit> predicted;
   std::vector<SplitPart> parts;  ///< without a prediction, the largest part first
   std::vector<Cause> causes;     ///< the most costly one first
@@ -28,15 +28,17 @@ struct Diagnosis {
 };
 
 struct DiagnoseOptions {
-  std::int64_t rank = -1;        ///< whose step is split; -1: the lowest traced rank
-  Hardware* hardware = nullptr;  ///< Without it, GEMMs and most collectives are not judged.
+  std::int64_t rank = -1;  ///< the rank whose step is broken down; -1: the lowest traced rank
+  /// If this is null, GEMMs and most collectives have no expected time to be compared with.
+  Hardware* hardware = nullptr;
   const Prediction* prediction = nullptr;
 };
 
 /// Returns the trace of `rank`, or the first one for -1. Throws Error(kUsage) if there is none.
 const RankTimeline& trace_of_rank(const TracedRun& run, std::int64_t rank);
 
-/// Throws as trace_of_rank() does, and Error(kUsage) if the prediction lacks that rank.
+/// Breaks down the traced step, and finds the causes of lost time. Throws as trace_of_rank() does,
+/// and Error(kUsage) if the prediction lacks that rank.
 Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options = {});
 
 }  // namespace stepcast

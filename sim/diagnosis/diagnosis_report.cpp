@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// Of more ranks, the text lists those with the most and the least compute.
+/// With more ranks than this, the text lists only those with the most and the least compute time.
 constexpr std::size_t kMaxRanksListed = 16;
 
 std::string percent_text(Seconds part, Seconds whole) {

@@ -68,8 +68,8 @@ bool Hardware::spans_nodes(const std::vector<std::uint32_t>& ranks) const {
   return fabric_.node_of(first) != fabric_.node_of(last);
 }
 
-/// A plan's groups are copies of each other, so the group with every eighth rank has seven
-/// neighbors that share its nodes' NICs.
+/// Returns the group `ranks` and the parallel groups that share its nodes' NICs. Process groups are
+/// shifted copies of each other: a group with every eighth rank has seven such neighbors.
 std::vector<std::vector<std::uint32_t>> Hardware::with_neighbors(
     const std::vector<std::uint32_t>& ranks) const {
   std::vector<std::vector<std::uint32_t>> groups = {ranks};

@@ -25,7 +25,7 @@ class Hardware {
   const std::string& name() const { return name_; }
   const Device& device() const { return device_; }
   const DeviceProfile& device_profile() const { return profile_; }
-  /// Returns whether the trace may be of this cluster's only type of device.
+  /// Returns whether the cluster has one type of device, on which the trace may have been recorded.
   bool has_device_of(const RankTimeline& trace) const;
 
   /// Returns nothing for a kernel that the device profile cannot time.
@@ -41,7 +41,7 @@ class Hardware {
  private:
   struct Benchmark {
     ConcurrentBench groups;
-    std::map<std::int64_t, Seconds> times = {};  ///< by size
+    std::map<std::int64_t, Seconds> times = {};  ///< by message size in bytes
   };
   std::vector<std::vector<std::uint32_t>> with_neighbors(
       const std::vector<std::uint32_t>& ranks) const;

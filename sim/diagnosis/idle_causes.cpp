@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Adds the ranks that spend at least half as much time as the worst one, and returns that one.
+/// Adds to `cause` the ranks whose time is at least half of the largest in `times`. Returns the
+/// index of the largest.
 std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& times, Cause& cause) {
   const auto worst = std::ranges::max_element(times);
   for (std::size_t t = 0; t < times.size(); ++t)
@@ -16,8 +17,9 @@ std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& tim
   return static_cast<std::size_t>(worst - times.begin());
 }
 
-/// Prices the removal of a kind of span, without the shares that are `kept`. Returns the trace that
-/// has the most of it, and its times.
+/// Sets the cost of `cause` to the time saved by removing a CPU `activity`, except for the
+/// fractions in `kept`. Returns the trace that spends the most time on the activity, and its times
+/// by name.
 std::pair<const RankTimeline&, TimeByName> price_activity(
     const TracedRun& run, HostActivity activity, Cause& cause,
     const std::vector<TimeByName>& kept = {}) {
@@ -100,8 +102,9 @@ Cause launch_bound(const TracedRun& run) {
                   "Use CUDA graphs, torch.compile, fused operators or larger microbatches. The "
                   "profiler slows launches down itself, most of all with stacks and shapes."};
   const auto [worst, times] = price_activity(run, HostActivity::kLaunchBound, cause);
-  // Launches that the GPU's work hides now may hold it up once the others are gone. They count
-  // only as far as they do so without data loading and stalls.
+  // Launches that are now hidden behind GPU work may become the bottleneck once the exposed ones
+  // are removed. So also consider removing all CPU time, less the gain from data loading and
+  // stalls.
   const auto pauses = [](std::size_t, const HostSpan& span) {
     return span.activity == HostActivity::kDataLoading || span.activity == HostActivity::kStall
                ? 1.0

@@ -54,7 +54,7 @@ Seconds launch_time(const Program& program, const CostModel& costs) {
 
 class StackOverrides {
  public:
-  /// Scales an efficiency so that what takes `predicted` takes `measured`.
+  /// Overrides the efficiency `key`, scaled so that the predicted time becomes the measured one.
   void scale_efficiency(const char* key, double efficiency, Seconds predicted, Seconds measured) {
     if (predicted <= Seconds(0) || measured <= Seconds(0)) return;
     const double scaled = efficiency * (predicted / measured);

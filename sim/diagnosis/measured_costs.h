@@ -1,4 +1,5 @@
-// Turns what a trace measured into the points of a device profile and the costs of a stack.
+// Converts the times in a trace into measured kernel times for a device profile, and into the costs
+// of a software stack.
 #pragma once
 
 #include <string>
@@ -11,8 +12,8 @@ namespace stepcast {
 /// Returns the median time of each cataloged kernel over all ranks, ordered by the kernels' names.
 std::vector<MeasuredKernel> measured_points(const TracedRun& run);
 
-/// Returns `profile` with `points` added. A weight's gradient is added with its transpose, since
-/// frameworks compute either.
+/// Returns `profile` with the measured kernel times `points`. A weight-gradient GEMM is also added
+/// in its transposed form, since frameworks compute either.
 DeviceProfile with_points(DeviceProfile profile, const std::vector<MeasuredKernel>& points);
 
 /// Returns the overrides, such as "stack.gemm_efficiency=0.93", with which `scenario` has the

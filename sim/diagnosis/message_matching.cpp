@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Sends and receives of different ranks that end within this time belong together. Gloo's end only
-/// when the operating system wakes their threads.
+/// Sends and receives of different ranks that end within this time belong together. CPUs need a
+/// larger tolerance, since Gloo's messages end only when the operating system wakes their threads.
 constexpr Micros kMessageTolerance = 100, kCpuMessageTolerance = 10'000;
 constexpr std::size_t kMaxOpenMessages = 256;
 
@@ -64,8 +64,9 @@ class MessageMatcher {
     });
   }
 
-  /// Pairs each send with a receive. The stages of a pipeline run in step, so several receives may
-  /// end with a send. The one on the rank that does so most often is its partner.
+  /// Pairs each send with a receive. Pipeline stages run in lockstep, so several receives may end
+  /// at the same time as a send. The partner is then the rank whose receives coincide most often
+  /// with this sender's sends.
   void pair_sends_with_receives() {
     std::map<std::pair<std::uint32_t, std::uint32_t>, std::size_t> coincidences;
     const auto count = [&](const TracedMessage& one, const TracedMessage& other) -> std::size_t& {
@@ -86,7 +87,8 @@ class MessageMatcher {
     }
   }
 
-  /// Joins the other messages. A batch of sends and receives may have partners on several ranks.
+  /// Groups the messages that are still unmatched. A batch of sends and receives may have partners
+  /// on several ranks.
   void join_the_rest() {
     std::vector<std::vector<const TracedMessage*>> sets;
     std::size_t oldest = 0;  // the first set that a message may still join

@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Adds a meeting to `run` for each set of `messages` that end together in one process group. The
-/// collectives of `run` must be matched already, since they show how the ranks' clocks differ.
+/// Adds a MatchedTransfer to `run` for each set of `messages` that end together in one process
+/// group. The collectives of `run` must be matched already, since they show how the ranks' clocks
+/// differ.
 void match_messages(TracedRun& run, const std::vector<MatchedTransfer::Member>& messages);
 
 }  // namespace stepcast

@@ -12,7 +12,7 @@ namespace {
 
 constexpr Micros kNoExpectation = -1;
 
-/// Returns the ranks among which a meeting's bytes move; empty if they are unknown.
+/// Returns the ranks that take part in a transfer; empty if they are unknown.
 std::vector<std::uint32_t> participants(const TracedRun& run, const MatchedTransfer& meeting) {
   const TracedCollective& what = run.collective(meeting);
   if (what.operation != "sendrecv") return what.ranks;
@@ -24,7 +24,9 @@ std::vector<std::uint32_t> participants(const TracedRun& run, const MatchedTrans
   return pair;
 }
 
-/// Groups are comparable if they have the same size and stride, and so the same kind of links.
+/// Returns for each transfer the time of the same collective in the fastest comparable process
+/// group. Groups are comparable if they have the same size and rank stride, and so the same kind of
+/// links.
 std::vector<Micros> fastest_other_groups(const TracedRun& run) {
   using Kind = std::tuple<std::string_view, std::int64_t, std::size_t, std::uint32_t>;
   std::map<Kind, std::map<std::uint32_t, std::vector<std::size_t>>> kinds;
@@ -70,7 +72,8 @@ struct CollectiveSeries {
   }
 };
 
-/// Returns the series that have an expected time, or those without, by descending excess.
+/// Returns the series that have an expected time if `judged`, and otherwise those without one. The
+/// series with the most excess time comes first.
 std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<Micros>& expected,
                                         bool judged) {
   std::map<std::pair<std::string_view, std::vector<std::uint32_t>>, std::size_t> indices;
@@ -94,7 +97,8 @@ std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<
   return all;
 }
 
-/// By trace, the periods in which shortened collectives move bytes, with the share that is saved.
+/// For each trace, the intervals in which the shortened collectives transfer data, and the fraction
+/// of each interval that is saved.
 class SavedTransfers {
  public:
   SavedTransfers(const TracedRun& run, const std::vector<Micros>& saved)
@@ -111,7 +115,7 @@ class SavedTransfers {
       std::ranges::stable_sort(periods, {}, &Period::end);
   }
 
-  /// Returns the share of a kernel's time that no longer runs beside a collective.
+  /// Returns the fraction of a kernel's time that no longer overlaps with a collective.
   double share_of(std::size_t trace, const DeviceOp& op) const {
     const std::vector<Period>& periods = periods_[trace];
     Micros freed = 0;
@@ -129,7 +133,8 @@ class SavedTransfers {
   std::vector<std::vector<Period>> periods_;
 };
 
-/// Adds what all series say alike, and prices the transfers at their expected times.
+/// Gives `cause` the ranks of all series, and as its cost the time saved if their transfers took
+/// the expected times.
 void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all,
                   const std::vector<Micros>& expected, const Hardware* hardware, Cause& cause) {
   if (all.empty()) return;

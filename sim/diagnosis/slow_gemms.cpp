@@ -1,5 +1,5 @@
-// Judges the GEMMs by the device profile. The fastest rank counts, since a rank that is slower than
-// the others is a cause of its own.
+// Compares the traced GEMM times with the device profile. Only the fastest rank is compared, since
+// slow ranks are reported as a separate cause.
 #include <algorithm>
 
 #include "sim/base/numerics/statistics.h"
@@ -8,13 +8,13 @@
 namespace stepcast {
 namespace {
 
-/// The profiler adds about this much to a kernel's time, so it says nothing about a tiny GEMM.
+/// The profiler adds about this much to a kernel's time, so the times of tiny GEMMs are unreliable.
 constexpr Seconds kTimingError(5e-6);
 
 struct GemmTimes {
   Kernel kernel;
   Seconds measured, expected;
-  double calls = 0;  ///< timed ones, on all ranks
+  double calls = 0;  ///< the number of timed calls on all ranks
 
   bool is_slow() const { return measured > expected * kSlowFactor + kTimingError; }
 };

@@ -11,9 +11,10 @@
 namespace stepcast {
 namespace {
 
-/// A rank is slow if its excess is at least this share of its peers' own work.
+/// A rank is slow if its own work takes at least this fraction longer than that of its peers.
 constexpr double kLeastExcess = 0.03;
-/// The comparison of different stages is less exact.
+/// The threshold between ranks of different pipeline stages is higher, since that comparison is
+/// less exact.
 constexpr double kLeastStageSlowdown = 1.05;
 
 /// Returns whether an op counts as a rank's compute. Tiny operators on a CPU are launch overhead.
@@ -67,8 +68,9 @@ TimeByName as_shares(TimeByName parts, const TimeByName& whole) {
   return parts;
 }
 
-/// One kernel serves several shapes, of which a stage may have one more. That moves a percentile of
-/// its durations only where it lies between two shapes, whereas a slow GPU moves all of them.
+/// Stages are compared at these percentiles of each kernel's durations. One kernel runs several
+/// shapes, and a stage may have an extra shape. That shifts only the percentiles that fall between
+/// two shapes, whereas a slow GPU shifts all of them.
 constexpr std::array kDurationPercentiles = {0.1, 0.3, 0.55, 0.8};
 using DurationsByName = std::map<std::string_view, std::array<Micros, kDurationPercentiles.size()>>;
 
@@ -159,8 +161,8 @@ class SlowRankFinder {
     }
   }
 
-  /// A slow node may hold all peers of a pipeline stage. Stages differ in their work, but run the
-  /// same kernels, so their speeds can be compared.
+  /// Finds a slow node that holds all ranks of a pipeline stage, which have no faster peer. Stages
+  /// differ in their work, but run the same kernels, so their speeds can be compared.
   void compare_stages() {
     std::vector<DurationsByName> durations;
     for (const auto& traces : peers_)
@@ -197,7 +199,8 @@ class SlowRankFinder {
   const TracedRun& run_;
   RankExcess& excess_;
   std::vector<OwnWork> work_;
-  std::vector<std::vector<std::size_t>> peers_;  ///< each ordered by the ranks' own work
+  /// The sets of peers, each sorted by the time of the ranks' own work.
+  std::vector<std::vector<std::size_t>> peers_;
   std::set<std::int64_t> ranks_;
   std::multimap<Micros, std::string, std::greater<>> evidence_;
 };

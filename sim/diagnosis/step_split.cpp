@@ -10,8 +10,8 @@ namespace stepcast {
 StepSplit measured_split(const TracedRun& run, const RankTimeline& trace) {
   const TimeSplit& split = trace.split;
   const Micros step_time = (trace.steps_end - trace.begin) / run.all_steps(trace);
-  // Kernels that were launched before the first annotated step, or after the last, are further
-  // steps.
+  // Kernels before the first annotated step or after the last belong to further steps, so take each
+  // part's fraction of the whole traced interval.
   const Micros whole = std::max(split.end, trace.steps_end) - std::min(split.begin, trace.begin);
   const auto per_step = [&](Micros time) {
     return from_micros(whole > 0 ? time / whole * step_time : 0);

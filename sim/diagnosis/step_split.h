@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// The first four parts add up to `step_time`.
+/// The breakdown of one rank's step. The first four parts add up to `step_time`.
 struct StepSplit {
   std::int64_t rank = 0;
   Seconds step_time = {};

@@ -17,9 +17,10 @@ struct MatchedTransfer {
     std::uint32_t op = 0;
   };
   std::vector<Member> members;
-  /// The shortest duration among the members. The others spend the rest waiting for that one.
+  /// The shortest duration on any member rank. The other ranks spend their extra time waiting for
+  /// that rank to arrive.
   Micros shortest = 0;
-  /// The part of `shortest` that is taken for waiting for ranks without a trace, because the same
+  /// The part of `shortest` that is attributed to waiting for untraced ranks, because the same
   /// collective is much faster at other times.
   Micros untraced_wait = 0;
 
@@ -28,15 +29,17 @@ struct MatchedTransfer {
 
 struct TracedRun {
   std::vector<RankTimeline> traces;       ///< ordered by rank
-  std::vector<MatchedTransfer> meetings;  ///< Every op that communicates is in one.
-  /// By trace, the ops that communicate, in order, each with its meeting.
+  std::vector<MatchedTransfer> meetings;  ///< Every communication op belongs to one of these.
+  /// For each trace, its communication ops in order, as pairs of the op's index and an index into
+  /// `meetings`.
   std::vector<std::vector<std::pair<std::uint32_t, std::uint32_t>>> meetings_of;
-  std::int64_t stated_steps = 0;  ///< 0: the traces tell
+  /// The steps per trace as the user states them; 0: inferred from the traces.
+  std::int64_t stated_steps = 0;
   std::vector<Note> warnings;
 
   /// Returns the number of training steps in a trace.
   double all_steps(const RankTimeline& trace) const;
-  /// Returns how many of them its graph covers.
+  /// Returns the number of steps that the trace's dependency graph covers, whose size is limited.
   double steps(const RankTimeline& trace) const { return all_steps(trace) * trace.graph_share; }
   const DeviceOp& op(const MatchedTransfer::Member& member) const {
     return traces[member.trace].ops[member.op];

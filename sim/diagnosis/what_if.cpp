@@ -12,7 +12,7 @@ constexpr Micros kUnknownShift = std::numeric_limits<Micros>::quiet_NaN();
 constexpr Micros kLongestUsualDelay = 100;
 constexpr Micros kLongAgo = -std::numeric_limits<Micros>::infinity();
 
-/// The latest of several moments, as it was traced and as it is after they have moved.
+/// Tracks the maximum of several timestamps, both as traced and after their simulated shifts.
 class LatestMoment {
  public:
   void add(Micros traced, Micros shift) {
@@ -29,13 +29,14 @@ class LatestMoment {
 struct RankState {
   std::vector<Micros> end_shift;  ///< by op
   Micros host_time = 0, host_shift = 0;
-  std::uint32_t op = 0;  ///< the next one, as are the other indices
+  /// The index of the next op; the three indices below also point to the next item.
+  std::uint32_t op = 0;
   std::size_t wait = 0, span = 0, meeting = 0;
   std::uint32_t blocked_by = kNoIndex;  ///< the collective whose end the rank needs to go on
 };
 
 struct MeetingState {
-  Micros shift = kLongAgo;  ///< of the arrival of the last rank
+  Micros shift = kLongAgo;  ///< how far the arrival of the last rank has shifted
   std::size_t arrived = 0;
   bool has_ended = false;
 };

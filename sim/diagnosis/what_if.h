@@ -1,8 +1,8 @@
 // Simulates a traced run again with something made faster, to find what that is worth.
 //
-// The simulation computes by how much each op moves, not when it runs. An op moves as far as the
-// latest of its launch and its dependencies allows, and a collective as far as its last rank does.
-// So without a change nothing moves, and the clocks of the ranks need not agree.
+// The simulation computes how far each op shifts in time, not its absolute time. An op shifts as
+// far as the latest of its launch and its dependencies allows, and a collective as far as its last
+// rank does. So without a change nothing shifts, and the clocks of the ranks need not agree.
 #pragma once
 
 #include <functional>
