@@ -10,7 +10,7 @@ std::string gpu_label(std::string device_name) {
   if (device_name.starts_with("RTX-")) std::ranges::replace(device_name, '-', ' ');
   const std::size_t form = device_name.find("-SXM-");
   if (form == std::string::npos) return device_name;
-  // Only the A100 is sold in this form with two sizes of memory.
+  // Only the A100's label keeps the memory size, since its SXM module is sold with two sizes.
   return device_name.starts_with("A100") ? device_name.replace(form, 5, " ")
                                          : device_name.substr(0, form);
 }

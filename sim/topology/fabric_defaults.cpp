@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// A rail-only fabric that says nothing about leaves has one non-blocking switch for each rail.
+/// Returns whether the fabric has any field about leaves. A rail-only fabric without one has a
+/// single non-blocking switch for each rail.
 bool describes_leaves(const Fields& fields) {
   const std::vector<std::string> keys = fields.value().keys();
   return std::ranges::any_of(keys, [](const std::string& key) {

@@ -1,4 +1,4 @@
-// Failed and slow parts of a fabric: how they are read and named, and what they leave of the NICs.
+// Reads and describes the failed and slow parts of a fabric, and applies them to the NICs.
 // shapes/leaf_spine.h applies them to uplinks.
 #pragma once
 
@@ -32,9 +32,9 @@ Topology without_faults(Topology topology);
 /// The speeds of NICs, as fractions of the nominal speed, by node and NIC.
 using NicSpeeds = std::map<std::pair<std::int64_t, std::int64_t>, double>;
 
-/// The nodes of a job, as faults leave them.
+/// The nodes of a job, with the faults of their NICs applied.
 struct FaultyNodes {
-  /// A failed NIC counts as one of Node::dead_nics, so the NICs after it move up.
+  /// A failed NIC is counted in Node::dead_nics, and the working NICs are renumbered without a gap.
   std::vector<NodeGroup> groups;
   NicSpeeds slow_nics;  ///< by node of the job and working NIC
 };

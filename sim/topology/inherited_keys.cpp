@@ -9,7 +9,8 @@ namespace stepcast {
 namespace {
 
 /// Returns whether the topology is a rack whose NICs share rails, with leaves that are not sized in
-/// nodes. `nodes_per_leaf` on top of it describes other leaves, with one rail for each NIC.
+/// nodes. Overriding `nodes_per_leaf` on such a topology describes different leaves, with one rail
+/// for each NIC.
 bool is_rack_with_shared_rails(const JsonValue& topology) {
   const auto node = topology.member("node"), fabric = topology.member("fabric");
   const auto gpus = node ? node->member("gpus") : std::nullopt;
@@ -43,7 +44,8 @@ std::vector<std::string> outdated_topology_keys(const JsonValue& base,
   exclude("fabric.nodes_per_router", "fabric.nics_per_router");
   exclude("fabric.uplinks", "fabric.uplink_bandwidth");
   depend_on({"network_hardware.switch_ports"}, {"network_hardware.switch"});
-  // These figures alone describe a switch that is not in the catalog.
+  // New figures without a switch's name describe a switch that is not in the catalog, so drop the
+  // inherited names.
   if (!is_replaced("network_hardware.switch"))
     depend_on({"network_hardware.switch", "network_hardware.spine_switch"},
               {"network_hardware.switch_ports", "network_hardware.switch_price",

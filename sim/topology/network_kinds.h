@@ -15,8 +15,9 @@ struct NetworkKind {
   std::string_view names;  ///< lower-case words, separated by spaces; the first is the usual one
   std::string_view label;
   std::string_view profile;
-  std::int64_t queue_pairs;   ///< over which ECMP hashes a connection; 0: adaptive routing
-  std::string_view switches;  ///< the NetworkPart::network of the switches that price it
+  /// The queue pairs over which ECMP hashes a connection; 0: adaptive routing.
+  std::int64_t queue_pairs;
+  std::string_view switches;  ///< selects the catalog's switches, by NetworkPart::network
 };
 
 std::span<const NetworkKind> network_kinds();
@@ -24,7 +25,8 @@ std::span<const NetworkKind> network_kinds();
 /// Returns the kind that has `word` among its names, in any case, or null.
 const NetworkKind* find_network_kind(const std::string& word);
 
-/// Returns the same, or throws Error(kUsage) about the command-line flag `flag`.
+/// Like find_network_kind(), but throws Error(kUsage) about the command-line flag `flag` if `word`
+/// is unknown.
 const NetworkKind& network_kind_named(const std::string& word, const std::string& flag);
 
 /// Returns InfiniBand, unless the routing or the network profile of `topology` is Ethernet's.

@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Reads the facts behind a topology's rent, which must have been read, and its purchase price.
+/// Reads the date, source and range of a topology's rent, and its purchase price. The rent itself
+/// must have been read already.
 void read_price_facts(Fields& fields, Topology& topology);
 
 /// Returns what node_purchase_price includes for the network: 3,800 USD for each NIC of 400 Gb/s,

@@ -15,7 +15,8 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
   std::vector<PhysicalLevel> levels;
   for (const std::int64_t count : parts.switches_by_level())
     levels.push_back({.name = "", .switches = count, .graph = {}});
-  // The switches inside a switch that lacks ports are listed after those that name their level.
+  // The first tier of a level names it. Later ones may be the inner switches of a logical switch
+  // that is built from several.
   for (const SwitchTier& tier : parts.switches) {
     PhysicalLevel& level = levels[static_cast<std::size_t>(tier.level - 1)];
     if (level.number > 0) continue;
@@ -46,7 +47,7 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
 std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
                                            const std::vector<SwitchLevel>& simulated) {
   std::vector<PhysicalLevel> levels = listed_levels(parts);
-  // The hubs of a dragonfly stand for cables, and are no level.
+  // The simulated hubs of a dragonfly represent cables, so they are not a level of switches.
   const auto real = static_cast<std::size_t>(
       std::ranges::find(simulated, 0, &SwitchLevel::switches) - simulated.begin());
   const std::size_t shared = std::min(levels.size(), real);
@@ -54,7 +55,8 @@ std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
     SwitchLevel& level = levels[i].graph;
     const SwitchLevel listed = std::exchange(level, simulated[i]);
     if (i + 1 < shared) continue;
-    // What the graph has above its last physical level is not what is bought.
+    // Above the last level that both share, the graph differs from the hardware, so use the parts
+    // list.
     level.to_above = listed.to_above;
     level.oversubscription = listed.oversubscription;
     if (real < simulated.size()) level.to_peers = listed.to_peers;
@@ -78,7 +80,7 @@ std::vector<GraphArc> NetworkSurvey::direct_route(std::int64_t from, std::int64_
   while (direct->fewer_detours() != nullptr) direct = direct->fewer_detours();
   std::vector<LinkId> path;
   direct->route(from, to, path);
-  // Where flows may spread, a path names a link once for each of its parts.
+  // With adaptive routing, a path repeats a link once for each part of the flow that uses it.
   path.erase(std::unique(path.begin(), path.end()), path.end());
   std::vector<bool> is_on_path(fabric.links().size());
   for (const LinkId link : path) is_on_path[link] = true;

@@ -13,10 +13,11 @@ namespace stepcast {
 struct PhysicalLevel {
   std::string name;  ///< "leaf", "spine", "core", "router", "level 4"
   std::int64_t switches = 0;
-  /// The bandwidths are the graph's where it has these links, and else those of the listed cables.
-  /// `graph.switches` is 0 for a level that is inside a non-blocking switch of the level below.
+  /// The level's bandwidths, from the simulated graph if it has these links, and otherwise from the
+  /// cables of the parts list. `graph.switches` is 0 if the graph merges this level into a
+  /// non-blocking switch of the level below.
   SwitchLevel graph;
-  int number = 0;  ///< as SwitchTier::level
+  int number = 0;  ///< 1 for the switches that NICs are plugged into
   bool is_dragonfly = false;
 };
 

@@ -12,7 +12,7 @@ namespace stepcast {
 struct PartsList;
 
 struct Switchgear {
-  std::int64_t switches = 0;      ///< physical ones
+  std::int64_t switches = 0;      ///< the number of physical switches
   std::int64_t ports = 0;         ///< switch ports in use
   std::int64_t cables = 0;        ///< between switches, and from them to NICs
   std::int64_t transceivers = 0;  ///< modules; a twin-port one serves two cables
@@ -20,7 +20,8 @@ struct Switchgear {
   /// states. Both are 0 unless NetworkHardware::has_costs().
   DollarsPerHour price{};
   Watts power{};
-  Watts parts_power{};  ///< of all parts, stated or from the catalog, without facility overhead
+  /// The power of all parts, stated or from the catalog, without facility overhead.
+  Watts parts_power{};
   /// The purchase price, for comparing fabrics. No rent includes it.
   Dollars purchase{};
   bool is_purchase_assumed = true;  ///< whether a part has a price that is not the user's quote

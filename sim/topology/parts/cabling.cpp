@@ -18,8 +18,8 @@ struct LinkNeed {
   std::int64_t links = 1;
 };
 
-/// Returns the part that is nearest to a need: it reaches if any does, then it has the bandwidth,
-/// then the ports. Of equal ones, the first in the catalog is taken.
+/// Returns the catalog's best match for `need`: first by reach, then by the closest bandwidth, then
+/// by ports. Ties go to the first part in the catalog.
 const NetworkPart& nearest_link_part(const NetworkHardware& hardware, const LinkNeed& need) {
   std::vector<const NetworkPart*> parts = parts_of_type(
       hardware, need.medium == Medium::kCopper ? PartType::kCable : PartType::kTransceiver);
@@ -32,7 +32,8 @@ const NetworkPart& nearest_link_part(const NetworkHardware& hardware, const Link
     const double distance = std::max(part->bandwidth / need.bandwidth,  //
                                      need.bandwidth / part->bandwidth);
     const double shortfall = std::max(0.0, need.length_m - part->reach_m);
-    // A slower copper cable reaches farther, but says nothing about this speed.
+    // For copper, match the bandwidth first: the longer reach of a slower cable does not hold at
+    // this speed.
     return std::tuple(need.medium == Medium::kCopper ? distance : 0, shortfall, distance,
                       part->ports < need.links, part->ports);
   });
@@ -68,8 +69,9 @@ NetworkPart cable_of(const NetworkHardware& hardware, const LinkNeed& need) {
                                      " cable of the catalog; give your parts other names");
 }
 
-/// Returns the first medium from `first` on that reaches, and preferably has a part for `link`, or
-/// for a cage of `links_per_cage` such links.
+/// Returns the first medium, starting at `first`, that covers the link's length. It prefers a
+/// medium for which the catalog has a part for `link`, or for a cage of `links_per_cage` such
+/// links.
 Medium medium_that_reaches(const NetworkHardware& hardware, const LinkNeed& link,
                            std::int64_t links_per_cage, Medium first) {
   for (const bool needs_part : {true, false})

@@ -9,7 +9,8 @@ namespace stepcast {
 
 struct Cabling {
   NetworkPart cable;
-  /// Why the stated medium or length cannot be had, and what `cable` is instead; usually empty.
+  /// Explains why the stated medium or length is unavailable, and names the substitute; usually
+  /// empty.
   std::string warning;
 };
 

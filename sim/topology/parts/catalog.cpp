@@ -236,7 +236,8 @@ std::vector<const NetworkPart*> parts_of_type(const NetworkHardware& hardware, P
   for (const NetworkPart& part : shipped_parts())
     if (const NetworkPart* const used = find_part(hardware, part.name); used->type == type)
       shipped.push_back(used);
-  // A quote keeps its part's place in the order, so that a price does not select another part.
+  // Append only the user's new parts. A shipped part with a quoted price keeps its position, so
+  // that a quote does not change which part is chosen.
   for (const NetworkPart& part : hardware.parts)
     if (part.type == type && std::ranges::count(shipped, &part) == 0) parts.push_back(&part);
   parts.insert(parts.end(), shipped.begin(), shipped.end());

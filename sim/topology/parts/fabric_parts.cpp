@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// Counts one fabric. Everything is counted for one plane, and added in as many copies.
+/// Counts the parts of one fabric. They are counted for one plane, and multiplied by the number of
+/// planes.
 class FabricParts {
  public:
   FabricParts(const FabricSite& site, PartsCounter& counter)
@@ -59,7 +60,7 @@ class FabricParts {
     }
   }
 
-  /// Returns the cables to NICs of each of `leaves` leaves.
+  /// Returns for each leaf the number of its cables to NICs.
   std::vector<std::int64_t> nic_links_by_leaf(std::int64_t leaves) const {
     std::vector<std::int64_t> links(static_cast<std::size_t>(leaves));
     for_each_nic([&](NicPort port, std::int64_t of_nic) {
@@ -78,14 +79,15 @@ class FabricParts {
     }
   }
 
-  /// Each rail is a non-blocking switch. Small rails share a physical one.
+  /// Adds one non-blocking switch for each rail. Small rails share a physical switch.
   void add_separate_rails() {
     std::vector<std::int64_t> links(static_cast<std::size_t>(leaf_map_.rails()));
     for_each_nic([&](NicPort port, std::int64_t of_nic) {
       links[static_cast<std::size_t>(port.nic % leaf_map_.rails())] += of_nic;
     });
     const std::int64_t radix = ports_at(switches_.leaf, switches_.port);
-    std::map<std::int64_t, std::int64_t> switches_with;  // by their links
+    // The number of switches, by their number of links.
+    std::map<std::int64_t, std::int64_t> switches_with;
     for (std::size_t rail = 0; rail < links.size();) {
       std::int64_t sum = links[rail++];
       while (rail < links.size() && sum + links[rail] <= radix) sum += links[rail++];
@@ -97,7 +99,8 @@ class FabricParts {
 
   /// Adds `leaves` leaves that each have `uplinks`, of which there may be none.
   void add_leaves(std::int64_t leaves, CableBundle uplinks, std::size_t up_tier) {
-    std::map<std::int64_t, std::int64_t, std::greater<>> leaves_with;  // by their links to NICs
+    // The number of leaves, by their number of links to NICs.
+    std::map<std::int64_t, std::int64_t, std::greater<>> leaves_with;
     for (const std::int64_t links : nic_links_by_leaf(leaves)) ++leaves_with[links];
     bool is_fullest = true;
     for (const auto& [links, copies] : leaves_with) {
@@ -162,7 +165,7 @@ class FabricParts {
                                 .are_leaves = false});
   }
 
-  /// Adds the spines of `networks` networks whose leaves need nothing above them.
+  /// Adds the spines of `networks` separate networks in which the spines are the top level.
   void add_top_spines(std::int64_t leaves, std::int64_t networks, CableBundle uplinks,
                       std::size_t tier) {
     const TierEnds ends{tier, leaves * uplinks.count};
@@ -188,7 +191,7 @@ class FabricParts {
     std::int64_t leaves = 0;
     CableBundle leaf_uplinks;
     std::size_t leaf_tier = 0;
-    CableBundle uplinks;  ///< of all its spines
+    CableBundle uplinks;  ///< the uplinks of all the pod's spines together
     std::size_t up_tier = 0;
 
     std::vector<TierEnds> ends() const {
@@ -196,7 +199,8 @@ class FabricParts {
     }
   };
 
-  /// `size_key` is the field that sets the pod's leaves; it is empty for a pod that is not full.
+  /// Adds the spines of `pods` identical pods. `size_key` is the field that sets the pod's leaves;
+  /// it is empty for a pod that is not full.
   void add_pod_spines(const Pod& pod, std::int64_t pods, const std::string& size_key) {
     const std::int64_t most = pod.leaf_uplinks.count;
     if (fabric_.spines > 0) {
@@ -319,7 +323,7 @@ class FabricParts {
     return "";
   }
 
-  /// A pod's switch is non-blocking, whatever its size.
+  /// Adds a full mesh of pods, each with one logical switch that is non-blocking at any size.
   void add_full_mesh() {
     const std::int64_t pods = leaf_map_.count_leaves(site_.num_nodes());
     const TierEnds far{global_tier(), (pods - 1) * global_bundle().count};
@@ -333,8 +337,9 @@ class FabricParts {
   /// A switch of an explicit graph.
   struct GraphSwitch {
     std::int64_t nic_links = 0, other_links = 0;
-    std::int64_t least_links = std::numeric_limits<std::int64_t>::max();  ///< to one neighbor
-    int level = 0;                                                        ///< 0 if not reached
+    /// The fewest links to any one neighbor.
+    std::int64_t least_links = std::numeric_limits<std::int64_t>::max();
+    int level = 0;  ///< 0 if not reached
     std::vector<std::size_t> neighbors;
   };
 
@@ -383,7 +388,8 @@ class FabricParts {
       if (one.nic_links + one.other_links == 0) continue;
       const SwitchPlace at = place(std::max(one.level, 1));
       const std::vector<TierEnds> ends = {{nic_tier_, one.nic_links}, {tier, one.other_links}};
-      // If every neighbor has enough cables, the switch stands for several in parallel.
+      // If every neighbor has a cable for each, build the logical switch from several parallel
+      // ones.
       if (const std::int64_t count = counter_.spines_for(*at.part, ends, 1);
           count <= one.least_links) {
         counter_.add_switches(at, count, ends);

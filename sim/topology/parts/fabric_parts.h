@@ -11,7 +11,7 @@ struct FabricSite {
   const Topology& topology;
   const FabricSpec& fabric;
   std::vector<NodeGroup> groups;
-  NodeNics nics;  ///< what the fabric is sized for
+  NodeNics nics;  ///< the number and speed of NICs per node that the fabric is sized for
   FabricSwitches switches;
   bool has_gateway = false;  ///< whether it leads on to other data centers
 

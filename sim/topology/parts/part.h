@@ -33,8 +33,8 @@ struct NetworkPart {
   PartType type = PartType::kSwitch;
   std::string description{};
 
-  std::string network{};                 ///< a switch's NetworkKind::switches
-  std::vector<PortMode> modes{};         ///< a switch's, the slowest first
+  std::string network{};  ///< a switch's technology, such as "infiniband" (NetworkKind::switches)
+  std::vector<PortMode> modes{};         ///< a switch's port modes, the slowest first
   std::int64_t cages = 0;                ///< a switch's connectors, each for one transceiver
   std::vector<BytesPerSec> usual_for{};  ///< the NIC speeds for which a switch is the default
 
@@ -42,9 +42,9 @@ struct NetworkPart {
   BytesPerSec bandwidth{};
   std::int64_t ports = 1;  ///< the most links that end at one transceiver
   Medium medium = Medium::kMultimode;
-  double reach_m = 0;  ///< of a transceiver or a copper cable
+  double reach_m = 0;  ///< the maximum link length of a transceiver or a copper cable, in meters
 
-  Watts power{};  ///< typical; a switch's excludes its transceivers
+  Watts power{};  ///< the typical power draw; for a switch, without its transceivers
   Dollars price{};
   PriceOrigin origin = PriceOrigin::kAssumed;
   std::string price_valid_on{}, price_source{};
@@ -73,13 +73,15 @@ struct NetworkHardware {
   std::string spine_switch{};  ///< for the levels above the leaves; empty for the leaves' part
   /// The radix of a switch that is not in the catalog; 0 if it is not stated.
   std::int64_t switch_ports = 0;
-  BytesPerSec port_bandwidth{};  ///< of the links to NICs; 0 for that of the fastest NIC's port
-  bool copper_to_nics = false;   ///< makes copper the default for NICs and inside dragonfly groups
-  bool twin_port_nics = false;   ///< two NICs of a server share one transceiver, as in a DGX H100
+  /// The speed of the links to NICs; 0 means the port speed of the fastest NIC.
+  BytesPerSec port_bandwidth{};
+  bool copper_to_nics = false;  ///< makes copper the default for NICs and inside dragonfly groups
+  bool twin_port_nics = false;  ///< two NICs of a server share one transceiver, as in a DGX H100
   std::array<CableChoice, kCableRuns> cables{};  ///< by CableRun
   /// The user's own parts, and shipped parts with the user's prices. They hide shipped ones.
   std::vector<NetworkPart> parts{};
-  std::vector<std::string> switches_on_offer{};  ///< for designing a network; empty for all
+  /// The switches that the network designer may choose; empty for all.
+  std::vector<std::string> switches_on_offer{};
 
   // These figures hold for every switch, every cable and each end of every optical cable.
   DollarsPerHour price_per_switch_hour{}, price_per_cable_hour{}, price_per_transceiver_hour{};
@@ -98,7 +100,8 @@ struct NetworkHardware {
     return leaf_switch.empty() && (switch_ports > 0 || switch_price || switch_power > Watts{} ||
                                    price_per_switch_hour > DollarsPerHour{});
   }
-  /// Returns whether a figure is stated for one end of a cable, which rules out twin-port modules.
+  /// Returns whether the user states a price or power per cable end, which rules out twin-port
+  /// transceivers.
   bool counts_cable_ends() const {
     return transceiver_price || transceiver_power > Watts{} ||
            price_per_transceiver_hour > DollarsPerHour{};

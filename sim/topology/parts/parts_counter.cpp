@@ -15,14 +15,14 @@ namespace {
 
 constexpr double kFullSwitch = 1 + 1e-9;
 
-/// The switches of a set that have the same ends.
+/// A number of switches that have the same cable ends.
 struct EqualSwitches {
   std::int64_t count = 0;
   std::vector<TierEnds> ends;
 };
 
-/// Divides `ends` among `count` switches. The remainders of the tiers are dealt in one round, so
-/// that two switches differ by at most one link.
+/// Divides the cable ends among `count` switches. The remainders of all tiers are assigned in one
+/// round-robin pass, so that any two switches differ by at most one link.
 std::vector<EqualSwitches> divide_ends(std::int64_t count, const std::vector<TierEnds>& ends) {
   std::vector<std::int64_t> starts = {0};
   for (const TierEnds& of_tier : ends) starts.push_back((starts.back() + of_tier.links) % count);
@@ -193,7 +193,7 @@ void PartsCounter::add_top(SwitchPlace place, Children children, bool is_inner) 
                  : cable_tier(CableRun::kSpine, place.name + " to " + above, speed, false);
     std::int64_t rails = children.rails;
     if (rails * divided_up(children.count / rails, per_pod) > radix) rails = 1;
-    const std::int64_t pods = divided_up(children.count / rails, per_pod);  // of one rail
+    const std::int64_t pods = divided_up(children.count / rails, per_pod);  // per rail
     const std::int64_t of_pod = per_pod * children.uplinks;
     const std::int64_t of_last = children.ends.links / rails - (pods - 1) * of_pod;
     for (const auto& [copies, links] :
@@ -264,7 +264,7 @@ void PartsCounter::add_lines() {
       }
     list_.lines.push_back({level, part, count});
   };
-  // Each tier of switches follows the first cables that lead to it.
+  // In the list, each tier of switches comes after the first tier of cables that leads to it.
   std::vector<bool> is_listed(list_.switches.size());
   for (const CableTier& tier : list_.cables) {
     add(tier.name, tier.cable, tier.count);

@@ -9,13 +9,13 @@
 
 namespace stepcast {
 
-/// Ends of the cables of one tier.
+/// A number of cable ends that belong to one CableTier.
 struct TierEnds {
   std::size_t tier = 0;  ///< an index into PartsList::cables
   std::int64_t links = 0;
 };
 
-/// Where switches are added.
+/// The level, name and part of the switches that are to be added.
 struct SwitchPlace {
   int level = 1;
   std::string name;
@@ -39,31 +39,32 @@ class PartsCounter {
   std::size_t cable_tier(CableRun run, const std::string& name, BytesPerSec speed,
                          bool is_simulated, bool is_near = false);
 
-  /// Adds the NICs of `nodes` nodes, each of which has `ends`.
+  /// Adds the NICs of `nodes` nodes. `ends` are the cable ends at one node.
   void add_nodes(std::int64_t nodes, TierEnds ends);
 
-  /// Returns the used fraction of the most loaded of `count` switches that divide `ends` evenly.
+  /// Returns the port utilization of the most loaded switch if `count` switches share the cable
+  /// ends `ends` evenly.
   double load(const NetworkPart& part, std::int64_t count, const std::vector<TierEnds>& ends) const;
   bool fits(const NetworkPart& part, std::int64_t count, const std::vector<TierEnds>& ends) const;
 
-  /// Adds `count` switches that divide `ends` evenly, and must have the ports for that.
+  /// Adds `count` switches that share the cable ends `ends` evenly. They must have enough ports.
   void add_switches(const SwitchPlace& place, std::int64_t count,
                     const std::vector<TierEnds>& ends);
 
-  /// Returns the fewest switches with the ports for `ends`, to each of which every switch below
-  /// has one or more of its `uplinks` cables. The number is rounded up to a divisor of `uplinks`,
-  /// so that all carry the same traffic, unless that would double it. Returns more than `uplinks`
-  /// if there is no such number.
+  /// Returns the fewest spines that have enough ports for `ends`, if every switch below connects to
+  /// each spine with at least one of its `uplinks` cables. The number is rounded up to a divisor of
+  /// `uplinks`, so that all spines carry the same traffic, unless that would double it. Returns
+  /// more than `uplinks` if there is no such number.
   std::int64_t spines_for(const NetworkPart& part, const std::vector<TierEnds>& ends,
                           std::int64_t uplinks) const;
 
-  /// The switches of one level, or its pods, that are yet to be joined.
+  /// The switches or pods that the next level of switches has to connect.
   struct Children {
     std::int64_t count = 0;
-    std::int64_t uplinks = 0;  ///< of each; the last pod may have fewer
+    std::int64_t uplinks = 0;  ///< the uplinks of each child; the last pod may have fewer
     TierEnds ends;             ///< all of their uplinks
     bool are_leaves = true;
-    std::int64_t rails = 1;  ///< each of which has as many of the leaves
+    std::int64_t rails = 1;  ///< the number of rails, among which the leaves are divided equally
   };
   /// Joins the children without blocking, by one level of switches if each has a port for every
   /// child, and else by several. Each rail then has separate pods, so that its traffic stays
@@ -84,7 +85,8 @@ class PartsCounter {
 
  private:
   std::size_t switch_tier(const SwitchPlace& place);
-  /// The transceivers are those that fit the switch `cages`, or single-port ones if it is null.
+  /// Adds cable ends with their transceivers. These fit the cages of the switch `cages`, or have a
+  /// single port if it is null.
   void add_ends(TierEnds added, std::optional<std::size_t> switches, const NetworkPart* cages,
                 std::int64_t transceivers);
   void add_one_switch(std::size_t switches, std::int64_t copies, const std::vector<TierEnds>& ends);

@@ -18,7 +18,7 @@ struct SwitchTier {
   NetworkPart part;
   std::int64_t count = 0;
   std::int64_t links = 0;     ///< the cables that end at these switches
-  double fullest = 0;         ///< the used fraction of the most loaded switch, which is at most 1
+  double fullest = 0;         ///< the port utilization of the most loaded switch, at most 1
   bool is_dragonfly = false;  ///< The switches on level 1 are then called routers.
 };
 
@@ -57,7 +57,8 @@ struct PartsLine {
 struct PartsList {
   std::vector<SwitchTier> switches;
   std::vector<CableTier> cables;
-  std::vector<PartsLine> lines;  ///< all of the above, from the NICs upwards
+  /// The switches, cables and optics as lines of a quote, from the NICs upwards.
+  std::vector<PartsLine> lines;
   /// The servers, if their price is known, and their NICs, which that price includes. They are no
   /// part of the network's price and power.
   std::vector<PartsLine> node_lines;
@@ -68,9 +69,9 @@ struct PartsList {
   std::vector<std::string>
       notes;  ///< about a list that can be built, but may not be what was meant
 
-  std::int64_t count(PartType type) const;  ///< in `lines`
+  std::int64_t count(PartType type) const;  ///< Returns the number of such parts in `lines`.
   Dollars price() const;
-  Watts power() const;  ///< at the parts, without facility overhead
+  Watts power() const;  ///< Returns the power that the parts draw, without facility overhead.
   /// Returns the number of switches on each level, from level 1 on.
   std::vector<std::int64_t> switches_by_level() const;
 };

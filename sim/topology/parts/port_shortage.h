@@ -10,13 +10,13 @@
 namespace stepcast {
 
 struct PortShortage {
-  std::string what;  ///< "a leaf"
+  std::string what;  ///< the switch that lacks ports, as the message names it: "a leaf"
   const NetworkPart* part = nullptr;
   bool is_spine = false;
   /// The cables that end at the switch, each with the words that follow its count: "to NICs".
   std::vector<std::pair<CableBundle, std::string>> cables;
-  std::int64_t switches = 0;  ///< that the list builds it from
-  std::string smaller;        ///< a setting of the fabric with which it fits; may be empty
+  std::int64_t switches = 0;  ///< the number of physical switches that replace it in the parts list
+  std::string smaller;  ///< a setting of the fabric with which one switch suffices; may be empty
 };
 
 std::string shortage_text(const PortShortage& shortage, const NetworkHardware& hardware);

@@ -30,7 +30,7 @@ BytesPerSec capacity_of(const NetworkPart& part) {
   return capacity;
 }
 
-/// Returns the switch of `network` that is usual for the speed nearest to `speed`.
+/// Returns the catalog's default switch of `network` for the NIC speed that is nearest to `speed`.
 const NetworkPart& nearest_usual_switch(const NetworkHardware& hardware, std::string_view network,
                                         BytesPerSec speed) {
   const NetworkPart* nearest = nullptr;
@@ -42,7 +42,8 @@ const NetworkPart& nearest_usual_switch(const NetworkHardware& hardware, std::st
         nearest = part, least = distance;
     }
   if (nearest != nullptr) return *nearest;
-  // The topology's own parts hide all usual switches of this network.
+  // The topology's own parts replace all default switches of this network, so search the shipped
+  // ones.
   static const NetworkHardware kShippedOnly;
   STEPCAST_CHECK(&hardware != &kShippedOnly, "the catalog has no usual switch for a network");
   return nearest_usual_switch(kShippedOnly, network, speed);
@@ -71,7 +72,7 @@ NetworkPart with_stated_figures(NetworkPart part, const NetworkHardware& hardwar
   return part;
 }
 
-/// Returns whether a leaf that is as full as the fabric says has the ports for all its cables.
+/// Returns whether a leaf with all the NICs that the fabric assigns to it has enough ports.
 bool leaf_has_ports(const FabricSpec& fabric, NodeNics nics, const FabricSwitches& switches) {
   const CableBundle up = leaf_uplinks(fabric, nics, switches);
   const std::int64_t down = LeafMap(fabric, nics.count).nics_per_leaf() *
@@ -124,7 +125,8 @@ FabricSwitches switches_of(const Topology& topology, const FabricSpec& fabric) {
   const NetworkHardware& hardware = topology.hardware;
   const bool states_port = hardware.port_bandwidth > BytesPerSec{};
   const NodeNics nics = nics_of(topology);
-  // Planes split the ports of the switch that the whole NIC would be plugged into.
+  // The switch is chosen for the NIC's full speed. With several planes, its ports are split into
+  // slower ones.
   const BytesPerSec native = states_port ? hardware.port_bandwidth : nics.bandwidth;
   const BytesPerSec port = states_port ? native : native / static_cast<double>(fabric.planes);
   const auto with_leaf = [&](const NetworkPart& leaf) {

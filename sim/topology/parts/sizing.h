@@ -22,7 +22,7 @@ CableBundle bundle_for(BytesPerSec bandwidth, BytesPerSec speed);
 /// mode that carries it. Returns 0 if the link is faster than all modes.
 std::int64_t ports_at(const NetworkPart& part, BytesPerSec speed);
 
-/// The NICs that a fabric is sized for: the most of any node, and the fastest.
+/// The NICs that a fabric is sized for: the largest count in any node, and the highest bandwidth.
 struct NodeNics {
   std::int64_t count = 0;
   BytesPerSec bandwidth{};
@@ -35,10 +35,11 @@ struct FabricSwitches {
   bool is_usual = false;    ///< whether `leaf` is the catalog's default for the NICs
 };
 
-/// Returns the switches of one of the topology's fabrics: the named ones, the described one, or the
-/// catalog's usual one for the network and the NICs' speed. A usual switch with fewer than
-/// kDefaultRadix ports is taken only if the fabric fits it at any size. A switch that is not in the
-/// catalog has one port in each cage, and the price per capacity of the nearest one that is.
+/// Returns the switches of one of the topology's fabrics: the parts that the topology names, the
+/// switch that it describes by figures, or the catalog's default for the network and the NIC speed.
+/// A default with fewer than kDefaultRadix ports is used only if it suits the fabric at any cluster
+/// size. A switch that is not in the catalog has one port per cage, and the price per capacity of
+/// the nearest catalog switch.
 FabricSwitches switches_of(const Topology& topology, const FabricSpec& fabric);
 
 /// Returns the cables from one NIC to its leaf, in one plane.

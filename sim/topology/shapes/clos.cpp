@@ -1,16 +1,17 @@
 // A folded Clos network of two or three levels: NICs on leaves (LeafMap), leaves on spines, and
 // with three levels pods of leaves, each with its spines, under core switches. A fat tree has one
 // rail [Al-Fares, Loukissas and Vahdat 2008]. In a rail-only fabric, each rail has separate spines.
-// A leaf has `uplinks` uplinks to as many switches. They are one link to one switch above
-// (leaf_spine.h). With seeded hashing each is a separate link, a spine has as many, and a pair of
-// NICs hashes to one of them at each level (ecmp.h).
+// A leaf has `uplinks` uplinks, each to another spine. They are simulated as one link to one switch
+// (leaf_spine.h). With seeded ECMP hashing, each uplink is a separate link, each spine has
+// `uplinks` uplinks too, and a pair of NICs hashes to one of them at each level (ecmp.h).
 #include "sim/topology/shapes/ecmp.h"
 #include "sim/topology/shapes/leaf_spine.h"
 
 namespace stepcast {
 namespace {
 
-/// Seeded hashing knows one flow for each pair of NICs, on healthy cables in one plane.
+/// Returns whether ECMP can be simulated with explicit hash seeds. That model supports only one
+/// flow for each pair of NICs, in one plane without faults.
 bool supports_seeds(const FabricSpec& fabric) {
   constexpr std::int64_t kMaxSeededUplinks = 256;
   return fabric.kind == FabricKind::kFatTree && fabric.hashed && fabric.uplinks > 1 &&
@@ -144,7 +145,7 @@ class ClosWiring final : public SwitchWiring {
   std::int64_t leaves_;
   std::uint64_t draw_;
   std::int64_t pods_ = 0;
-  BytesPerSec leaf_uplink_, spine_uplink_;  ///< of one uplink
+  BytesPerSec leaf_uplink_, spine_uplink_;  ///< the bandwidth of a single uplink
 };
 
 }  // namespace

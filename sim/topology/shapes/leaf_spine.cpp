@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns the speed of each spine of a pod. Two levels are one pod.
+/// Returns the relative speed of each spine of a pod. A two-level fabric is a single pod.
 std::vector<double> spine_speeds(const FabricSpec& fabric, std::int64_t spines, std::int64_t pod,
                                  std::int64_t plane) {
   std::vector<double> speeds(static_cast<std::size_t>(spines), 1.0);
@@ -19,21 +19,23 @@ std::vector<double> spine_speeds(const FabricSpec& fabric, std::int64_t spines, 
   return speeds;
 }
 
-/// Returns a leaf's uplinks if they could be a fraction.
+/// Returns the number of a leaf's uplinks before it is rounded to an integer.
 double exact_uplinks(const FabricSpec& fabric, std::int64_t nics) {
   return fabric.uplinks > 0
              ? static_cast<double>(fabric.uplinks)
              : static_cast<double>(LeafMap(fabric, nics).nics_per_leaf()) / fabric.oversubscription;
 }
 
-/// Returns what the rounding of `exact` cables to `count` multiplies their total capacity by, if
-/// each keeps its speed. Fewer cables would otherwise be faster ones, with fewer collisions. A
-/// single cable is as slow as it must be, and the sum of too many as fast.
+/// Returns the factor by which the total capacity changes if `exact` cables are rounded to `count`
+/// cables of the same speed. Without it, fewer cables would be faster ones, with fewer ECMP
+/// collisions. Below one cable and above kMaxUplinks, the total capacity is kept instead.
 double rounding_of(double exact, std::int64_t count) {
   return exact < 1 || exact > kMaxUplinks ? 1 : static_cast<double>(count) / exact;
 }
 
-/// `speeds_of(plane)` returns the speeds of a plane's cables, each of which stands for `times`.
+/// Appends the link `up` and its reverse, with the capacity of the working cables.
+/// `speeds_of(plane)` returns the relative speeds of a plane's cables; each entry represents
+/// `times` cables.
 template <typename SpeedsOf>
 void add_uplinks(const FabricSpec& fabric, Cable up, LinkKind down_kind, std::int64_t times,
                  double rounding, SpeedsOf speeds_of, std::vector<Cable>& cables) {
@@ -149,7 +151,7 @@ std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, s
                                   std::int64_t plane) {
   const std::int64_t pod = pod_of_leaf(fabric, nics, leaf);
   std::vector<double> speeds = spine_speeds(fabric, uplinks_per_leaf(fabric, nics), pod, plane);
-  // Each fault of uplinks affects other cables, from the last one on.
+  // Faults are assigned to distinct uplinks, from the last uplink backwards.
   auto next = speeds.rbegin();
   for (const Fault& fault : fabric.faults) {
     if (fault.index != leaf || fault.plane.value_or(0) != plane) continue;

@@ -15,13 +15,13 @@ class LeafMap {
   LeafMap(const FabricSpec& fabric, std::int64_t nics);
 
   std::int64_t rails() const { return rails_; }
-  std::int64_t nics_per_rail() const { return per_rail_; }  ///< of one node
+  std::int64_t nics_per_rail() const { return per_rail_; }  ///< within one node
   std::int64_t nics_per_leaf() const { return per_leaf_; }
   std::int64_t count_leaves(std::int64_t nodes) const {
     return ((nodes * per_rail_ - 1) / per_leaf_ + 1) * rails_;
   }
   std::int64_t leaf_of(NicPort port) const {
-    // Every route divides, which is several times as fast with 32 bits.
+    // Every route lookup runs these divisions, which are several times as fast with 32 bits.
     const auto node = static_cast<std::uint32_t>(port.node);
     const auto nic = static_cast<std::uint32_t>(port.nic);
     if (per_rail_ == 1) return std::int64_t{node / per_leaf_} * rails_ + nic;
@@ -39,13 +39,13 @@ bool has_leaves_and_spines(const FabricSpec& fabric);
 /// Returns whether its leaves or routers have uplinks that can fail one by one.
 bool has_uplinks(const FabricSpec& fabric);
 
-/// Reads the size of a leaf from `nodes_key` or `nics_key`. Without either, both of its members are
-/// 0, and read_fabric() fills the leaves.
+/// Reads the size of a leaf from `nodes_key` or `nics_key`. If neither is given, the size stays 0,
+/// and read_fabric() chooses the largest that fits the switch.
 void read_leaf_size(Fields& fields, std::string_view nodes_key, std::string_view nics_key,
                     std::int64_t& nodes, std::int64_t& nics);
 /// Reads the fields of leaves and their uplinks, without those of routing.
 void read_leaves(Fields& fields, FabricSpec& fabric);
-/// Reads those and the other fields that all Clos fabrics share.
+/// Reads the fields of read_leaves(), and the others that all Clos fabrics share.
 void read_leaf_spine(Fields& fields, FabricSpec& fabric);
 void read_rails(Fields& fields, FabricSpec& fabric);
 inline constexpr NumberRange kOversubscription{.min = 0.01, .max = 1000};
@@ -65,8 +65,9 @@ std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, s
 /// its uplinks without faults.
 void add_leaf_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf, Vertex low,
                       Vertex high, BytesPerSec nominal, std::vector<Cable>& cables);
-/// Appends the link from the spines of a pod to the core, and the link back. A spine's uplinks are
-/// cables like a leaf's, as many as carry its share of `nominal`.
+/// Appends the link from the spines of a pod to the core, and the link back. Each spine has cables
+/// of the same speed as a leaf's uplinks, and enough of them for its share of the capacity
+/// `nominal`.
 void add_pod_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t pod, Vertex low,
                      Vertex high, BytesPerSec nominal, std::vector<Cable>& cables);
 

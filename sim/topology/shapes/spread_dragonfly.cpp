@@ -1,10 +1,10 @@
-// A dragonfly whose switches route around busy links, packet by packet, as Slingshot's and Aries'
-// do. Every group is a hub that joins its routers by all of their local links together, and every
-// two groups are joined by one bundle. What goes to another group takes the direct bundle; or
-// spreads over it and the ways over groups where no node of the job stands; or over those of all
-// groups: whichever gets most through (UGAL; Kim, Dally, Scott and Abts 2008, section 4). Valiant's
-// routing always spreads, over third groups alone. Of very many groups a flow takes kMaxWays.
-// In a dragonfly+ [Shpiner et al. 2017] the routers are leaves, and the hub is the group's spines.
+// A dragonfly with per-packet adaptive routing, as in Slingshot and Aries. Each group is modeled as
+// a hub that connects its routers with the sum of their local links, and each pair of groups is
+// joined by one bundle of cables. Traffic to another group takes whichever gives the most
+// throughput: the direct bundle alone, also detours through groups without nodes of the job, or
+// detours through all groups (UGAL; Kim, Dally, Scott and Abts 2008, section 4). Valiant routing
+// uses only detours. A flow spreads over at most kMaxWays routes. In a dragonfly+ [Shpiner et al.
+// 2017] the routers are leaves, and the hub is the group's spines.
 #include <algorithm>
 
 #include "sim/topology/shapes/leaf_spine.h"
@@ -14,9 +14,9 @@ namespace {
 
 constexpr std::int64_t kMaxWays = 32;
 
-// Router r of group g has link 2 (g routers + r) to its hub, the next one back. Then the bundles,
-// from every group to every other. A bundle counts in parts, of which a flow that spreads loads
-// one.
+// Link 2 (g * routers + r) leads from router r of group g to its hub, and the next link leads back.
+// The bundles from every group to every other follow. A flow is split into `parts_` equal parts,
+// and its path lists a bundle once for each part that crosses it.
 class SpreadDragonflyWiring final : public SwitchWiring {
  public:
   SpreadDragonflyWiring(const FabricSpec& fabric, const Ports& ports)
@@ -116,9 +116,9 @@ class SpreadDragonflyWiring final : public SwitchWiring {
     return static_cast<LinkId>(first + (to > from ? to - 1 : to));
   }
 
-  /// From group to group: a part of the flow each way, and all that are left over the direct
-  /// bundle. `turn` is where the third groups begin, so that flows which can't take all take
-  /// different ones.
+  /// Appends the links between two groups: one part of the flow takes each detour, and the
+  /// remaining parts take the direct bundle. `turn` rotates the order of the intermediate groups,
+  /// so that flows which cannot use all of them use different ones.
   void cross(std::int64_t from, std::int64_t to, std::int64_t turn, LinkId base,
              std::vector<LinkId>& path) const {
     if (from == to) return;
@@ -140,11 +140,11 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   std::int64_t nics_;
   LeafMap router_map_;
   std::int64_t routers_;
-  BytesPerSec to_hub_;           ///< all local links or uplinks of a router
-  std::int64_t with_nodes_ = 0;  ///< groups where nodes in use stand
+  BytesPerSec to_hub_;           ///< the total bandwidth of a router's local links or uplinks
+  std::int64_t with_nodes_ = 0;  ///< the number of groups that have nodes of the job
   std::int64_t groups_ = 0;
   Detours detours_ = Detours::kNone;
-  bool straight_on_ = false;  ///< flows that spread load the direct bundle, too
+  bool straight_on_ = false;  ///< whether flows use the direct bundle besides their detours
   std::int64_t parts_ = 1;
 };
 
