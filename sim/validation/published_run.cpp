@@ -18,8 +18,9 @@ struct PredictedStep {
   double step_time_s = 0;  ///< 0: not predicted
   double relative_sigma = 0;
   ExpectedTime expected;
-  Bytes peak;                                    ///< allocated, the maximum over the stages
-  Bytes like_peak_memory, like_reserved_memory;  ///< the counterparts of the measured sizes
+  Bytes peak;  ///< allocated, the maximum over the stages
+  /// The predicted values that correspond to the measured peak and reserved memory.
+  Bytes like_peak_memory, like_reserved_memory;
   Grade grade = Grade::kAssumed;
   Fit fit = Fit::kFits;
 };

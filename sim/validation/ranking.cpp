@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// A single choice is no choice.
+/// A group needs at least this many runs to be ranked.
 constexpr std::size_t kLeastToRank = 2;
 
 double least_measured(std::vector<RankedRun>::const_iterator begin,

@@ -18,7 +18,7 @@ namespace {
 /// 4 and 8 samples multiplied its tokens by 1.27, 1.54 and 1.81, as a log-normal distribution with
 /// this spread does.
 constexpr double kAssumedLengthSpread = 0.5;
-/// A limit of this many mean lengths truncates next to no sample.
+/// The default maximum length, in multiples of the mean length. It truncates almost no sample.
 constexpr double kAssumedLimitInMeans = 8;
 
 /// Collects the fields of a row that a table of step times lacks. A value that is not translated
@@ -31,7 +31,7 @@ class FinetuneChanges {
         assumptions_(assumptions),
         is_megatron_(stack.software.framework == Framework::kMegatron) {}
 
-  /// Returns the row as one of a table of step times, with its open cells filled in.
+  /// Returns the row in the form of a table of step times, with defaults in its empty cells.
   StepRow step_row() {
     StepRow step = row_.step;
     step.tp = step.tp.value_or(1);
@@ -82,8 +82,8 @@ class FinetuneChanges {
     switches_.emplace_back(key, value);
   }
 
-  /// A change of a single switch would inline the stack's file, which hides its name and its later
-  /// fits from the scenario.
+  /// Returns the scenario's `stack`: `base` with the changed options. Overriding them one by one
+  /// would inline the stack's file, and the scenario would lose its name and any later refit of it.
   std::string stack_json(const JsonValue& base) const {
     JsonWriter json;
     json.begin_object();
@@ -115,7 +115,7 @@ class FinetuneChanges {
       set_switch("checkpoint_early_stop", assume("checkpoint_early_stop", "false"));
     if (uses_deepspeed()) set_switch("sharding", "deepspeed");
     if (row_.step.sharding == "fsdp" && row_.has_adapters()) set_switch("sharding", "fsdp1");
-    // Only the first FSDP keeps its root unit gathered until the backward pass.
+    // Only FSDP1 keeps its root unit gathered until the backward pass.
     if (row_.step.sharding != "fsdp") set("plan.reshard_root", "null");
     // The Trainer accumulates gradients under no_sync, which keeps them unsharded.
     if (row_.step.sharding.starts_with("fsdp") && row_.accumulation > 1 && row_.offload.empty() &&
@@ -195,7 +195,8 @@ class FinetuneChanges {
       return;
     }
     set("training.lengths.mean", number_text(*row_.length_mean));
-    // A loader that deals samples out by their tokens gives all microbatches about the same size.
+    // A loader that balances samples by their token counts gives all microbatches about the same
+    // size.
     const double spread = batching == "balanced" ? 0 : kAssumedLengthSpread;
     set("training.lengths.sd", row_.length_sd
                                    ? number_text(*row_.length_sd)
@@ -224,7 +225,7 @@ RowOutcome to_scenario(const FinetuneRow& row, const GpuMachines& machines, RowL
                       " is not modeled (full, lora, qlora, dpo and dpo_lora are)"};
   if (row.gpu.empty() && row.step.step_time_s) return SkipReason{"gpu was not published"};
   std::vector<std::string> assumptions;
-  // Memory does not depend on the GPU.
+  // A row without a GPU can still be scored for memory, which does not depend on the GPU.
   const GpuMachines::Choice machine =
       machines.choose(row.gpu.empty() ? "H200" : row.gpu, row.step.num_gpus);
   if (machine.topology.empty())

@@ -1,5 +1,5 @@
-// Converts a row of a table of fine-tuning runs into a scenario: that of a table of step times
-// (step_scenario.h), with the changes that a user would give to `--set`.
+// Converts a row of a table of fine-tuning runs into a scenario. The row is first converted like a
+// row of step times (step_scenario.h), and its other columns are then applied as `--set` overrides.
 #pragma once
 
 #include <string>

@@ -47,7 +47,8 @@ std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
   }
   std::string name = library.stack_name(software);
   const Stack* const own = library.stack(name, "");
-  // "deepspeed" is Megatron-DeepSpeed as a stack, and usually Transformers with ZeRO in a row.
+  // The stack named "deepspeed" is Megatron-DeepSpeed, but in a fine-tuning row that name usually
+  // means Transformers with ZeRO.
   const bool is_megatron = own && own->software.framework == Framework::kMegatron;
   const bool has_other_kernels = own && !row.kernels.empty() &&
                                  (is_megatron != (row.kernels == "megatron") ||

@@ -60,7 +60,8 @@ std::string argument_words(const std::string& text) {
   return words;
 }
 
-/// Returns a record whose step is the row's operator, so that it takes the path of any capture.
+/// Returns a capture record whose step is the row's single operator, so that it is predicted by the
+/// same code as any capture.
 std::string record_of_row(const CsvCells& cells, const Device& device) {
   const auto shapes = list_in(cells, "input_shapes"), dtypes = list_in(cells, "input_dtypes");
   const auto layouts = list_in(cells, "input_layouts"), strides = list_in(cells, "input_strides");

@@ -13,11 +13,13 @@ namespace stepcast {
 struct OperatorRow {
   std::string source, run, family;
   Device device;
-  bool is_traced = false;            ///< It is a call in a traced step, and no benchmark.
-  bool is_disturbed = false;         ///< Most of its calls ran during a collective.
-  double count = 1;                  ///< calls per step
-  Seconds time;                      ///< of one call
-  std::vector<Kernel> kernels = {};  ///< what a capture of it launches
+  /// The time comes from a traced training step, not from a microbenchmark.
+  bool is_traced = false;
+  bool is_disturbed = false;  ///< Most of its calls ran during a collective.
+  double count = 1;           ///< calls per step
+  Seconds time;               ///< the time of one call
+  /// The kernels that a captured step would launch for this operator.
+  std::vector<Kernel> kernels = {};
 };
 
 /// Returns the rows that state their results and ran on an NVIDIA GPU, without copies to and from

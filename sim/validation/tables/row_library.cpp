@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-/// "megatron-core" and 2025 of "megatron-core-2025"; 0 where the name has no year.
+/// Splits "megatron-core-2025" into "megatron-core" and 2025. The year is 0 if the name has none.
 std::pair<std::string, std::int64_t> name_and_year(const std::string& framework) {
   const std::size_t dash = framework.rfind('-');
   if (dash == std::string::npos || framework.size() - dash != 5) return {framework, 0};
@@ -43,7 +43,7 @@ std::string without_sizes(std::string name) {
   return name;
 }
 
-/// What `load` makes of the file, once.
+/// Returns the cached result of `load` for `name`, and loads the file on the first call.
 template <typename Part, typename Load>
 const Part* found(std::map<std::string, std::optional<Part>>& parts, const std::string& name,
                   const std::string& file, const Library& library, Load load) {

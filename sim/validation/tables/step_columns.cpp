@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// Those of tools/manual/measurement-tables.md: read by read_step_row(), or about the row itself.
+/// Returns the columns that tools/manual/measurement-tables.md documents: those that
+/// read_step_row() reads, and those that only describe the row.
 const std::vector<std::string>& known_columns() {
   static const std::vector<std::string> names = [] {
     std::istringstream words(
@@ -29,7 +30,8 @@ const std::vector<std::string>& known_columns() {
   return names;
 }
 
-/// What other programs and scenario files call them, too far from our names to be a slip.
+/// Names that other programs and scenario files use for our columns. They differ too much to be
+/// found as misspellings.
 constexpr std::pair<std::string_view, std::string_view> kOtherNames[] = {
     {"zero_stage", "sharding"},
     {"zero", "sharding"},

@@ -21,7 +21,7 @@ MemoryKind read_memory_kind(const CsvTable& table, const CsvRecord& record,
   if (cell.empty() || cell == "unknown") return MemoryKind::kUnstated;
   // PyTorch's active memory also counts freed tensors that another stream still reads.
   if (cell == "active") return MemoryKind::kAllocated;
-  // The run is the largest that fits a device with this much memory.
+  // "capacity" means that the run is the largest that fits a device with this much memory.
   if (cell == "capacity") return MemoryKind::kDevice;
   const auto* const found = std::ranges::find(kMemoryKindNames, cell);
   if (found != std::end(kMemoryKindNames)) return static_cast<MemoryKind>(found - kMemoryKindNames);
@@ -35,7 +35,8 @@ bool read_outcome(const CsvTable& table, const CsvRecord& record, const std::str
   reject(table, record, "outcome", "= \"" + cell + "\" must be ok or oom");
 }
 
-/// A number, as spreadsheets write it, or the name of a kind of attention.
+/// Reads `num_kv_heads`: a number in any form that spreadsheets write, or a kind of attention
+/// ("mla").
 std::string read_kv_heads(const CsvCells& cells) {
   std::string cell = cells.text("num_kv_heads");
   if (cell.empty() || cell[0] < '0' || cell[0] > '9') return cell;

@@ -1,5 +1,5 @@
-// One line of a table of step times as it was published, before anything is decided about it. The
-// columns are those of the ledger (README of tests/validation); an empty cell is "not published".
+// One row of a table of step times as it was published, before any default is applied.
+// tools/manual/measurement-tables.md lists the columns; an empty cell means "not published".
 #pragma once
 
 #include <cstdint>
@@ -20,13 +20,13 @@ struct NotedCell {
 };
 
 struct StepRow {
-  int line = 0;  ///< of the file
+  int line = 0;  ///< the row's line number in the file
   std::string id, kind, quality, framework, cluster, source, notes;
   std::int64_t num_gpus = 0;
   std::optional<std::int64_t> gpus_per_node;
 
-  std::string release;             ///< of the framework, as year and month: "26.04"
-  std::string attention, overlap;  ///< as the choices of a stack spell them
+  std::string release;             ///< the framework's release, as year and month: "26.04"
+  std::string attention, overlap;  ///< values of the stack options with these names
   std::optional<bool> scatter_gather_p2p;
   std::optional<std::int64_t> power_limit_watts;  ///< from the notes only
 
@@ -53,12 +53,13 @@ struct StepRow {
   std::optional<double> step_time_s;
   std::optional<double> peak_memory_gb, reserved_memory_gb;  ///< 1e9 bytes
   MemoryKind memory_kind = MemoryKind::kUnstated;
-  bool out_of_memory = false;  ///< the run did not fit, and says nothing of time
+  bool out_of_memory = false;  ///< The run did not fit into memory, and has no step time.
 
   std::vector<NotedCell> from_notes;
 };
 
-/// Returns the cell, or else `rule`; then `what` is appended to the assumptions.
+/// Returns the value of `cell`. If it is empty, returns the default `rule`, and appends `what` to
+/// the assumptions.
 template <typename T>
 T published_or(const std::optional<T>& cell, T rule, const std::string& what,
                std::vector<std::string>& assumptions) {
@@ -69,16 +70,17 @@ T published_or(const std::optional<T>& cell, T rule, const std::string& what,
 /// Returns whether the text is a release as year and month, such as "26.04".
 bool is_release(std::string_view text);
 
-/// What runs share among which a user would have chosen: model, cluster and number of GPUs.
+/// Returns the key of the runs among which a user would choose: those with the same model, cluster
+/// and number of GPUs.
 std::string choice_of(const StepRow& row);
-/// Of a step.
+/// Returns the number of tokens in one step.
 double tokens_of(const StepRow& row);
 
-/// Without these, a table is none of step times.
+/// The required columns of a table of step times.
 inline constexpr std::string_view kStepColumns[] = {
     "id", "framework", "cluster",           "n_gpus",     "num_layers", "hidden_size",
     "tp", "pp",        "global_batch_size", "step_time_s"};
-/// The same where a model's name or file stands for its sizes.
+/// The required columns if `model` names a model, instead of columns for its sizes.
 inline constexpr std::string_view kStepColumnsByModel[] = {
     "id", "framework", "cluster",           "n_gpus",     "model",
     "tp", "pp",        "global_batch_size", "step_time_s"};

@@ -16,18 +16,18 @@
 namespace stepcast {
 namespace {
 
-/// Software from this year on scales FP8 by the current maxima of tensors (Megatron Bridge's
-/// recipes), older software by past ones.
+/// Software from this year on uses FP8 current scaling, as Megatron Bridge's recipes do. Older
+/// software uses delayed scaling.
 constexpr std::int64_t kYearOfCurrentScales = 2026;
 
 /// Settings of Megatron Bridge's recipe for a model that its tables of results omit.
 struct BridgeRecipe {
-  std::string_view model;  ///< The beginning of a shipped name.
+  std::string_view model;  ///< a prefix of a shipped model's name
   std::int64_t mtp_num_layers;
 };
-/// In every release these recipes capture at most single layers, not the whole step
-/// (src/megatron/bridge/recipes/nemotronh and scripts/performance). That of Lightning is assumed to
-/// repeat its MTP module as the others do.
+/// In every release, these recipes use CUDA graphs at most for single layers, not for the whole
+/// step (src/megatron/bridge/recipes/nemotronh and scripts/performance). The recipe of Nemotron
+/// Lightning is assumed to repeat its MTP module as the others do.
 constexpr BridgeRecipe kBridgeRecipes[] = {{"nemotron-3-nano", 0},
                                            {"nemotron-3-super", 2},
                                            {"nemotron-3-ultra", 2},
@@ -129,7 +129,8 @@ class PlanWriter {
     assume("etp 1");
   }
 
-  /// Megatron Bridge's recipes that capture whole steps overlap dispatch and combine with compute.
+  /// Megatron Bridge's recipes that run whole steps as CUDA graphs overlap MoE dispatch and combine
+  /// with compute.
   void write_expert_overlap() {
     if (!stack_.profile.captured || !is_tuned_recipe(stack_.traits)) return;
     if (row_.ep.value_or(1) == 1 || (pp_ > 1 && row_.vp.value_or(1) == 1)) return;
@@ -154,7 +155,8 @@ class PlanWriter {
     if (zero_stage_ == 3) json_.member("reshard_root", false);
   }
 
-  /// DistributedDataParallel counts its buckets in the type of the weights, whatever is reduced.
+  /// DistributedDataParallel sizes its buckets in the weights' dtype, even if gradients are reduced
+  /// in another dtype.
   void write_gradient_buckets() {
     if (!row_.ddp_bucket_mb) return;
     const bool doubled = stack_.traits.fp32_grad_reduce && size_of(precision_.dtype) == 2;
@@ -162,8 +164,9 @@ class PlanWriter {
     json_.member("bucket_size", number_text(*row_.ddp_bucket_mb * (doubled ? 2 : 1)) + " MB");
   }
 
-  /// Megatron-LM's own scripts of the SC21 table (examples/sc21/run_table_1.sh) go down from 16
-  /// sequences with the width of the model; other sources that are silent train one at a time.
+  /// Returns the microbatch size of a row that omits it. Megatron-LM's scripts for the SC21 table
+  /// (examples/sc21/run_table_1.sh) use 16 for the smallest models, and less for wider ones. Other
+  /// sources are assumed to use 1.
   std::int64_t assumed_micro_batch_size() const {
     if (row_.framework != "megatron-lm-2021") return 1;
     const std::int64_t hidden = model_.hidden_size;
@@ -184,7 +187,7 @@ class PlanWriter {
     };
     if (own == StageBalance::kByComputeCost || divide_evenly(model_.num_layers)) return own;
     const bool short_ends = divide_evenly(model_.num_layers + 2);
-    // Software that takes microbatches in groups also takes any layout of stages.
+    // Software whose interleaved schedule runs microbatches in groups also supports uneven stages.
     if (!short_ends && !stack_.traits.interleaves_groups) return own;
     if (short_ends)
       assumptions_.emplace_back("first and last stage hold one layer less");
@@ -219,7 +222,8 @@ class PlanWriter {
     return 1;
   }
 
-  /// A plan without `recompute` leaves open whether the software recomputes some layers.
+  /// Writes plan.recompute. If the field is omitted, the prediction decides whether the software
+  /// recomputes some layers.
   void write_recompute() {
     if (!is_one_of(row_.recompute, {"", "unknown"})) {
       const RecomputeChoice choice = *recompute_of(row_.recompute);

@@ -18,7 +18,7 @@ constexpr std::int64_t kYearOfFp8 = 2024;
 
 struct BaseStack {
   std::string name;
-  const Stack* stack = nullptr;  ///< null: there is none
+  const Stack* stack = nullptr;  ///< null if no stack matches the row
   std::int64_t years_apart = 0;
 };
 
@@ -39,7 +39,8 @@ BaseStack find_base(const StepRow& row, const std::string& name, const std::stri
   return stack ? BaseStack{.name = later, .stack = stack} : base;
 }
 
-/// Writes the base as a name, or as a stack with a wider interval if it is of another year.
+/// Writes the base stack by its name. If it describes another year's release, writes it as an
+/// object with a larger uncertainty.
 void write_base(JsonWriter& json, const BaseStack& base, const RowLibrary& library) {
   if (base.years_apart == 0) return json.value(library.reference(base.name));
   const double own = base.stack->profile.relative_sigma;
@@ -88,7 +89,8 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   } catch (const Error& error) {
     return SkipReason{error.what()};
   }
-  // With a capacity, the shapes of experts are static, so tuned recipes capture their layers.
+  // With a capacity factor, the experts' shapes are static, so tuned recipes run their layers as
+  // CUDA graphs.
   if (row.capacity_factor && is_tuned_recipe(result.stack.traits) &&
       !result.stack.profile.captured) {
     add_choice("launch", "captured_layers");

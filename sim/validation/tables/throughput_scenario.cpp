@@ -13,12 +13,13 @@
 namespace stepcast {
 namespace {
 
-/// The standard deviation of the speeds of identical GPUs. Published scaling from one GPU to 2 to
-/// 256, of image and text models in every precision, is free of bias between 0.02 and 0.025; 0.02
-/// to 0.05 was measured in data centers [Sinha et al. 2022, Not All GPUs Are Created Equal].
+/// The relative standard deviation of the speeds of identical GPUs. Values from 0.02 to 0.025
+/// predict published scaling from one GPU to 2 to 256 without bias, for image and text models in
+/// every precision. Data centers measured 0.02 to 0.05 [Sinha et al. 2022, Not All GPUs Are Created
+/// Equal].
 constexpr double kGpuSpeedVariation = 0.02;
 
-/// What the row lacks, whatever its model; empty: nothing.
+/// Returns why the row cannot be predicted, or an empty string if it can.
 std::string objection(const ThroughputRow& row, const std::optional<Benchmark>& benchmark) {
   if (!benchmark) {
     const std::string parts = missing_for(row);
@@ -69,7 +70,8 @@ class ReplicaScenario {
   }
 
  private:
-  /// Benchmarks fill their GPUs, so the row is of the phase with the longest sequences that fit.
+  /// Returns the sequence length of a row that omits it. Benchmarks fill their GPUs' memory, so
+  /// assume the training phase with the longest sequences that fit.
   std::int64_t assumed_seq_len() const {
     if (benchmark_.longest == 0) return benchmark_.seq_len;
     const RowOutcome longest = parse_row(text(benchmark_.longest), {}, library_);
