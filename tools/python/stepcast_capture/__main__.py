@@ -1,4 +1,4 @@
-"""Each Python of a captured command runs this file in front of its program (tools/preload/python_hook.cpp)."""
+"""Every Python process of a captured command runs this file before its own program (tools/preload/python_hook.cpp)."""
 import os
 import sys
 

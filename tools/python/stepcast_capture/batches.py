@@ -1,4 +1,4 @@
-"""Counts the batch of a step from two witnesses: the inputs of the model, and what the data loaders have drawn."""
+"""Counts the batch of a step from two sources: the inputs of the model, and the samples that data loaders have read."""
 from __future__ import annotations
 
 import collections
@@ -16,7 +16,7 @@ Tensor = Any
 BATCH_NAMES = ("input_ids", "tokens", "idx", "pixel_values", "input_features", "input_values", "sample", "x")
 ATTENTION = re.compile(r"attention|flex|attn")
 LOOKUPS = ("aten.embedding", "aten.index_select", "aten.index")
-MAX_LEVELS = 4  # of lists and dicts around an input
+MAX_LEVELS = 4  # how deeply an input may be nested in lists and dicts
 
 
 @dataclasses.dataclass
@@ -25,7 +25,7 @@ class Batch:
     samples: int = 0
     tokens: int = 0
     seq_len: int = 0
-    source: str = ""  # how it was counted
+    source: str = ""  # a text for the user on how the batch was counted
     doubt: str = ""  # why the count may be wrong
 
     def __add__(self, other: Batch) -> Batch:
@@ -36,18 +36,22 @@ class Batch:
 @dataclasses.dataclass
 class ModelCall:
     """A call of an outermost module. It keeps no tensor alive."""
-    model: int  # its ID
-    trained: int  # the elements of its trained weights
+    model: int  # the id() of the module
+    trained: int  # the number of its trainable parameters
     line: str
-    shape: tuple[int, ...]  # of the input that holds the batch
+    shape: tuple[int, ...]  # the shape of the input that holds the batch
     is_integer: bool
     is_training: bool
     has_gradients: bool = False
-    has_features: bool = False  # Its integers go to an EmbeddingBag, or their columns go to different tables.
-    column_tables: set[tuple[int, int]] = dataclasses.field(default_factory=set)  # those that read single columns
-    # These are by the address of an integer input, of which the first holds the batch.
+    # The integer inputs are categorical features, not tokens: they go to an EmbeddingBag, or their columns go to
+    # different embedding tables.
+    has_features: bool = False
+    # The addresses of the embedding tables that look up single columns of the input.
+    column_tables: set[tuple[int, int]] = dataclasses.field(default_factory=set)
+    # The size of each integer input, by its address. The first input holds the batch.
     elements: dict[tuple[int, int], int] = dataclasses.field(default_factory=dict)
-    tables: dict[tuple[int, int], tuple[int, int]] = dataclasses.field(default_factory=dict)  # that looked it up
+    # The address of the embedding table that looked up each integer input.
+    tables: dict[tuple[int, int], tuple[int, int]] = dataclasses.field(default_factory=dict)
 
     def add_lookup(self, table: Tensor, ids: Tensor) -> None:
         self.tables[_place(ids)] = _place(table)
@@ -56,7 +60,7 @@ class ModelCall:
             self.has_features |= len(self.column_tables) > 1
 
     def texts(self) -> list[int]:
-        """Returns the tokens of the batch, and of each other input that the same embedding reads."""
+        """Returns the token count of the batch, and of each other input that the same embedding table reads."""
         first = next(iter(self.elements))
         return [count for place, count in self.elements.items()
                 if place == first or first in self.tables and self.tables.get(place) == self.tables[first]]
@@ -84,15 +88,15 @@ def _times(calls: list[ModelCall], sizes: list[str], unit: str) -> str:
 class Batches:
     def __init__(self, models: Models) -> None:
         self._models = models
-        self._calls: list[ModelCall] = []  # of this step
+        self._calls: list[ModelCall] = []  # the calls in the current step
         self._current: ModelCall | None = None
         # A model that gets NumPy arrays uploads them itself. This holds the model, its line and their shapes.
         self._awaits_upload: tuple[Any, str, list[tuple[int, ...]]] | None = None
         self._backward_passes: set[int] = set()
         self._has_attention = False
         self._drawn = [0]  # the samples that loaders have drawn, by step
-        self._loader_size = 0  # of the largest batch of this step, or else of an earlier one
-        self._rows = 0  # of the model's inputs in all steps
+        self._loader_size = 0  # the samples in the largest loader batch of this step, or else of an earlier step
+        self._rows = 0  # the total batch size of the model's inputs in all steps
         self._count_drawn_samples()
 
     def add_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
@@ -143,16 +147,19 @@ class Batches:
         return batch
 
     def _is_text(self, call: ModelCall) -> bool:
-        """A vector of integers may be one packed sequence, but without attention it holds IDs of users or atoms."""
+        """Returns whether the call's input is tokens. A 1-D integer tensor may be one packed sequence, but in a model
+        without attention it holds other IDs, such as those of users or atoms."""
         return call.is_integer and not call.has_features and (len(call.shape) == 2 and call.shape[1] > 1 or
                                                               len(call.shape) == 1 and self._has_attention)
 
     def _calls_of_main_model(self) -> list[ModelCall]:
-        """Prefers a model that reads text, and then the largest. A pass without gradients reads no new data."""
+        """Returns this step's calls of the model whose inputs define the batch: preferably one that reads text, and
+        then the largest. Calls without gradients count only if there are no others, since they read no new data."""
         calls = [call for call in self._calls if call.has_gradients] or \
             [call for call in self._calls if call.is_training]
         in_training = {call.model for call in calls if call.is_training}
-        calls = [call for call in calls if call.is_training or call.model not in in_training]  # Others validate.
+        # A model's calls in eval mode are validation if it is also called in training mode.
+        calls = [call for call in calls if call.is_training or call.model not in in_training]
         main = max(calls, key=lambda call: (self._is_text(call), call.trained), default=None)
         return [call for call in calls if main and call.model == main.model]
 
@@ -169,7 +176,7 @@ class Batches:
         batch, size, shape = self._of_model(calls), self._loader_size, calls[-1].shape
         self._rows += batch.samples
         if not size:
-            # Another model of the same size is as good a witness, as a fine network is beside its coarse one.
+            # Also count the calls of other models of the same size, such as NeRF's coarse and fine networks.
             peers = collections.Counter(call.model for call in self._calls
                                         if call.has_gradients and call.is_training and call.trained == calls[0].trained)
             if max([len(calls), *peers.values()]) > len(self._backward_passes):
@@ -187,7 +194,8 @@ class Batches:
         samples = self._drawn[-1] if len(set(steady[-2:])) == 1 else size * mean_batches
         if not samples:  # The loader was read before the training, or is not the source of its data.
             return batch
-        # The model may get each sample several times, packed, as nodes of a graph, or with its positions first.
+        # The counts may differ for a good reason: the model may get each sample several times, packed, as nodes of a
+        # graph, or with the sequence dimension first.
         is_explained = batch.samples > samples or is_packed or shape[1:2] == (size,)
         source = f"{samples} samples of the data loader, as {self._of_model(calls, 'rows').source}"
         return Batch(samples, batch.tokens, batch.tokens // samples if shape[1:2] == (size,) else batch.seq_len, source,

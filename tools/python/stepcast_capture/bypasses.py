@@ -1,4 +1,5 @@
-"""Adapts the packages that write without the C library, which the preloaded library cannot redirect."""
+"""Adapts packages that write files without the C library, and would thus bypass the preloaded library that isolates the
+script's writes."""
 from __future__ import annotations
 
 import os
@@ -10,7 +11,7 @@ from stepcast_capture.patching import Call, after_import, replaces
 
 
 def install(folder: str) -> None:
-    """`folder` is written for real, so it needs no redirection."""
+    """Disables Xet downloads, and makes safetensors write through `folder`, whose files are not redirected."""
     if os.environ.get("STEPCAST_CHANGES"):
         os.environ["HF_HUB_DISABLE_XET"] = "1"
         after_import("safetensors", lambda module: _serialize_in(folder, module))

@@ -6,7 +6,8 @@ import os
 import sys
 from importlib.machinery import SourceFileLoader
 
-TYPE_CHECKING = False  # Every Python of the command compiles and runs this file, so it imports little.
+# This avoids importing typing, since every Python process of the command compiles and runs this file.
+TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
@@ -21,7 +22,8 @@ def keep_bytecode(cache: str) -> None:
     folders = (os.path.dirname(__file__), os.path.dirname(os.__file__))
 
     def kept(path: Any) -> str:
-        """Returns where the bytecode file `path` is kept, or "" if it is the user's own or no bytecode."""
+        """Returns the path in stepcast's cache for the bytecode file `path`, or "" for the user's own modules and for
+        other files."""
         is_kept = isinstance(path, str) and path.endswith(".pyc") and ("-packages/" in path or path.startswith(folders))
         return f"{cache}/bytecode/{os.path.abspath(path)}" if is_kept else ""
 
@@ -32,7 +34,7 @@ def keep_bytecode(cache: str) -> None:
         set_data(self, kept(path) or path, *args, **kwargs)
 
     def read_stats(self: Any, path: str) -> Any:
-        """stepcast watches the files that were opened, and Python does not open a source that has bytecode."""
+        """Opens the source file, so that stepcast sees it as an input. Python skips a source that has bytecode."""
         os.close(os.open(path, os.O_RDONLY))
         return path_stats(self, path)
 
@@ -40,7 +42,8 @@ def keep_bytecode(cache: str) -> None:
 
 
 def keep_downloads(cache: str, module: Any) -> None:
-    """`module` is huggingface_hub.file_download. A file's ETag is the hash of its contents."""
+    """Caches the downloads of `module`, huggingface_hub.file_download, by their ETag, which is a hash of the
+    contents."""
     import hashlib
     import inspect
     import shutil

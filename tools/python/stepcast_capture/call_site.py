@@ -18,7 +18,8 @@ RUN_BACKWARD = torch.autograd.graph._engine_run_backward.__code__
 # DDP, torch.compile, FSDP1 and activation checkpointing hold a module under these names.
 WRAPPED = ("module", "_orig_mod", "_fsdp_wrapped_module", "_checkpoint_wrapped_module")
 LIBRARY_MARK = " (in "  # Part of the record format: it precedes the library's line in a source line.
-SEEN = "__seen_by_stepcast__"  # A frame keeps a key of f_locals that names no variable (PEP 667).
+# A key that marks a frame as visited. f_locals keeps keys that name no variable (PEP 667).
+SEEN = "__seen_by_stepcast__"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,11 +54,11 @@ def _creates_graph() -> bool:
 class CallSites:
     def __init__(self, on_model_call: Callable[[Any, tuple[Any, ...], dict[str, Any], str], None]) -> None:
         """`on_model_call` gets each call of an outermost module, with its arguments and its line."""
-        self.has_begun = False  # Training has begun with the first such call.
+        self.has_begun = False  # set by the first call of an outermost module
         self.updates_under_way = 0
         self.has_double_backward = False
-        self.model_has_weights = False  # The latest such module has weights, unlike a loss.
-        self.in_model_with_gradients = False  # It describes the latest call site.
+        self.model_has_weights = False  # The latest outermost module has weights, unlike a loss module.
+        self.in_model_with_gradients = False  # The latest call site was inside a module, with gradients on.
         self._on_model_call = on_model_call
         self._paths: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()
         self._site = functools.cache(CallSite)
@@ -73,7 +74,7 @@ class CallSites:
                 has_gradients = frame.f_code.co_filename.endswith("runtime_wrappers.py")
             frame = frame.f_back
         in_backward = torch._C._current_graph_task_id() != -1
-        # The mark ends with the call. A reference to its frame would keep its tensors alive.
+        # Report each model call once. Mark its frame, since a reference to the frame would keep its tensors alive.
         if outermost and not in_backward and SEEN not in outermost.f_locals:
             outermost.f_locals[SEEN] = True
             self._enter_model(outermost.f_locals, source_line(outermost))
@@ -82,7 +83,8 @@ class CallSites:
         return self._site(self._phase(in_backward), module, source_line())
 
     def in_other_thread(self, source: str) -> CallSite:
-        """Such a thread prepares data, so its modules are no models of the step."""
+        """Returns a call site outside the training thread. Such threads prepare data, so their modules do not count as
+        models."""
         return self._site("forward" if self.has_begun else "setup", "", source)
 
     def _phase(self, in_backward: bool) -> str:

@@ -13,7 +13,7 @@ Tensor = Any
 
 @dataclasses.dataclass
 class Call:
-    """Equal calls on other storages have the same description."""
+    """One call of an operator. Calls that differ only in their tensors' storages have the same description."""
     description: dict[str, Any]
     places: list[int] = dataclasses.field(default_factory=list)  # the storage and the offset of each tensor in it
 

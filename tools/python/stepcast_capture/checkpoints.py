@@ -53,7 +53,7 @@ def _without_values(shape: tuple[int, ...], dtype: Any) -> Tensor:
 
 def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
              is_parameter: bool) -> Tensor:
-    """Pickles name this function in place of a tensor."""
+    """Rebuilds a tensor when a checkpoint is loaded. Pickles name this function in place of the tensor."""
     tensor, target = _without_values(shape, dtype) if values is None else values, _map_location.get()
     if was_on_gpu if target is None else "cuda" in str(target):
         tensor = tensor.cuda()
@@ -87,13 +87,15 @@ def _pickle_without_values() -> None:
 
 
 def _save_safetensors_with_holes(module: Any) -> None:
-    """The format is the length of a JSON header, the header, and the bytes of the tensors."""
+    """Makes safetensors write sparse files, with holes for unknown values. The format is the length of a JSON header,
+    the header, and the bytes of the tensors."""
     names = {dtype: name for name, dtype in member(module, "_TYPES").items()}
 
     def save_file(tensors: dict[str, Tensor], filename: Any, metadata: dict[str, str] | None = None) -> None:
         header: dict[str, Any] = {"__metadata__": metadata} if metadata else {}
         end = 0
-        for name, tensor in sorted(tensors.items(), key=lambda item: -item[1].element_size()):  # That aligns them.
+        # Writing the widest dtypes first keeps every tensor aligned.
+        for name, tensor in sorted(tensors.items(), key=lambda item: -item[1].element_size()):
             begin, end = end, end + tensor.numel() * tensor.element_size()
             header[name] = {"dtype": names[tensor.dtype], "shape": list(tensor.shape), "data_offsets": [begin, end]}
         text = json.dumps(header).encode()

@@ -27,11 +27,11 @@ Tensor = Any
 KINDS = (("all_?gather", "all_gather"), ("reduce_scatter", "reduce_scatter"), ("all_?reduce|barrier", "all_reduce"),
          ("all_?to_?all", "all_to_all"), ("broadcast|scatter", "broadcast"), ("^(reduce|gather)_", "reduce"),
          ("send", "send"), ("^i?recv_?$", "recv"))
-# DeviceMesh and Megatron-LM describe their groups.
+# The role of a process group, by patterns in the description that DeviceMesh or Megatron-LM gives it.
 ROLES = ((r"dp|fsdp|data|replicate|shard|loss|batch", "data"), (r"(^|_)e?tp($|_)|tensor", "tensor"),
          (r"(^|_)ep($|_)|expert", "experts"), (r"(^|_)cp($|_)|context", "context"),
          (r"(^|_)pp($|_)|pipeline", "pipeline"))
-# A group without a description shows its role by what it does with activations.
+# The role of a group without a description follows from the collective that it runs on activations.
 ROLES_IN_FORWARD = {"all_reduce": "tensor", "reduce_scatter": "tensor", "all_to_all": "experts"}
 LEAST_ACTIVATION_BYTES = 1 << 14
 
@@ -51,7 +51,7 @@ class Collectives:
         self.has_joined = False  # The script has initialized a process group.
         self._recorder, self._settings = recorder, settings
         self._count = 0
-        self._writers: dict[int, int] = {}  # the unawaited collective that writes a storage
+        self._writers: dict[int, int] = {}  # by storage: the collective that writes it, until that is awaited
         self._install()
 
     def size_of_role(self, role: str) -> int:
@@ -106,7 +106,8 @@ class Collectives:
         written = list(filter(None, (log.track(t.untyped_storage(), site, kind) for t in outputs)))
         size = max(bytes_of(inputs), bytes_of(outputs))
         is_in_model = site.phase == "forward" and site.module and self._recorder.sites.model_has_weights
-        # Statistics, such as a codebook's, are summed outside autograd. An autograd.Function turns forward mode off.
+        # An all-reduce outside autograd, as of a codebook's statistics, does not indicate tensor parallelism. Inside an
+        # autograd.Function, forward-mode AD is off, which reveals a differentiated one.
         is_differentiated = inputs[0].requires_grad or not torch._C._is_fwd_grad_enabled() or kind != "all_reduce"
         if not group.is_described and is_in_model and is_differentiated and size >= LEAST_ACTIVATION_BYTES:
             group.role = ROLES_IN_FORWARD.get(kind, group.role)
@@ -131,7 +132,7 @@ class Collectives:
         reduces = kind != "all_gather" or any(a and a.is_reduced for a in map(log.allocation_of, inputs))
         for allocation in filter(None, map(log.allocation_of, outputs)):
             allocation.is_reduced |= reduces
-        # Weights and gradients that are communicated in place get their own category at the update.
+        # Count these tensors as communication buffers. The optimizer step relabels weights and gradients.
         for allocation in filter(None, map(log.allocation_of, outputs if kind == "all_gather" else inputs)):
             allocation.category = "communication"
 
@@ -173,7 +174,8 @@ class Collectives:
             call.original("fake", store=dist.HashStore(), rank=self._settings.rank, world_size=self._settings.gpus)
 
         def reduce_bucket(group: Any, bucket: Any) -> Any:
-            """DDP's built-in reduction needs a future with a value, which a fake group does not return."""
+            """A DDP communication hook. DDP's built-in reduction needs a future with a value, which a fake group does
+            not return."""
             dist.all_reduce(bucket.buffer(), group=group, async_op=True)
             return _finished(bucket.buffer())
 
@@ -186,12 +188,13 @@ class Collectives:
             group.role, group.is_described = "data", True
             return call()
 
-        reduce_bucket.__annotations__ = {}  # DDP compares them with its own types.
+        reduce_bucket.__annotations__ = {}  # DDP would reject annotations that differ from its own types.
         for module in (dist, dist.device_mesh):
             replace(module, init_process_group=c10d.init_process_group)
         for module in (dist, c10d):
             replace(module, is_nccl_available=returning(True))
-        replace_if_present(c10d, _set_pg_timeout=returning(None))  # It names NCCL's class, which a CPU build lacks.
+        # The original refers to ProcessGroupNCCL, which a CPU build lacks.
+        replace_if_present(c10d, _set_pg_timeout=returning(None))
         replace(dist.Logger, set_runtime_stats_and_log=returning(None))  # DDP would time itself with CUDA events.
         for work in (dist.Work, FakeWork):
             replace(work, wait=lambda work, timeout=None: self._join(getattr(work, "seq_id", 0)),

@@ -52,7 +52,8 @@ def reads_standard_input(words: list[str]) -> bool:
 
 
 def program_of(words: list[str], standard_input: str = "") -> Program:
-    """`standard_input` names a file that has what the first process has read from there."""
+    """Returns the program that Python's arguments `words` name. For `python -`, `standard_input` is the file in which
+    the first process has saved the program."""
     if reads_standard_input(words):
         with open(standard_input or 0, encoding="utf-8", closefd=bool(standard_input)) as file:
             return Program("-", words[1:], text=file.read())

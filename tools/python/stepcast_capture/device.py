@@ -14,7 +14,7 @@ from stepcast_capture.patching import replace, replace_if_present, returning
 from stepcast_capture.settings import Settings
 
 Tensor = Any
-_KERNELS = torch.library.Library("aten", "IMPL")  # Its kernels last as long as it does.
+_KERNELS = torch.library.Library("aten", "IMPL")  # Kernels stay registered only while this object lives.
 WITHOUT_EFFECT = ("_lazy_init init _lazy_call set_device manual_seed manual_seed_all seed set_rng_state "
                   "set_rng_state_all ipc_collect reset_peak_memory_stats reset_max_memory_allocated "
                   "reset_accumulated_memory_stats set_per_process_memory_fraction set_sync_debug_mode").split()
@@ -36,7 +36,8 @@ def install(settings: Settings) -> None:
 
 
 def _keep_fused_operators() -> None:
-    """A CPU build would decompose operators such as silu_backward on "cuda", where a CUDA build has one kernel."""
+    """Keeps fused operators whole. A CPU build would decompose operators such as silu_backward on "cuda", where a CUDA
+    build has one kernel."""
     composite, on_cpu = (set(torch._C._dispatch_get_registrations_for_dispatch_key(key))
                          for key in ("CompositeImplicitAutograd", "CPU"))
     for name in sorted(composite & on_cpu | {"aten::_fused_rms_norm"}):
@@ -57,7 +58,7 @@ def _describe_gpu(settings: Settings) -> None:
                "get_rng_state": state, "get_rng_state_all": returning([]), "mem_get_info": returning((memory, memory)),
                "memory_stats": lambda device=None: collections.defaultdict(int), "memory_summary": returning("")}
     replace(torch.cuda, **members)
-    for module in (torch.cuda.memory, torch.cuda.random):  # Each defines some of them.
+    for module in (torch.cuda.memory, torch.cuda.random):  # These define some of the same functions.
         replace_if_present(module, **members)
     replace(torch.cuda, is_available=returning(True), is_initialized=returning(True),
             is_bf16_supported=lambda including_emulation=True: major >= 8 or including_emulation,

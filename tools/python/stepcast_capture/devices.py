@@ -6,9 +6,9 @@ import dataclasses
 import os
 import re
 
-# A driver's name has these words only for the variant of a GPU that they stand for. Max-Q gives "MAX".
+# Words in the driver's name of a GPU that denote a different variant of it. "Max-Q" yields "MAX".
 VARIANTS = {"MIG", "LAPTOP", "NVL", "MAX", "TI", "SUPER"}
-MEMORY_TOLERANCE = 0.12  # ECC and the driver take up to a tenth.
+MEMORY_TOLERANCE = 0.12  # ECC and the driver take up to a tenth of the nominal memory.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -26,7 +26,7 @@ def _words(name: str) -> set[str]:
 
 
 def is_same_gpu(wanted: Gpu, found: Gpu) -> bool:
-    """`wanted` has the name of a topology's device, and `found` that of the driver."""
+    """Returns whether a topology's device, `wanted`, is the GPU that the driver reports, `found`."""
     ours, theirs = _words(wanted.name), _words(found.name)
     chip = {word for word in ours if re.search(r"\d", word) and not re.fullmatch(r"\d+(GB?|W)", word)}
     return (chip <= theirs and ours & VARIANTS == theirs & VARIANTS and not {"SXM", "PCIE"} <= ours | theirs and
@@ -35,14 +35,15 @@ def is_same_gpu(wanted: Gpu, found: Gpu) -> bool:
 
 
 def require_cores(count: int) -> None:
-    """Raises LookupError with the reason, as the next two functions do."""
+    """Raises LookupError if this process has fewer than `count` CPU cores."""
     if count > len(os.sched_getaffinity(0)):
         raise LookupError(f"the job has {count} ranks, but this machine has {len(os.sched_getaffinity(0))} cores; "
                           "capture it with fewer")
 
 
 def require_gpus(name: str, count: int) -> None:
-    """A child process counts the GPUs, since the driver reads CUDA_VISIBLE_DEVICES only once in a process."""
+    """Raises LookupError if there are fewer than `count` GPUs. A child process counts the GPUs, since the driver reads
+    CUDA_VISIBLE_DEVICES only once in a process."""
     import torch
     child, found = os.fork(), 0
     if child == 0:
@@ -51,13 +52,14 @@ def require_gpus(name: str, count: int) -> None:
         finally:
             os._exit(found)
     found = max(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 0)
-    if found < count and (found := torch.cuda.device_count()) < count:  # A child cannot use its parent's driver.
+    # Count here too, since a forked child cannot use a driver that its parent has initialized.
+    if found < count and (found := torch.cuda.device_count()) < count:
         raise LookupError(f"this needs {count} x {name}, but PyTorch finds {found} GPUs here; run it on such a "
                           "machine, or try it on CPUs with a capture for --topology cpu-2")
 
 
 def require_same_gpu(wanted: Gpu) -> Gpu:
-    """Returns the current GPU. This initializes CUDA."""
+    """Returns the current GPU, or raises LookupError if it is not `wanted`. This initializes CUDA."""
     import torch
     properties = torch.cuda.get_device_properties()
     found = Gpu(properties.name, properties.multi_processor_count, properties.total_memory)

@@ -45,7 +45,7 @@ class FakeGpu(Recorder):
         super().__init__(log, sites, findings)
         self.fake = FakeTensorMode(allow_non_fake_inputs=True, allow_fallback_kernels=False)
         self.host = HostWeights()
-        self._lock = threading.RLock()  # Fake tensors have a state while an operator runs.
+        self._lock = threading.RLock()  # FakeTensorMode is not thread-safe while an operator runs.
         log.on_release = self.values.forget
 
     def run_unrecorded(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
@@ -72,15 +72,16 @@ class FakeGpu(Recorder):
             return self._higher_order(func, types, args, kwargs)
         if "c10d" in func.namespace and self.run_collective:
             return self.run_collective(func, args, kwargs)
-        if _is_composite(func):  # Without autograd, it has not been decomposed yet.
+        if _is_composite(func):  # With autograd off, a composite operator arrives here undecomposed.
             with self:
                 return func._op_dk(torch._C.DispatchKey.CompositeImplicitAutograd, *args, **kwargs)
-        if func is aten.scaled_dot_product_attention.default:  # Under inference_mode(), device.py has not yet chosen.
+        # Under inference_mode(), the call bypasses the choice of a kernel in attention.py.
+        if func is aten.scaled_dot_product_attention.default:
             with self:
                 key = torch._C.DispatchKey.CUDA if is_fake(args[0]) else torch._C.DispatchKey.CompositeImplicitAutograd
                 return func._op_dk(key, *args, **kwargs)
         if func._opname in ("is_pinned", "_pin_memory"):
-            pinned.pin(args[0])  # pin_memory() asks first, and keeps a tensor that is pinned.
+            pinned.pin(args[0])  # pin_memory() first asks is_pinned(), and returns a pinned tensor unchanged.
             return args[0] if func._opname == "_pin_memory" else True
         if kwargs.get("pin_memory"):
             return pinned.pin(self._on_its_device(func, args, {**kwargs, "pin_memory": False}))
@@ -129,7 +130,7 @@ class FakeGpu(Recorder):
         return self.fake.dispatch(func, (), args, kwargs)
 
     def _pack(self, padded: Tensor, lengths: Tensor, batch_first: bool) -> tuple[Tensor, Tensor]:
-        """The sizes of a packed sequence's batches stay on the CPU."""
+        """Runs pack_padded_sequence, whose batch sizes are a real tensor on the CPU."""
         sizes = aten._pack_padded_sequence(torch.empty(*padded.shape[:2], device="cpu"), lengths, batch_first)[1]
         packed = self.empty(torch.empty(int(sizes.sum()), *padded.shape[2:], dtype=padded.dtype, device="meta"))
         self.record("aten._pack_padded_sequence", [padded], [packed], {})
@@ -147,7 +148,7 @@ class FakeGpu(Recorder):
                 real_args, real_kwargs = tree_map_only(FakeTensor, lambda tensor: self.values.get(tensor).contiguous(),
                                                        (args, kwargs))
                 return tree_map_only(torch.Tensor, self.empty, func(*real_args, **real_kwargs))
-        except RuntimeError:  # The kernel rejects the dtype, or the values that stand for unknown ones.
+        except RuntimeError:  # The CPU kernel rejects the dtype, or the placeholders for unknown values.
             pass
         fail(f"{source_line()}: capture cannot run {func}, for which PyTorch has no shape function; use another "
              "operator there", UNSUPPORTED)
@@ -162,7 +163,8 @@ class FakeGpu(Recorder):
 
     def _download(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         name, sources = func._opname, [tensor for tensor in inputs if is_fake(tensor)]
-        if name not in (*COMPARES_OR_READS, "_to_copy", "copy_"):  # It only takes a shape or a dtype.
+        # Any other operator uses only the shape or dtype of the GPU tensor.
+        if name not in (*COMPARES_OR_READS, "_to_copy", "copy_"):
             return func(*tree_map_only(FakeTensor, self.values.get, args), **kwargs)
         blocks = _blocks(args, kwargs)
         if name in ("_to_copy", "copy_"):

@@ -42,7 +42,7 @@ def advice_for(error: Exception) -> str:
 
 
 def message_of(error: Exception, when: str, advice: str) -> str:
-    """`when` is a text such as "rank 0 failed after 2 optimizer steps"."""
+    """Returns the message for `error`. `when` is a text such as "rank 0 failed after 2 optimizer steps"."""
     trace = traceback.TracebackException.from_exception(error)
     _without_hidden_frames(trace)
     own = [f"{file}:{frame.lineno}: " for frame in trace.stack

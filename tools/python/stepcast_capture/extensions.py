@@ -1,4 +1,5 @@
-"""Names a compiled extension that gets fake tensors. Its kernels bypass the dispatcher, so a step would lack them."""
+"""Reports a compiled extension that gets fake tensors. Its kernels bypass the dispatcher, so a record would lack
+them."""
 from __future__ import annotations
 
 import ctypes
@@ -24,7 +25,8 @@ def _guard(module: Any, name: str) -> None:
 
 
 def _deepspeed_operators(builder: Any) -> None:
-    """DeepSpeed compiles its kernels when they are first used. `lists` has gradients, weights and moments."""
+    """Replaces the kernels that DeepSpeed would compile on first use. Below, `lists` has the gradients, weights and
+    moments."""
     def update(chunk: int, flag: Any, lists: list[list[Any]], *others: Any) -> None:
         launch("deepspeed.optimizer_update", tensors_in(lists), tensors_in(lists[1:]))
 

@@ -1,4 +1,5 @@
-"""Makes the edits of `stepcast explain --check` from outside, in this process only (sim/advice/edit.h)."""
+"""Applies the edits of `stepcast explain --check` by patching PyTorch, without changing the script's files
+(sim/advice/edit.h)."""
 from __future__ import annotations
 
 import functools
@@ -19,12 +20,12 @@ VARIABLE = "STEPCAST_FORCED_EDITS"  # such as "autocast=bfloat16,compile"
 
 
 def _blocks(model: Module, depth: int) -> list[Module]:
-    """Returns the modules with sublayers whose path ends with its index number `depth`, such as "layers.3" for 1."""
+    """Returns the modules with sublayers whose path has `depth` indices and ends with one, such as "layers.3" for 1."""
     found = {}
     for path, module in model.named_modules():
         names = plain_path(path).split(".")
         if names[-1].isdigit() and sum(map(str.isdigit, names)) == depth and any(True for _ in module.children()):
-            found[tuple(names)] = module  # A wrapper precedes its module.
+            found[tuple(names)] = module  # A wrapped module comes after its wrapper, and replaces it here.
     # A ModuleList has no forward(), so its members are the blocks.
     return [block for module in found.values()
             for block in (module if isinstance(module, torch.nn.ModuleList) else [module])]
@@ -63,7 +64,8 @@ def _skip_reductions(model: Module, microbatches: str) -> None:
 
 
 def _autocast(model: Module, dtype: str) -> None:
-    """A loss outside the model gets its inputs in fp32, as under Accelerate."""
+    """Runs the model's forward pass under autocast. A loss outside the model gets its inputs in fp32, as under
+    Accelerate."""
     forward, half = model.forward, getattr(torch, dtype)
 
     def in_half(*args: Any, **kwargs: Any) -> Any:
@@ -75,7 +77,7 @@ def _autocast(model: Module, dtype: str) -> None:
 
 
 def _use_channels_last() -> None:
-    """The weights get their format before DDP or an optimizer sees them."""
+    """Converts the weights of convolutions to channels_last, before DDP or an optimizer sees them."""
     for kind in (torch.nn.Conv2d, torch.nn.ConvTranspose2d):
         @replaces(kind, "__init__")
         def converted(call: Call, self: Module) -> None:
@@ -124,7 +126,7 @@ AT_THE_START: dict[str, Callable[[], None]] = {
     "shard_optimizer": _shard_optimizers,
     "fsdp_wrap": lambda: after_import("torch.distributed.fsdp", _wrap_blocks),
 }
-# Each of these wraps what those before it have made.
+# The edits that apply to each model. Their order matters: each wraps the result of the earlier ones.
 ON_EACH_MODEL: dict[str, Callable[[Module, str], None]] = {
     "checkpointing": _checkpoint, "compile": _compile, "no_sync": _skip_reductions, "autocast": _autocast}
 

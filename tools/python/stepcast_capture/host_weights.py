@@ -31,7 +31,7 @@ def _mapped_zeros(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> T
 
 class HostWeights:
     def __init__(self) -> None:
-        self._storages: weakref.WeakSet[Any] = weakref.WeakSet()  # those whose values were skipped
+        self._storages: weakref.WeakSet[Any] = weakref.WeakSet()  # the storages whose initialization was skipped
 
     @staticmethod
     def is_large(tensor: Tensor) -> bool:
@@ -45,7 +45,7 @@ class HostWeights:
         return tensor
 
     def run(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor]) -> Any:
-        """Runs an operator on CPU tensors, unless it initializes, changes or copies such weights."""
+        """Runs an operator on CPU tensors, unless it initializes, changes or copies large weights."""
         if (zeros := _mapped_zeros(func._opname, args, kwargs)) is not None:
             return zeros
         if not inputs or func.is_view or inputs[0].device.type != "cpu" or not self.is_large(inputs[0]):

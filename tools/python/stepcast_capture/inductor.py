@@ -44,14 +44,14 @@ class RecordedKernel:
 
 
 def install(gpu: FakeGpu) -> None:
-    """The compiler's modules take seconds to import, so they are changed when a script first needs them."""
+    """Patches the compiler's modules when a script first imports them, since importing them takes seconds."""
     after_import("torch._dynamo.convert_frame", lambda module: _hide_compilation(module, _adapt_dynamo))
     after_import("torch._inductor.compile_fx", lambda module: _replace_kernels(gpu))
     after_import("torch._inductor.config", _configure)
 
 
 def install_on_cpus(recorder: Recorder) -> None:
-    """A CPU's kernels are really compiled and run."""
+    """Records compiled kernels on CPU ranks, where they are really compiled and run."""
     def record_kernels(module: Any) -> None:
         @replaces(module.AsyncCompile, "cpp_pybinding")
         def recorded_kernel(call: Call, argtypes: list[str], source_code: str) -> Callable[..., None]:
@@ -95,7 +95,8 @@ def _adapt_dynamo() -> None:
     from torch._dynamo.device_interface import CudaInterface
     from torch._dynamo.output_graph import OutputGraph
     from torch._functorch import config
-    # A lazy backward pass would be compiled under the recorder, and the other setting needs a CUDA generator.
+    # Compile the backward pass at once, or its compilation would be recorded. Graph-safe RNG needs a real CUDA
+    # generator.
     replace(config, force_non_lazy_backward_lowering=True, graphsafe_rng_functionalization=False)
     for name in ("current_device set_device device_count stream current_stream set_stream synchronize "
                  "get_device_properties memory_allocated is_bf16_supported").split():
@@ -103,7 +104,8 @@ def _adapt_dynamo() -> None:
 
     @replaces(OutputGraph, "example_inputs")
     def inputs_of_the_compiler(call: Call, self: Any) -> list[Any]:
-        """Dynamo passes the script's tensors to its backend, which rejects fake tensors of another mode."""
+        """Converts the script's fake tensors to Dynamo's FakeTensorMode, since its backend rejects those of another
+        mode."""
         context = self.tracing_context
 
         def converted(tensor: Any) -> Any:

@@ -13,12 +13,12 @@ from stepcast_capture.settings import USAGE, Settings, fail, say
 
 
 def local_rank(settings: Settings) -> int:
-    """Every captured rank has the same fake GPU."""
+    """Returns the local rank. It is 0 unless the script really trains, since there is only one fake GPU."""
     return settings.rank % settings.gpus_per_node if settings.measured_steps else 0
 
 
 def _set_variables(settings: Settings) -> None:
-    """Sets what torchrun sets. Scripts take the absence of these variables for a single GPU."""
+    """Sets the environment variables that torchrun sets. Without them, scripts assume a single GPU."""
     per_node = min(settings.gpus, settings.gpus_per_node)
     values = {"RANK": settings.rank, "WORLD_SIZE": settings.gpus, "LOCAL_RANK": local_rank(settings),
               "LOCAL_WORLD_SIZE": per_node, "GROUP_RANK": settings.rank // per_node, "MASTER_ADDR": "127.0.0.1",
@@ -59,7 +59,7 @@ def _torchrun(settings: Settings, api: Any) -> None:
 
 
 def _accelerate(settings: Settings, launch: Any) -> None:
-    """Its launchers for several GPUs end in torchrun's."""
+    """Patches Accelerate's launchers. Those for several GPUs call torchrun, which is patched already."""
     def simple_launcher(args: Any) -> None:
         words, variables = launch.prepare_simple_launcher_cmd_env(args)
         os.environ.update(variables)
@@ -99,7 +99,8 @@ def _own_ranks(settings: Settings, multiprocessing_of_torch: Any) -> None:
 
 
 def join(settings: Settings, rank: Any, size: Any, source: str) -> None:
-    """Checks the arguments of init_process_group(). Of the processes that a script has forked, one goes on."""
+    """Checks the arguments of init_process_group(). If the script has forked its own ranks, all but the captured one
+    exit here."""
     rank = int(os.environ.get("RANK", 0)) if rank in (-1, None) else rank
     if multiprocessing.parent_process() and rank != settings.rank:
         os._exit(0)
@@ -114,7 +115,8 @@ def install(settings: Settings, program: Program) -> None:
         settings.gpus = settings.gpus_per_node  # By default, launchers use every GPU of the node.
     elif settings.gpus > 1 and not program.is_launcher:
         _set_variables(settings)
-    # A forked process keeps the recorder's fake tensors, but could not use a real GPU.
+    # Replace spawn by fork, which keeps the recorder's fake tensors. A real run cannot, since a forked process could
+    # not use the GPU.
     if not settings.measured_steps:
         replace(multiprocessing.context.SpawnProcess, _Popen=staticmethod(multiprocessing.context.ForkProcess._Popen))
     after_import("torch.multiprocessing", lambda module: _own_ranks(settings, module))

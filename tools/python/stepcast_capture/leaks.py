@@ -7,13 +7,13 @@ import dataclasses
 from stepcast_capture.log import Allocation, Log
 
 LEAST_GROWTH = 1 << 20  # bytes in a step
-GROWING_STEPS = 3  # A buffer of the last one or two results has stopped growing by then.
+GROWING_STEPS = 3  # Memory must grow for this many steps. A buffer of the last one or two results is full by then.
 CONTEXT_BYTES = 1_500_000_000
 
 
 @dataclasses.dataclass
 class Leak:
-    line: str  # that allocates most of it
+    line: str  # the source line that allocates most of the growth
     bytes_per_step: int
     failing_step: int
 
@@ -30,7 +30,8 @@ class Leaks:
         self._newest.append(max((allocation.number for allocation in alive), default=0))
 
     def growing_steps(self) -> int:
-        """Counts the latest steps that each left more allocated. The first two set the training up."""
+        """Returns how many of the latest steps each ended with more memory allocated. The first two steps are warm-up,
+        and do not count."""
         count = 0
         while count < len(self._alive) - 2 and self._alive[-count - 1] - self._alive[-count - 2] >= LEAST_GROWTH:
             count += 1

@@ -27,7 +27,7 @@ def install(gpu: FakeGpu) -> None:
 
 
 def skip_downloads() -> None:
-    """Pretrained models keep their random initialization."""
+    """Skips the download of pretrained weights, so that models keep their random initialization."""
     after_import("transformers.modeling_utils", _transformers_without_weights)
     after_import("diffusers.models.modeling_utils", _diffusers_without_weights)
     after_import("timm.models._builder", lambda module: replace(module, load_pretrained=returning(None)))
@@ -83,7 +83,7 @@ def _transformers_without_weights(module: Any) -> None:
             fail(f"{source_line()}: pass load_in_4bit in a BitsAndBytesConfig, as quantization_config", UNSUPPORTED)
         if not isinstance(config, module.PreTrainedConfig if hasattr(module, "PreTrainedConfig")
                           else module.PretrainedConfig):
-            # This raises an error for a folder without the file. The configuration class would return its defaults.
+            # Fail for a folder without config.json, for which the configuration class would silently use its defaults.
             place = {key: options[key] for key in FILE_OPTIONS if options.get(key)}
             if not cls.config_class.get_config_dict(config or name, **place)[0]:
                 fail(f"{source_line()}: {name} has no config.json for {cls.__name__}; add it")
@@ -93,7 +93,7 @@ def _transformers_without_weights(module: Any) -> None:
         config.name_or_path = str(name)
         model = cls._from_config(config, dtype=getattr(torch, dtype) if isinstance(dtype, str) else dtype,
                                  attn_implementation=attention or config._attn_implementation).eval()
-        if model.can_generate():  # Scripts read Whisper's languages from it.
+        if model.can_generate():  # Scripts read Whisper's languages from the generation config.
             with contextlib.suppress(OSError):
                 model.generation_config = type(model.generation_config).from_pretrained(
                     name, **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
@@ -117,7 +117,7 @@ def _diffusers_without_weights(module: Any) -> None:
 
 
 def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
-    """cuDNN's RNNs cannot run on fake tensors."""
+    """Runs recurrent layers without cuDNN, whose RNNs cannot run on fake tensors."""
     def without_cudnn(call: Call) -> Any:
         gpu.findings.warn("recurrent_without_cudnn",
                           "recurrent layers are captured with PyTorch's kernels for each time step; cuDNN's are faster")
@@ -134,7 +134,7 @@ def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
 def _synchronize_batch_norms(gpu: FakeGpu) -> None:
     @replaces(torch.nn.modules._functions.SyncBatchNorm, "forward")
     def with_samples_on_all_ranks(call: Call) -> Any:
-        """It drops the statistics of ranks without samples, of which there is none."""
+        """SyncBatchNorm masks out ranks without samples. Every rank has samples, so that mask is not a guess."""
         with gpu.findings.without_guesses():
             return call()
 

@@ -45,7 +45,7 @@ def install() -> None:
     stack = collate.default_collate_fn_map[torch.Tensor]
 
     def stack_in_private_memory(*args: Any, **kwargs: Any) -> Any:
-        """A worker would allocate the batch in shared memory."""
+        """Collates a batch as the main process does. A worker would allocate it in shared memory."""
         with _as_worker(None):
             return stack(*args, **kwargs)
 

@@ -42,12 +42,12 @@ class Operator:
 
 
 class SourcedWords(tuple[Any, ...]):
-    """The words of a wait of the CPU, a collective or empty_cache, with the line that has caused it."""
+    """A log entry for a wait of the CPU, a collective or empty_cache, with the source line that has caused it."""
     KINDS = ("sync", "sync_event", "sync_device", "collective", "empty_cache")
     source = ""
 
 
-# Other entries are the words of their line, such as ("free", 12).
+# Any other entry is a tuple with the fields of its line in the record, such as ("free", 12).
 Entry = Allocation | Operator | tuple[Any, ...]
 
 
@@ -98,7 +98,7 @@ class Log:
         return threading.get_ident() != self.training_thread
 
     def add(self, *words: Any) -> None:
-        """The waits and events of other threads do not delay the step, and are left out."""
+        """Appends an entry. The waits and events of other threads do not delay the step, and are left out."""
         if self.is_in_other_thread():
             return
         if words[0] in SourcedWords.KINDS:

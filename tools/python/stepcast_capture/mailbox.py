@@ -41,7 +41,8 @@ class Mailbox:
             self._values.put(tensors[0], value.view(tensors[0].shape))
 
     def _next_file(self, peer: int, way: tuple[int, int], tensor: Tensor) -> pathlib.Path | None:
-        """Asks for a process of `peer`. Returns None for activations and gradients, whose values are not known."""
+        """Requests that rank `peer` be started, and returns the file for the next message. Returns None for activations
+        and gradients, whose values are not known."""
         if peer not in self.peers:
             self.peers.add(peer)
             self._settings.file(f"{peer}.wanted").touch()

@@ -14,7 +14,8 @@ from stepcast_capture.log import Allocation, Log
 from stepcast_capture.sparse import dense_parts
 
 Tensor = Any
-MOVING_AVERAGE = re.compile(r"(^|[._])ema[._]")  # Such a copy of the model takes memory, but adds no parameters.
+# The name of an EMA copy of the model, which takes memory but does not count as parameters.
+MOVING_AVERAGE = re.compile(r"(^|[._])ema[._]")
 
 
 def local_tensors(value: Any) -> Iterator[Tensor]:
@@ -32,7 +33,7 @@ def local_tensors(value: Any) -> Iterator[Tensor]:
 def _elements(weight: Tensor) -> int:
     if torch.nn.parameter.is_lazy(weight):  # It gets its shape later in the model's first call.
         return 1
-    # ZeRO 3 and quantized layers keep the count beside a smaller tensor.
+    # ZeRO-3 and quantized layers store a smaller tensor, with the full element count as an attribute.
     return int(getattr(weight, "ds_numel", 0) or getattr(weight, "unquantized_elements", weight.numel()))
 
 
@@ -58,11 +59,11 @@ class Models:
     def __init__(self, log: Log) -> None:
         self._log = log
         self._trained: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()  # by outermost module
-        self._watched: set[int] = set()  # the IDs of the optimizers' weights that no such module holds
-        self._loose: dict[int, int] = {}  # the elements of those among them that a backward pass has reached
+        self._watched: set[int] = set()  # the IDs of the optimizers' weights that belong to no called model
+        self._loose: dict[int, int] = {}  # the size of each watched weight that has received a gradient
 
     def trained_elements(self, model: Any) -> int:
-        """Also adds `model` to the models of the script."""
+        """Returns the number of trainable parameters of `model`, and registers it as one of the script's models."""
         if model not in self._trained:
             self._trained[model] = sum(size for size, is_trained in _unsharded_sizes(model).values() if is_trained)
         return self._trained[model]
@@ -105,7 +106,8 @@ class Models:
             self._relabel(optimizer.state.get(weight), "optimizer_state", path)
 
     def unreduced(self, optimizer: Any) -> tuple[list[Allocation], int]:
-        """Returns the weights that `optimizer` has updated from this rank's gradient alone, and the count of all."""
+        """Returns the weights that `optimizer` has updated from this rank's gradient alone, and the number of weights
+        that were checked."""
         found, count = [], 0
         for weight in self._weights_of(optimizer):
             # A weight that no other rank holds, such as an expert, has nothing to be reduced with.
@@ -118,7 +120,8 @@ class Models:
         return found, count
 
     def _watch(self, weight: Tensor) -> None:
-        """Tells a weight that the script uses outside of module calls from a master copy, which autograd never sees."""
+        """Counts `weight` as a parameter once it receives a gradient. This distinguishes a weight that is used outside
+        any module from a master copy, which autograd never sees."""
         if id(weight) not in self._watched and weight.requires_grad and weight.is_leaf and \
                 self._log.is_on_device(weight):
             self._watched.add(id(weight))

@@ -30,7 +30,7 @@ def _is_cuda_build(package: pathlib.Path) -> bool:
 def hide_gpus(settings: Settings) -> None:
     """Keeps other libraries and programs off real GPUs, under whatever name they load the driver. The driver reads a
     CUDA_VISIBLE_DEVICES without GPUs, while os.environ keeps the script's own value."""
-    if os.environ.get(VISIBLE) == NO_GPU:  # A captured Python has started this one.
+    if os.environ.get(VISIBLE) == NO_GPU:  # The parent process is captured too, and has hidden the GPUs.
         del os.environ[VISIBLE]
         if SCRIPTS_VISIBLE in os.environ:
             os.environ[VISIBLE] = os.environ[SCRIPTS_VISIBLE]
@@ -43,21 +43,22 @@ def hide_gpus(settings: Settings) -> None:
 
     for function in ("putenv", "unsetenv"):
         replaces(os, function)(under_other_name)
-    # PyTorch gets whichever library has first taken the driver's name.
+    # Load the null driver now: PyTorch uses the first library that was loaded under the driver's name.
     spec = importlib.util.find_spec("torch")
     if spec and spec.origin and _is_cuda_build(pathlib.Path(spec.origin).parent):
         ctypes.CDLL(settings.null_driver)
 
 
 def load(settings: Settings) -> None:
-    """Must precede the import of PyTorch."""
+    """Loads the null driver, or the device guard for a CPU build. It must run before PyTorch's own module code."""
     package = pathlib.Path(str(sys.modules["torch"].__file__)).parent
     ctypes.CDLL(settings.null_driver if _is_cuda_build(package) else
                 _compiled_guard(package, _roots_of(package), settings.cache), ctypes.RTLD_GLOBAL)
 
 
 def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path], cache: str) -> str:
-    """Returns the guard for a CPU build. It depends on PyTorch's C++ interface, so it is compiled once for each."""
+    """Returns the path of the compiled null_guard.cpp, for a CPU build. It depends on PyTorch's C++ ABI, so it is
+    compiled once for each installation."""
     identity = GUARD_SOURCE.read_bytes() + (package / "version.py").read_bytes() + bytes(package)
     library = pathlib.Path(cache, f"null-guard-{hashlib.sha256(identity).hexdigest()[:16]}.so")
     if library.exists():

@@ -1,4 +1,4 @@
-"""Follows the optimizers that the script has built. One may step rarely, as a generator's does beside its critic's."""
+"""Tracks the optimizers that the script has built. Some step rarely, such as that of a GAN's generator."""
 from __future__ import annotations
 
 import dataclasses
@@ -17,7 +17,7 @@ from stepcast_capture.settings import printable
 @dataclasses.dataclass
 class _Built:
     line: str
-    steps: list[int] = dataclasses.field(default_factory=list)  # those of the capture in which it has stepped
+    steps: list[int] = dataclasses.field(default_factory=list)  # the captured steps in which it has stepped
 
 
 def _trained(optimizer: Any) -> set[int]:
@@ -59,8 +59,8 @@ class Optimizers:
             built.steps.append(step)
 
     def awaited(self, weights: set[int]) -> list[str]:
-        """Returns the lines of those that have not stepped twice, and alone train some of the `weights` of the models.
-        The first update allocates the state."""
+        """Returns the source lines of the optimizers that have not yet stepped twice, and are the only ones to train
+        some of `weights`. Two updates are needed, since the first allocates the state."""
         covered = set().union(*(_trained(each) for each, built in self._built.items() if len(built.steps) > 1))
         return [built.line for each, built in self._built.items()
                 if len(built.steps) < 2 and _trained(each) & weights - covered]

@@ -13,11 +13,11 @@ class OwnUpdates:
     def __init__(self, log: Log, models: Models, optimizers: Optimizers) -> None:
         self._log, self._models, self._optimizers = log, models, optimizers
         self._optimizer = types.SimpleNamespace(param_groups=[], state={})
-        self._weights: set[Any] = set()  # their allocations
+        self._weights: set[Any] = set()  # the allocations of the trained weights
         self._has_updated = False
 
     def notice(self, outputs: list[Any]) -> None:
-        """Takes the tensors that an operator has written after a backward pass."""
+        """Checks whether an operator after the backward pass has updated a weight, given its `outputs`."""
         if self._optimizers.has_any or self._has_updated:
             return
         if not self._weights:

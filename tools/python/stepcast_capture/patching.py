@@ -39,7 +39,7 @@ def member(owner: Any, name: str) -> Any:
 def supply(owner: Any, **members: Any) -> None:
     """Sets members that some supported releases or builds lack, and that the recorder needs in all of them."""
     for name, new in members.items():
-        # Dynamo has a rule for each of PyTorch's functions, so no two names may get the same one.
+        # Copy each lambda. Dynamo looks up its tracing rules by function object, so two names must not share one.
         if getattr(new, "__name__", "") == "<lambda>":
             new = FunctionType(new.__code__, new.__globals__, name, new.__defaults__, new.__closure__)
         original = getattr(owner, name, None)
@@ -145,8 +145,9 @@ class _AfterImport(importlib.abc.MetaPathFinder):
 
 
 def _when_finished(module: ModuleType, change: Callable[[ModuleType], None]) -> None:
-    """A module that imports PyTorch is still running when the session starts, and would define its members anew. The
-    importer clears this flag of its spec when it has finished."""
+    """Calls `change` once `module` has finished its import. A module that imports PyTorch is still running when the
+    session starts, and would overwrite earlier patches. The importer signals the end by clearing a flag of the module's
+    spec."""
     class Watched(importlib.machinery.ModuleSpec):
         def __setattr__(self, name: str, value: Any) -> None:
             super().__setattr__(name, value)

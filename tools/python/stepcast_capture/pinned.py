@@ -11,7 +11,7 @@ _storages: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def pin(value: Any) -> Any:
-    """Marks a tensor, or those of a batch, and returns its argument."""
+    """Marks a tensor, or all tensors of a batch, as pinned, and returns its argument."""
     if isinstance(value, (list, tuple, Mapping)):
         for item in value.values() if isinstance(value, Mapping) else value:
             pin(item)

@@ -1,4 +1,5 @@
-"""The functions of torch.distributed that need other ranks, and move no GPU tensors. All ranks are alike."""
+"""Replaces the functions of torch.distributed that need other ranks, but move no GPU tensors. All ranks are assumed to
+hold the same values."""
 from __future__ import annotations
 
 import copy
@@ -41,7 +42,7 @@ class Backends:
             return group, store
 
         def get_backend(group: Any = None) -> str:
-            c10d.get_backend(group)  # It rejects a group that this rank is not in.
+            c10d.get_backend(group)  # This raises an error for a group that this rank is not in.
             return self._of_group.get((group or dist.group.WORLD).group_name, self.of_world)
 
         def get_backend_config(group: Any = None) -> str:
@@ -52,7 +53,7 @@ class Backends:
             return dist.new_subgroups_by_enumeration([[ranks[index] for index in split] for split in split_ranks],
                                                      group_desc=options.get("group_desc"))[0]
 
-        # PyTorch's own code calls the first two in c10d, and has to see the fake backend.
+        # Replace these two only in torch.distributed. PyTorch itself calls them in c10d, and must see the fake backend.
         replace_if_present(dist, get_backend=get_backend, get_backend_config=get_backend_config)
         for module in (dist, c10d):
             replace_if_present(module, monitored_barrier=returning(None), scatter_object_list=_scatter_object_list,

@@ -47,7 +47,8 @@ class _AnyGenerator(type(torch._C.Generator)):  # type: ignore[misc]
 
 
 class Generator(torch._C.Generator, metaclass=_AnyGenerator):
-    """A generator for "cuda" is one of the CPU that names that device. It draws nothing, since the tensors are fake."""
+    """Stands in for a CUDA generator: a CPU generator that reports the device "cuda". Fake tensors draw no random
+    numbers from it."""
 
     def __new__(cls, device: Any = "cpu") -> Any:
         is_for_gpu = torch.device(device or "cpu").type == "cuda"
@@ -60,7 +61,7 @@ def _refusing(name: str, original: Any) -> Any:
     def refuse(*args: Any, **kwargs: Any) -> NoReturn:
         fail(f"{source_line()}: capture does not support torch.cuda.{name}; {REFUSED[name]}", UNSUPPORTED)
 
-    # Libraries derive from the classes, and name them in annotations.
+    # A class must stay a class, since libraries derive from it and name it in annotations.
     methods = {"__init__": refuse, "create": staticmethod(refuse)}
     return type(name, (), methods) if isinstance(original, type) else refuse
 

@@ -55,7 +55,7 @@ class Rank:
     def run(self) -> None:
         settings, program = self._settings, program_of(sys.argv[1:], self._settings.standard_input)
         settings.standard_input = ""
-        os.environ.update(settings.variables())  # A Python that this one starts has its own input.
+        os.environ.update(settings.variables())  # A child Python process has its own standard input.
         faulthandler.enable()
         if isinstance(sys.stdout, io.TextIOWrapper):  # stepcast reads it through a pipe.
             sys.stdout.reconfigure(line_buffering=True)
@@ -63,7 +63,8 @@ class Rank:
         launchers.install(settings, program)
         trackers.turn_off(settings.folder)
         bypasses.install(settings.folder)
-        os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{settings.folder}/torchinductor"  # It must compile, to be recorded.
+        # With an empty cache, Inductor compiles its kernels anew, which the recorder must see.
+        os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{settings.folder}/torchinductor"
         after_import("huggingface_hub.file_download", lambda module: caches.keep_downloads(settings.cache, module))
         if settings.on_cpus:  # A rank is one core.
             os.environ.update(CUDA_VISIBLE_DEVICES="", OMP_NUM_THREADS="1", MKL_NUM_THREADS="1")

@@ -24,7 +24,8 @@ def _start_rank(settings: Settings, rank: int) -> subprocess.Popen[bytes]:
     variables = {**os.environ, **dataclasses.replace(settings, rank=rank).variables()}
     command = [sys.executable, *sys.orig_argv[1:]]
     if rank == 0:
-        return subprocess.Popen(command, env=variables, close_fds=False)  # A shell may pass it <(...).
+        # Keep file descriptors open, since the shell may have passed one for <(...).
+        return subprocess.Popen(command, env=variables, close_fds=False)
     if not settings.measured_steps:
         say(f"rank {rank} exchanges messages with a captured rank, so it is captured too")
     with open(settings.file(f"{rank}.log"), "wb") as log:
@@ -38,7 +39,8 @@ def _free_port() -> int:
 
 
 def _on_exit(settings: Settings, rank: int, code: int) -> NoReturn:
-    """A rank waits after its last step. So rank 0 was another program of a shell script, which goes on."""
+    """Handles a rank's process that has exited. A rank that has trained waits instead, so an exit of rank 0 means that
+    this was some other Python program of a shell script, which then continues."""
     if code < 0:
         fail(f"rank {rank} was ended by {signal.Signals(-code).name}" + (
             "; it may have run out of memory" if code == -signal.SIGKILL else

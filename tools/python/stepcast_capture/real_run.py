@@ -45,7 +45,8 @@ class RealRun:
         self._seconds_saving = 0.0
         self._measured: dict[str, Any] = {}
         self._profiler: Any = None
-        counted = settings.file("devices-counted")  # A later process may be given only its own GPU.
+        # Only the first process counts the devices, since a later one may see only its own GPU.
+        counted = settings.file("devices-counted")
         if not counted.exists():
             with _checking_devices():
                 if settings.on_cpus:
@@ -82,7 +83,8 @@ class RealRun:
 
     @torch._disable_dynamo
     def _begin(self) -> None:
-        """The script has chosen its GPU by the first backward pass."""
+        """Checks the GPU and plans the timing. This runs at the first backward pass, when the script has chosen its
+        GPU."""
         settings = self._settings
         if not settings.on_cpus:
             if not torch.cuda.is_initialized():
@@ -113,7 +115,7 @@ class RealRun:
         return f"{len(self._ends)} real steps"
 
     def _on_update(self, optimizer: Any) -> None:
-        """Steps end as in a capture."""
+        """Ends a step, by the same rule as in a capture: the first optimizer steps after a backward pass."""
         if not self._backward_passes or self._first_optimizer not in (0, id(optimizer)):
             return
         self._backward_passes, self._first_optimizer = 0, id(optimizer)
@@ -140,7 +142,8 @@ class RealRun:
         the trace is complete, ranks.py takes the untraced result."""
         on_cpus, ends = self._settings.on_cpus, self._ends[WARM_UP_STEPS - 1::self._period]
         times = [end - begin for begin, end in zip(ends, ends[1:])]
-        step_time = (statistics.median if on_cpus else statistics.mean)(times)  # Only a CPU's steps are timed singly.
+        # GPU steps are not synchronized one by one, so only their mean is meaningful.
+        step_time = (statistics.median if on_cpus else statistics.mean)(times)
         self._measured = {"step_time": f"{step_time:.6g} s", "steps": len(times),
                           "source": "stepcast capture --measure"}
         if not on_cpus:

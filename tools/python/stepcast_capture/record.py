@@ -61,7 +61,7 @@ def _entry_lines(entries: list[Entry], predicted: Step, texts: _Texts, calls: _T
 def rank_text(header: dict[str, Any], groups: Iterable[Group], entries: list[Entry], predicted: Step) -> str:
     texts, calls = _Texts({"": 0}), _Texts()
     lines = list(_entry_lines(entries, predicted, texts, calls))
-    # Readers of format 1 ignore further keys of the header, but reject further words on these lines.
+    # Source lines go into the header: readers of format 1 ignore new header keys, but reject new fields on other lines.
     sources = [texts[each.source] for each in entries[predicted.begin:predicted.end] if isinstance(each, SourcedWords)]
     head = ["rank " + json.dumps({**header, "sources": " ".join(map(str, sources))})]
     head += [f"group {group.role} " + " ".join(map(str, group.ranks)) for group in groups]

@@ -25,7 +25,7 @@ Tensor = Any
 Arguments = tuple[Any, ...]
 Keywords = dict[str, Any]
 LAUNCHES_NOTHING = ("_unsafe_view", "unsafe_split", "lift_fresh")
-# A reduced gradient is copied, cast and scaled. What these operators compute from it is another gradient.
+# A reduced gradient still counts as reduced after it is copied, cast or scaled, but not after these operators.
 MIXES_VALUES = re.compile(r"mm|convolution|attention")
 
 
@@ -83,7 +83,7 @@ class Recorder(TorchDispatchMode):
 
     def record(self, name: str, inputs: list[Tensor], outputs: list[Tensor], arguments: Keywords,
                call: tuple[dict[str, Any], Arguments, Keywords] | None = None) -> None:
-        """`call` has what identifies the code that ran, and its arguments."""
+        """Records one operator. `call` identifies the code that ran and its arguments, for replaying it."""
         if self.log.is_in_other_thread() and torch._C._current_graph_task_id() != -1:
             self.log.training_thread = threading.get_ident()
         if not self.log.is_in_other_thread():
@@ -147,7 +147,8 @@ def is_plain_cpu_tensor(tensor: Tensor) -> bool:
 
 
 class RealCpu(Recorder):
-    """Nothing tells a CPU's weights from its data, so the operators really run. Only the other ranks are missing."""
+    """The recorder for CPU ranks. Operators really run, since the device does not distinguish the model's tensors from
+    data. Only the other ranks are faked."""
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Arguments = (), kwargs: Keywords | None = None) -> Any:
         kwargs = kwargs or {}

@@ -32,8 +32,10 @@ from stepcast_capture.values import is_fake
 from stepcast_capture.workspaces import Workspaces
 
 USUAL_STEPS = 6  # This is the default of --steps, which ends early if two steps agree.
-MAX_STEPS_FOR_AN_OPTIMIZER = 21  # Two periods of ten steps have ended by then.
-LONGEST_RUN_THAT_FAILS = 1000  # steps; slower growth may be a pool of samples, or be emptied after each epoch
+MAX_STEPS_FOR_AN_OPTIMIZER = 21  # enough to see two updates of an optimizer that steps every tenth time
+# A script is rejected if its memory growth exhausts the GPU within this many steps. Slower growth may be a bounded pool
+# of samples, or be released after each epoch.
+LONGEST_RUN_THAT_FAILS = 1000
 ALLOCATOR_OPTIONS_NOT_MODELED = ("max_split_size_mb", "max_non_split_rounding_mb", "roundup_power2_divisions",
                                  "garbage_collection_threshold", "backend:cudaMallocAsync")
 
@@ -129,7 +131,8 @@ class Session:
                 ("" if self.steps.has_backward else "; if this is evaluation or a rollout, shorten it or turn it off"))
 
     def _before_update(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any]:
-        """Returns the arguments for step(). Lightning runs both passes in its closure, which is no update."""
+        """Marks the start of an optimizer step, and returns the arguments for step(). Lightning runs the forward and
+        backward passes in the step's closure, which must not count as the update."""
         self._sites.updates_under_way += 1
         closure: Any = kwargs.get("closure") or (args[1] if len(args) > 1 else None)
         if not callable(closure):
@@ -243,7 +246,8 @@ class Session:
         return "the script has run no backward pass"
 
     def end_early(self) -> None:
-        """Writes what a script has done that ended by itself. One that has not trained may precede one that does."""
+        """Writes the record of a script that ended before the recorder stopped it. A program that has not trained is
+        not an error, since a later program of the command may train."""
         if self._settings.file(f"{self._settings.rank}.result").exists():  # A forked process has trained.
             wait_for_the_end()
         if not self.steps.finished and not self.steps.has_backward:

@@ -31,11 +31,11 @@ class Settings:
     memory_bytes: int
     num_sms: int
     null_driver: str  # the library that stands in for the CUDA runtime
-    stand_ins: list[str]  # the names or files of those that are used although their package may be missing
+    stand_ins: list[str]  # the names or files of the stand-ins to use even if their package is not installed
     max_steps: int
     force: bool
-    measured_steps: int  # If it is positive, the script really trains, and so many steps are timed.
-    record: str = ""  # the file with the capture of the script that really trains
+    measured_steps: int  # If positive, the script really trains, and this many steps are timed.
+    record: str = ""  # with `measured_steps`: the path of the script's record
     has_own_capability: bool = False  # The device file overrides the default, so the record must state the value.
     port: int = 29500
     standard_input: str = ""  # the file with the program of `python -`, once that has been read
@@ -76,7 +76,7 @@ def write_at_once(file: pathlib.Path, data: bytes) -> None:
 
 
 def wait_for_the_end() -> NoReturn:
-    """stepcast ends all processes once it has the outcome. A shell script would go on if this one exited."""
+    """Blocks until stepcast ends all processes. If this process exited, a calling shell script would continue."""
     sys.stdout.flush()
     sys.stderr.flush()
     settings = Settings.from_environment()

@@ -1,4 +1,5 @@
-"""Tells the user's files from those of libraries. It does not import PyTorch, so it serves errors before that too."""
+"""Distinguishes the user's files from those of libraries. It does not import PyTorch, so it also works for errors that
+precede that import."""
 from __future__ import annotations
 
 import functools

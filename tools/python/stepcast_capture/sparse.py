@@ -39,8 +39,8 @@ def dense_parts(tensors: list[Tensor]) -> list[Tensor]:
 
 
 def touched_parts(inputs: list[Tensor], outputs: list[Tensor]) -> tuple[list[Tensor], list[Tensor]]:
-    """Returns what an operator with a sparse tensor reads and writes. Of a dense tensor that it changes in place, that
-    is only as many rows as the sparse one has."""
+    """Returns the tensors that an operator with a sparse operand reads and writes. A dense tensor that it changes in
+    place counts with only as many rows as the sparse operand has."""
     rows = max(tensor._values().shape[0] for tensor in (*inputs, *outputs) if tensor.is_sparse)
     changed = [tensor for tensor in outputs if not tensor.is_sparse and tensor.dim() and
                any(tensor is each for each in inputs)]

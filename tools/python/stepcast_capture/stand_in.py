@@ -164,7 +164,8 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
 
 
 def install(requested: list[str]) -> None:
-    """A stand-in is used if its package is installed or requested. A script that can do without it does so."""
+    """Enables the stand-ins whose packages are installed or requested. For other packages, the script takes its own
+    fallback path."""
     for name, file in SHIPPED.items():
         if name not in RUNS_IF_INSTALLED and importlib.util.find_spec(name):
             _files[name] = file

@@ -8,12 +8,14 @@ import math
 from stepcast_capture.batches import Batch
 from stepcast_capture.log import Entry, Log, Operator
 
-FEWEST_STEPS = 3  # The first allocates optimizer state, and the next two are compared.
+FEWEST_STEPS = 3  # The first step allocates optimizer state, and the next two are compared.
 MAX_OPERATORS = 2_000_000
 MAX_UPDATES_WITHOUT_BACKWARD = 20
 TOLERANCE = 0.01
 NOTABLE_EXCESS = 1.1
-FEWEST_ROLLOUT_CALLS = 8  # Fewer calls before the training only check the model, or find its shapes.
+# This many model calls without gradients suggest an RL rollout or an evaluation. Fewer only check the model, or find
+# its shapes.
+FEWEST_ROLLOUT_CALLS = 8
 
 
 @dataclasses.dataclass
@@ -23,9 +25,10 @@ class Step:
     end: int = 0
     batch: Batch = dataclasses.field(default_factory=Batch)
     operators: int = 0
-    traffic: int = 0  # the bytes of their tensors
-    period: int = 1  # so many steps are joined in it
-    inference_lines: list[str] = dataclasses.field(default_factory=list)  # of each model call without gradients
+    traffic: int = 0  # the bytes of the tensors of the step's operators
+    period: int = 1  # the number of optimizer steps that this object covers
+    # The source line of each model call without gradients.
+    inference_lines: list[str] = dataclasses.field(default_factory=list)
 
     def agrees_with(self, other: Step) -> bool:
         return math.isclose(self.traffic, other.traffic, rel_tol=TOLERANCE) and \
@@ -58,7 +61,8 @@ class Steps:
         return len(self.finished) >= FEWEST_STEPS and self.finished[-1].agrees_with(self.finished[-2])
 
     def repeating_period(self) -> int:
-        """Returns the fewest steps after which all but the first two repeat, or 0 unless two periods were seen."""
+        """Returns the shortest period with which the steps repeat after the warm-up, or 0 unless two full periods were
+        seen."""
         later = self.finished[1:]
         return next((period for period in range(1, len(later) // 2 + 1)
                      if all(a.agrees_with(b) for a, b in zip(later[len(later) > 2 * period:],

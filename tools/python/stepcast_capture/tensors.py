@@ -28,7 +28,7 @@ def install_for_any_device(recorder: Recorder) -> None:
 
     @replaces(torch.UntypedStorage, "resize_")
     def recorded_resize(call: Call) -> Any:
-        """FSDP frees and allocates its gathered weights in this way."""
+        """Records the resizing of a storage, by which FSDP frees and allocates its gathered weights."""
         call()
         storage = call.args[0]
         if storage.device.type == device_of_storages:
@@ -59,7 +59,8 @@ def _swap(a: Tensor, b: Tensor) -> None:
 
 
 def _move_in_place() -> None:
-    """A real parameter keeps its identity when it moves to a GPU. Tied weights and optimizers rely on that."""
+    """Makes a parameter keep its identity when it moves to the fake GPU, as on a real one. Tied weights and optimizers
+    rely on that."""
     assign = torch._C.TensorBase.data.__set__
 
     def set_data(tensor: Tensor, value: Tensor) -> None:
@@ -73,7 +74,7 @@ def _move_in_place() -> None:
 
     @replaces(torch.utils, "swap_tensors")
     def swap_unless_unmoved(call: Call, t1: Tensor, t2: Tensor) -> None:
-        """A swap would detach the hooks of DDP from a parameter that is on the GPU already."""
+        """Skips the swap for a parameter that is on the GPU already, since it would detach DDP's hooks."""
         old, new = t1, t2
         if is_lazy(old):  # It has no data yet, and stays on the CPU until it is materialized.
             old.__dict__[LAZY_TARGET] = new.device, new.dtype
@@ -93,7 +94,7 @@ def _move_in_place() -> None:
 
     @replaces(torch.jit.RecursiveScriptModule, "_apply")
     def apply_and_store(call: Call) -> Any:
-        """TorchScript holds the weights in C++, where a swap does not reach them."""
+        """Stores the moved weights in a TorchScript module, which holds them in C++ where a swap does not reach."""
         module = call.args[0]
         weights = list(module._parameters.items())
         call()
@@ -144,11 +145,13 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return int((tensor.untyped_storage()._cdata << 9) + tensor.storage_offset() * tensor.element_size())
 
     def address_of_storage(storage: Any) -> int:
-        """Every fake storage has the address 0, but FSDP1 and Transformers compare addresses."""
+        """Returns a distinct address for each storage. Every fake storage has the address 0, but FSDP1 and Transformers
+        compare addresses."""
         return int(storage._cdata << 9 if gpu.log.is_allocated(storage) else torch._C.StorageBase.data_ptr(storage))
 
     def only_for_ours(name: str, ours: Callable[..., Any]) -> Callable[..., Any]:
-        """The compiler has fake tensors too."""
+        """Returns a method that calls `ours` for the recorder's fake tensors, and the original for those of
+        torch.compile."""
         theirs = getattr(FakeTensor, name)
         return lambda self, *args, **kwargs: (ours if self.fake_mode is gpu.fake else theirs)(self, *args, **kwargs)
 
@@ -165,7 +168,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
 
 
 def _to_the_only_gpu(tensor: Tensor, *args: Any, **kwargs: Any) -> Tensor:
-    """A tensor that was sent to "cuda:3" is on the only fake GPU, and a second move there must not copy it."""
+    """Replaces Tensor.to(). A tensor that was sent to "cuda:3" is on the only fake GPU, and a second move there must
+    not copy it."""
     def own(value: Any) -> Any:
         return "cuda" if isinstance(value, (str, torch.device)) and str(value).startswith("cuda:") else value
 
@@ -173,7 +177,8 @@ def _to_the_only_gpu(tensor: Tensor, *args: Any, **kwargs: Any) -> Tensor:
 
 
 def _index_of(gpu: FakeGpu, tensor: Tensor) -> int:
-    """torch.tensor() reads a list of GPU scalars through this method, with all dispatch modes off."""
+    """Replaces Tensor.__index__(). torch.tensor() reads a list of GPU scalars through this method, with all dispatch
+    modes off."""
     if not tensor.is_floating_point() and not gpu.values.knows([tensor]):
         gpu.findings.guessed("was read as a count or an index")
     return int(gpu.values.read(tensor).__index__())

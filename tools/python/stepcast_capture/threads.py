@@ -16,12 +16,13 @@ import torch
 from stepcast_capture.patching import Call, replaces
 
 Tensor = Any
-MAX_WAITING = 4096  # operators of one thread; older ones had results that the training never used
+# The limit on one thread's deferred operators. Older ones are dropped, since training never used their results.
+MAX_WAITING = 4096
 
 
 @dataclasses.dataclass
 class _Waiting:
-    storages: set[int]  # that it writes
+    storages: set[int]  # the storages that the operator writes
     record: Callable[[], None]
 
 
@@ -34,7 +35,7 @@ class OtherThreads:
         self._waiting: dict[int, collections.deque[_Waiting]] = {}
 
     def defer(self, outputs: list[Tensor], record: Callable[[], None]) -> None:
-        """`record` must keep `outputs` alive."""
+        """Postpones the call of `record` until training uses one of `outputs`. `record` must keep `outputs` alive."""
         queue = self._waiting.setdefault(threading.get_ident(), collections.deque(maxlen=MAX_WAITING))
         queue.append(_Waiting(_storages(outputs), record))
 
@@ -52,7 +53,7 @@ class OtherThreads:
 
 
 def prepare_thread() -> None:
-    """Sets what PyTorch keeps for each thread."""
+    """Sets PyTorch's thread-local state for the current thread."""
     torch._C._set_only_lift_cpu_tensors(True)  # torch.tensor(..., device="cuda") then copies through the dispatcher.
     torch._C._set_multithreading_enabled(False)
 

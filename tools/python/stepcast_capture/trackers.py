@@ -1,4 +1,5 @@
-"""Keeps the script from reporting to trackers and from changing the Hugging Face Hub. Isolation covers only files."""
+"""Keeps the script from reporting to experiment trackers and from changing the Hugging Face Hub, since the capture's
+isolation covers only files."""
 from __future__ import annotations
 
 import os

@@ -16,9 +16,9 @@ from torch.utils._pytree import tree_map_only
 Tensor = Any
 MAX_INTEGERS, MAX_FLOATS = 1 << 21, 1 << 10
 OVERWRITES = ("copy_", "fill_", "zero_")
-# The loss scaler finds no infinite gradient, so its flags stay as they are.
+# These GradScaler operators leave known values unchanged, since no gradient is assumed to be infinite.
 KEEPS_VALUES = ("_amp_foreach_non_finite_check_and_unscale_", "_amp_update_scale_")
-# A router chooses with one of these operators, whose argument `dim` has this position.
+# The operators with which an MoE router chooses experts, and the position of their argument `dim`.
 CHOOSES = {"topk": 2, "max": 1, "min": 1, "argmax": 1, "argmin": 1}
 # These operators carry the result of a test for infinite gradients to the flag that the script reads.
 COMBINES_FLAGS = re.compile(r"_to_copy|logical_\w+|bitwise_\w+|mul|add|max|any|all|sum")
@@ -59,8 +59,8 @@ class KnownValues:
     def __init__(self, on_even_routing: Callable[[], None], is_in_model: Callable[[], bool]) -> None:
         self._storages: dict[int, Any] = {}  # real storages, by the address of the fake one
         self._on_even_routing, self._is_in_model = on_even_routing, is_in_model
-        self._routed: set[int] = set()  # the keys of values that follow from an assumed choice
-        self._flags: dict[int, Any] = {}  # the value of all elements of a large tensor
+        self._routed: set[int] = set()  # the storages whose values follow from an assumed MoE routing
+        self._flags: dict[int, Any] = {}  # for each large tensor whose elements are all equal: that value
 
     def forget(self, key: int) -> None:
         self._storages.pop(key, None)
@@ -81,8 +81,9 @@ class KnownValues:
         return value.set_(storage, tensor.storage_offset(), tensor.shape, tensor.stride())
 
     def read(self, tensor: Tensor) -> Tensor:
-        """Returns the same for the script, which then depends on any assumption behind it."""
-        # A fraction, such as an accuracy, changes no work.
+        """Like get(), for a value that the script itself reads. Warns if the value depends on an assumed MoE
+        routing."""
+        # A floating-point value, such as an accuracy, does not change the step's work.
         if is_fake(tensor) and _key(tensor) in self._routed and not tensor.is_floating_point():
             self._on_even_routing()
         return self.get(tensor)
@@ -106,7 +107,7 @@ class KnownValues:
         name = func._opname
         if name in KEEPS_VALUES:
             return
-        # Outside a model, these operators compute an accuracy.
+        # Inside a model, these operators route tokens. Outside, they only compute an accuracy.
         if name in CHOOSES and outputs[-1].dtype == torch.int64 and not self.knows(inputs) and self._is_in_model():
             self._route_evenly(name, args, kwargs, outputs)
             return

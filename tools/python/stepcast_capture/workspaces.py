@@ -62,14 +62,16 @@ class Workspaces:
             self._log.free(self._log.allocate(size, "workspace", site, "sum_workspace"))
 
     def _allocate_once(self, name: str, size: int, site: CallSite) -> None:
-        """Each thread keeps a workspace for each stream, and autograd runs backward passes in a second thread."""
+        """Records a workspace when it is first needed. Each thread keeps a workspace for each stream, and autograd runs
+        backward passes in a second thread."""
         key = (name, site.phase in ("backward", "recompute"), self._log.stream)
         if size and key not in self._allocated:
             self._allocated.add(key)
             self._log.allocate(size, "workspace", CallSite(site.phase, "", site.source), name)
 
     def _sum_bytes(self, source: Tensor, result: Tensor, dims: Any) -> int:
-        """A sum that includes the innermost dimension has a negligible buffer."""
+        """Returns the workspace of a sum over `dims`. A sum that includes the innermost dimension has a negligible
+        buffer."""
         kept = [dim for dim in range(source.dim()) if dim not in dims and dim - source.dim() not in dims]
         if not dims or not source.numel() or not any(source.stride(dim) == 1 < source.shape[dim] for dim in kept):
             return 0

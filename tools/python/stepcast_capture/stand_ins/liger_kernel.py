@@ -18,7 +18,7 @@ Tensor = Any
 
 
 class _Fused(torch.autograd.Function):
-    """One kernel whose result is like its first input. Its backward kernel works in place."""
+    """One kernel whose result has the shape and dtype of its first input. Its backward kernel works in place."""
 
     @staticmethod
     def forward(context: Any, name: str, *inputs: Tensor) -> Tensor:

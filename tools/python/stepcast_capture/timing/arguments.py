@@ -18,11 +18,12 @@ class Storages:
     def __init__(self, step: Step, device: str) -> None:
         self._step, self._device = step, device
         self._alive: dict[int, Any] = {}
-        self._made: dict[int, Any] = {}  # the dtypes of those that no operator has written
+        self._made: dict[int, Any] = {}  # the dtype of each storage that was filled with synthetic values
         self._random = torch.randn(RANDOM_VALUES, device=device) * 0.02
 
     def begin_step(self) -> None:
-        """Updates with made-up gradients would leave weights that are not finite."""
+        """Drops the previous step's tensors and refills the weights, which updates with synthetic gradients would make
+        infinite or NaN."""
         for number in self._alive.keys() & self._step.allocated:
             del self._alive[number]
         for number in self._alive.keys() & self._made.keys():
@@ -86,7 +87,8 @@ class Storages:
         return torch.empty(0, dtype=dtype, device=device).set_(self._alive[number], offset, shape, strides)
 
     def _fill(self, number: int) -> None:
-        """A GPU multiplies zeros faster than real weights, and a CPU takes long for the root of a negative moment."""
+        """Fills a storage with realistic values. A GPU multiplies zeros faster than real weights, and a CPU is slow at
+        the square root of a negative moment."""
         values = torch.empty(0, dtype=self._made[number], device=self._device).set_(self._alive[number])
         if values.is_floating_point():
             self.randomize(values, is_positive=self._step.storages[number][1] == "optimizer_state")

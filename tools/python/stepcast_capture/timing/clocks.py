@@ -14,7 +14,7 @@ HEAD_START_CYCLES = 2_000_000
 class Sample:
     name: str
     phase: str
-    time: float = 0.0  # of the device
+    time: float = 0.0  # seconds on the device
     cpu_time: float = 0.0
 
 
@@ -41,7 +41,8 @@ class GpuClock(CpuClock):
         self._time_of_events = min(sample.time for sample in empty)
 
     def start(self) -> None:
-        # An idle GPU would count the wait for the launch, so it spins while the CPU gets ahead.
+        # On an idle GPU, the time would include the wait for the launch, so keep the GPU spinning until the CPU is
+        # ahead.
         if len(self._pending) < 2 or self._pending[-2][2].query():
             torch.cuda._sleep(HEAD_START_CYCLES)
         self._events = torch.cuda.Event(enable_timing=True), torch.cuda.Event(enable_timing=True)

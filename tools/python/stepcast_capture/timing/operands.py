@@ -14,12 +14,13 @@ Named = dict[str, Any]  # the arguments of a call, by the names of its parameter
 PROBABILITIES = {"binary_cross_entropy": ("self", "target"), "binary_cross_entropy_backward": ("self", "target"),
                  "bernoulli": ("self", "p"), "bernoulli_": ("p",), "multinomial": ("self",), "poisson": ("self",),
                  "normal": ("std",), "_standard_gamma": ("self",), "_sample_dirichlet": ("self",)}
-# The forward pass has computed the indices of these operators.
+# These backward operators take indices that their forward pass has computed.
 HAS_COMPUTED_INDICES = re.compile(r"(pool|embedding_bag).*backward")
 MULTIPLIES_MATRICES = re.compile(r"mm(_|$)|convolution|attention")
 FACTORS = ("self mat1 mat2 batch1 batch2 input weight grad_output query key value grad_out grad_out_ "
            "arg_Q arg_K arg_V arg_DO").split()
-MAX_ZEROS = 0.9  # ReLU, dropout and causal masks leave fewer.
+# An operand with a larger fraction of zeros has underflowed. ReLU, dropout and causal masks leave fewer.
+MAX_ZEROS = 0.9
 
 
 def _distinct(tensor: Tensor) -> Tensor:
@@ -86,8 +87,8 @@ def _fill_causal_blocks(named: Named, side: str) -> None:
 
 
 def make_valid(name: str, named: Named, result_size: int) -> None:
-    """`name` is that of an operator without its namespace, or "" for a compiled kernel. `result_size` is the number of
-    elements in its recorded result."""
+    """Overwrites the arguments whose values a kernel checks, such as indices. `name` is that of an operator without its
+    namespace, or "" for a compiled kernel. `result_size` is the number of elements in its recorded result."""
     for argument, value in named.items():
         for tensor in tensors_in([value]):
             if not tensor.numel():
@@ -96,7 +97,7 @@ def make_valid(name: str, named: Named, result_size: int) -> None:
                 _fill_integers(name, named, argument, _distinct(tensor), result_size)
             elif argument in PROBABILITIES.get(name, ()) and tensor.is_floating_point():
                 _distinct(tensor).uniform_(0.05, 0.95)
-            elif argument == "found_inf":  # A fused optimizer would skip its update.
+            elif argument == "found_inf":  # If this flag were set, a fused optimizer would skip its update.
                 tensor.zero_()
     if name in ("masked_scatter", "masked_scatter_"):  # The mask must not select more than the source has.
         mask = _distinct(named["mask"])

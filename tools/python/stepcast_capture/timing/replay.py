@@ -33,7 +33,8 @@ def _compiled(call: dict[str, Any]) -> Callable[..., Any]:
 
 
 def _collective(kind: str, size: int) -> Callable[[], Any]:
-    """Gloo's collectives are work of the ranks' own cores."""
+    """Returns a function that runs a Gloo collective. On CPUs, collectives are timed like operators, since they occupy
+    the ranks' own cores."""
     whole = _buffer(size)
     shard = _buffer(size // dist.get_world_size(), "shard")
     whole = whole[:shard.numel() * dist.get_world_size()]
@@ -61,7 +62,8 @@ def parameters_of(call: dict[str, Any], function: Any) -> list[str]:
 
 
 class Replay:
-    """A method raises RuntimeError after a device fault. The journal then has the call, if that is known."""
+    """Replays recorded steps. After a device fault, a method raises RuntimeError, and the journal names the faulting
+    call if it is known."""
 
     def __init__(self, steps: list[Step], request: Request) -> None:
         device = "cpu" if request.gpu < 0 else "cuda"
@@ -69,8 +71,8 @@ class Replay:
         self._steps, self._device, self._request = steps, device, request
         self._journal = Journal(request, request.rank)
         self._clock = GpuClock() if device == "cuda" else CpuClock()
-        self._functions: dict[str, Any] = {}  # by key; None if it cannot run
-        self._parameters: dict[str, list[str]] = {}  # by key
+        self._functions: dict[str, Any] = {}  # the function of each call key; None if it cannot run
+        self._parameters: dict[str, list[str]] = {}  # the parameter names of each call key
         self._storages = Storages(steps[0], device)
         torch.set_flush_denormal(True)
         torch.backends.cuda.matmul.allow_tf32 = steps[0].header["tf32_matmul"]
@@ -79,7 +81,7 @@ class Replay:
 
     @staticmethod
     def all_agree(wish: bool) -> bool:
-        """Returns whether any process has the wish."""
+        """Returns whether `wish` is true in any process."""
         count = torch.tensor(int(wish))
         if dist.is_initialized():
             dist.all_reduce(count)
@@ -90,7 +92,8 @@ class Replay:
 
     @torch.no_grad()
     def run_step(self, warms_up: bool) -> dict[str, list[Sample]]:
-        """A round that warms up inspects the operands, and measures only the CPU's time beside an idle GPU."""
+        """Runs one round, and returns the samples by call key. A warm-up round inspects the operands, and measures only
+        the CPU time, while the GPU is idle."""
         samples = collections.defaultdict(list)
         for step in self._steps:
             if len(self._steps) > 1:  # The stages of a pipeline do not fit on one device together.
@@ -137,7 +140,7 @@ class Replay:
                 sample = self._timed(entry, self._functions[entry.key], warms_up)
             if "op" not in entry.call and entry.name != "all_reduce":
                 self._storages.receive(entry)
-        except Exception as error:  # The shipped profile still times such an operator.
+        except Exception as error:  # An operator that cannot run here keeps its modeled time.
             self._wait()
             self._functions[entry.key] = None
             self.left_out.setdefault(entry.name, first_line(error))
@@ -149,7 +152,8 @@ class Replay:
     def _arguments_of(self, entry: Entry, warms_up: bool) -> tuple[list[Any], dict[str, Any]]:
         args, kwargs = self._storages.arguments_of(entry)
         parameters = self._parameters[entry.key]
-        if "efficient_attention_backward" in entry.name:  # The host reads these, although fake ones are on the GPU.
+        # The Philox seed and offset must be CPU tensors, although the record has them on the GPU.
+        if "efficient_attention_backward" in entry.name:
             args = [torch.zeros((), dtype=torch.int64) if name.startswith("philox_") else value
                     for name, value in zip(parameters, args)]
         named = {**dict(zip(parameters, args)), **kwargs}

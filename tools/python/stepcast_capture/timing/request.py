@@ -76,7 +76,7 @@ def _run_workers(request: Request) -> tuple[int, str]:
             elif call and time.monotonic() - since > SECONDS_OF_A_SLOW_CALL:
                 say(f"still running {call.partition(' ')[2]}")
                 since = time.monotonic()
-        # The peers of a worker that has crashed fail too, so a signal counts first.
+        # The peers of a crashed worker fail too, so report a worker that a signal has ended before any other.
         return min(((worker.returncode, journal.read()) for worker, journal in zip(workers, journals) if worker.poll()),
                    default=(0, ""))
     finally:

@@ -35,7 +35,7 @@ class Step:
     header: dict[str, Any]
     entries: list[Entry] = dataclasses.field(default_factory=list)
     storages: dict[int, tuple[int, str]] = dataclasses.field(default_factory=dict)  # bytes and category
-    allocated: set[int] = dataclasses.field(default_factory=set)  # within the step
+    allocated: set[int] = dataclasses.field(default_factory=set)  # the storages allocated within the step
 
 
 def _operator(words: list[str], texts: list[str], calls: list[tuple[str, Any]]) -> Entry | None:

@@ -85,19 +85,19 @@ def _measure(request: Request, steps: list[Step], result: dict[str, Any]) -> Non
         torch.distributed.init_process_group("gloo", f"file://{request.file('store')}", rank=request.rank,
                                              world_size=request.ranks)
     replay = Replay(steps, request)
-    for _ in range(1 if on_cpus else 2):  # The first round loads kernels, and fills the allocator.
+    for _ in range(1 if on_cpus else 2):  # Warm up: the first round loads kernels, and fills the allocator's cache.
         warm_up = replay.run_step(warms_up=True)
     rounds = [{key: samples for key, samples in each.items() if replay.can_run(key)}
               for each in _rounds(request, replay)]
     result["left_out"] = replay.left_out
-    del replay  # It may fill the GPU.
+    del replay  # Its tensors may fill the GPU's memory.
     if request.rank == 0:
         result["operators"] = _operators(rounds, warm_up, launch_overheads("cpu" if on_cpus else "cuda"), on_cpus)
         pathlib.Path(request.output).write_text(json.dumps(result))
 
 
 def _exit_after_device_fault(request: Request) -> None:
-    """Returns if the GPU still works."""
+    """Exits with DEVICE_FAULT if the GPU accepts no more work, and returns otherwise."""
     import torch
 
     from stepcast_capture.timing.replay import first_line

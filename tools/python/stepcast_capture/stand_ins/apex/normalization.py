@@ -39,7 +39,8 @@ class FusedRMSNormAffineFunction:
 
 
 class _Norm(torch.nn.Module):
-    """It is no torch.nn.LayerNorm, for which scripts test when they group or wrap their modules."""
+    """The base of Apex's norms. It does not derive from torch.nn.LayerNorm, since scripts test for that class when they
+    group or wrap their modules."""
     _has_bias: bool
 
     def __init__(self, normalized_shape: Any, eps: float = 1e-5, elementwise_affine: bool = True,

@@ -54,7 +54,7 @@ class FusedAdam(_Fused):
                                   "weight_decay": weight_decay})
         self.adam_w_mode, self.set_grad_none = int(adam_w_mode), set_grad_none
         self.capturable, self.master_weights, self._step_supports_amp_scaling = capturable, master_weights, capturable
-        if master_weights:  # They are kept with the moments here, so that they count as optimizer state.
+        if master_weights:  # Master weights are stored with the moments, to count as optimizer state.
             self._moments = (*self._moments, "master")
 
     def step(self, closure: Any = None, grads: Any = None, output_params: Any = None, scale: Any = None,
@@ -75,7 +75,8 @@ class FusedLAMB(_Fused):
         self.adam_w_mode, self.set_grad_none, self.use_nvlamb = int(adam_w_mode), set_grad_none, use_nvlamb
 
     def _launch(self, weights: list[Tensor], gradients: list[Tensor], state: list[Tensor]) -> None:
-        """The first stage overwrites the gradients with the updates. The second scales them by the trust ratios."""
+        """Records LAMB's two stages. The first stage overwrites the gradients with the updates. The second scales them
+        by the trust ratios."""
         with torch.no_grad():
             for tensors in (gradients, weights):
                 torch._foreach_norm(tensors)

@@ -20,7 +20,7 @@ class _HasQuantState(type):
 
 
 class Params4bit(metaclass=_HasQuantState):
-    """Libraries only test for this class. A subclass of Parameter could not become a fake tensor."""
+    """Serves only the isinstance() checks of libraries. A subclass of Parameter could not become a fake tensor."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         unsupported("bitsandbytes.nn.Params4bit outside of Linear4bit")
@@ -59,7 +59,7 @@ class Linear4bit(torch.nn.Linear):
         if self.weight.compress_statistics:
             scales = torch.empty_like(self.scales, dtype=torch.float32)
             launch("bitsandbytes.dequantize_blockwise", [self.scales], [scales])
-            scales += 0.0  # The scales were quantized without their mean.
+            scales += 0.0  # Records the kernel that adds the mean back to the doubly quantized scales.
         weight = scales.new_empty(self.out_features, self.in_features, dtype=dtype)
         launch("bitsandbytes.dequantize_4bit", [self.weight, scales], [weight])
         return weight

@@ -44,7 +44,7 @@ class GlobalOptimManager:
         return _MANAGER
 
     def register_parameters(self, params: Any) -> None:
-        """A weight keeps its identity on the fake GPU, so its settings need no index."""
+        """Does nothing: a weight keeps its identity on the fake GPU, so its settings are found without an index."""
 
     def override_config(self, parameters: Any, key: str | None = None, value: Any = None,
                         key_value_dict: dict[str, Any] | None = None) -> None:

@@ -30,7 +30,8 @@ def _attend(q: Tensor, k: Tensor, v: Tensor, starts: tuple[Tensor, Tensor], leng
 
 
 def _length_of_equal_work(starts: Tensor, longest: int) -> int:
-    """Returns the length of equal sequences that have as many tokens and scores as the packed ones."""
+    """Returns the uniform sequence length that gives the same number of attention scores for the same tokens as the
+    packed sequences."""
     ends = known_values(starts) or [0, int(longest)]
     return round(sum((b - a) ** 2 for a, b in zip(ends, ends[1:])) / max(ends[-1], 1))
 

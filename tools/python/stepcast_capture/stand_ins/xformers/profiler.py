@@ -18,7 +18,7 @@ class _Profiler:
 
 
 class MemSnapshotsProfiler:
-    """Scripts only name the three profilers in a schedule."""
+    """A placeholder, since scripts only name the profiler classes in a schedule."""
 
 
 class NsightProfiler:

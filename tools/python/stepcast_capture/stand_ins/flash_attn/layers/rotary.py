@@ -46,7 +46,7 @@ apply_rotary_emb_func = apply_rotary_emb
 
 def apply_rotary_emb_qkv_(qkv: Tensor, cos: Tensor, sin: Tensor, cos_k: Tensor = None, sin_k: Tensor = None,
                           interleaved: bool = False, seqlen_offsets: Any = 0, num_heads_q: int | None = None) -> Tensor:
-    # The third dimension has the queries, keys and values, or all their heads.
+    # Rotate only queries and keys. Dimension 2 selects Q, K or V; with GQA, it lists the heads of all three.
     end = 2 if qkv.dim() == 5 else (qkv.shape[2] + num_heads_q) // 2
     return _Rotate.apply(qkv, cos, sin, (slice(None), slice(None), slice(end)))
 
@@ -57,7 +57,7 @@ def apply_rotary_emb_kv_(kv: Tensor, cos: Tensor, sin: Tensor, interleaved: bool
 
 
 class RotaryEmbedding(torch.nn.Module):
-    """Models derive from this class and read its tables, so its private names are the package's too."""
+    """Models derive from this class and read its cached tables, so even its private names match the real package's."""
 
     def __init__(self, dim: int, base: float = 10000.0, interleaved: bool = False, scale_base: float | None = None,
                  device: Any = None) -> None:

@@ -11,7 +11,8 @@ Tensor = Any
 
 
 class _Norm(torch.autograd.Function):
-    """Returns the normalized tensor and the sum. It saves the sum, which is `x` if nothing changes `x`."""
+    """Returns the normalized tensor and the residual sum. It saves the sum for the backward pass; without dropout or a
+    residual, that is `x` itself."""
 
     @staticmethod
     def forward(context: Any, x: Tensor, residual: Tensor, weight: Tensor, bias: Tensor, sum_dtype: Any, out_dtype: Any,
@@ -43,7 +44,7 @@ class _Norm(torch.autograd.Function):
 @torch._disable_dynamo
 def fused_norm(x: Tensor, residual: Tensor, weight: Tensor, bias: Tensor, dropout_p: float, prenorm: bool,
                residual_in_fp32: bool, stores_mask: bool, out_dtype: Any = None, **uncovered: Any) -> Any:
-    """`stores_mask` is false for Triton's kernel, which repeats its dropout from seeds."""
+    """Runs the fused norm. `stores_mask` is false for Triton's kernel, which repeats its dropout from seeds."""
     for name, value in uncovered.items():
         if value is not None and value is not False:
             unsupported(f"the argument {name} of flash_attn's norms")

@@ -16,7 +16,7 @@ MemoryEfficientAttentionFlashAttentionOp = (flash.FwOp, flash.BwOp)
 
 def _packed_attention(q: Tensor, k: Tensor, v: Tensor, mask: Any, p: float, window: dict[str, int]) -> Tensor:
     sides = mask.q_seqinfo, mask.k_seqinfo
-    # Equal sequences of these lengths have as many tokens and scores.
+    # Use the uniform lengths that give as many attention scores as the packed sequences.
     lengths = [round(sum(n * n for n in side.lengths) / sum(side.lengths)) for side in sides]
     return aten._flash_attention_forward(q.squeeze(0), k.squeeze(0), v.squeeze(0), *[side.seqstart for side in sides],
                                          *lengths, p, mask.is_causal, False, **window)[0].unsqueeze(0)
