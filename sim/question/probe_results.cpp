@@ -45,8 +45,11 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
   if (set.samples.empty()) return "";
   Calibration calibration =
       calibrate_to_all(set, target.network_profile, target.topology.name + "-network");
-  for (const std::string& warning : note_texts(calibration.warnings))
-    notes.warn("network_calibration", folder + ": " + warning, {{"folder", folder}});
+  for (Note warning : calibration.warnings) {
+    warning.text = folder + ": " + warning.text;
+    warning.fields.push_back({"folder", folder});
+    notes.add(std::move(warning));
+  }
   // Drop the profile's corrections, which apply only at the measured number of ranks. With them,
   // the probes would not show the error of the fitted constants, and the larger target job would
   // not be corrected for it.

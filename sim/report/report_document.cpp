@@ -122,7 +122,8 @@ void add_headline(Document& document, const Scenario& scenario, const Report& re
                     ")" + (scenario.stack.name.empty() ? "" : ", " + scenario.stack.name));
   document.paragraph(report.facts->description, ", ");
   // A topology called "X-wiring-Y" has only the links of the system X.
-  if (const std::size_t end = topology.name.find("-wiring-"); end != std::string::npos)
+  constexpr std::string_view kWiringMark = "-wiring-";
+  if (const std::size_t end = topology.name.find(kWiringMark); end != std::string::npos)
     document.paragraph("topology: only the wiring is that of " + topology.name.substr(0, end) +
                        "; the chips and their kernel times are " + topology.device.name);
   if (!scenario.software.name.empty())

@@ -119,8 +119,9 @@ class Pitfalls(InAFolder):
     def test_steps_that_differ_and_guesses_are_warnings(self) -> None:
         self.assertRegex(self.capture("pitfalls.py varying", 1).warnings[0],
                          r"pitfalls.py:\d+: the steps differ")
-        warning = self.capture("pitfalls.py branch", 1).warnings[0]
-        self.assertRegex(warning, f"{self.line_of('branch')}: .* chose a branch")
+        branching = self.capture("pitfalls.py branch", 1)
+        self.assertRegex(branching.warnings[0], f"{self.line_of('branch')}: .* chose a branch")
+        self.assertIn("guessed_value", [note["code"] for note in branching.report["coded_notes"]])
 
     def test_the_mask_of_a_router_is_even(self) -> None:
         self.assertIn("equally many", self.capture("pitfalls.py mask", 1).warnings[0])

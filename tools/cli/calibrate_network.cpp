@@ -111,8 +111,7 @@ int calibrate_machine(const CalibrateArguments& arguments) {
                                : std::filesystem::path(arguments.output).stem().string();
   const Calibration calibration = calibrate_to_all(set, base, name);
   print(arguments.json ? to_json(calibration) : to_table(calibration));
-  for (const std::string& warning : note_texts(calibration.warnings))
-    notes.warn("network_calibration", warning);
+  for (const Note& warning : calibration.warnings) notes.add(warning);
   if (arguments.output.empty()) return 0;
   std::string source =
       "stepcast calibrate-network on topology " + topology.name + ", from " + base.name + ", by";

@@ -8,10 +8,11 @@
 namespace stepcast {
 
 std::string why_left_out(std::string_view component, const std::filesystem::path& file) {
+  constexpr std::string_view kLeftOutMark = "left out";  // a component's status, as CMake writes it
   std::ifstream record(file);
   for (std::string line; std::getline(record, line);) {
     const std::vector<std::string> fields = split_at(line, "\t");
-    if (fields.size() == 4 && fields[0] == component && fields[1] == "left out")
+    if (fields.size() == 4 && fields[0] == component && fields[1] == kLeftOutMark)
       return fields[2] + "; " + fields[3] + ", and build again with tools/quickstart --kernels";
   }
   return "build it with tools/quickstart --kernels, which says what " + std::string(component) +
