@@ -50,7 +50,9 @@ bool is_fused_attention(const Kernel& kernel) {
 /// GEMM, so both are "per tensor".
 std::string fp8_scaling_name(ScaleRecipe recipe) {
   const ScaledFormat& format = format_of(recipe);
-  return format.is_in_blocks() ? std::string(format.name) : "per tensor";
+  // Part of the profile format: a later run compares the stored name with its own.
+  constexpr const char* kPerTensorMark = "per tensor";
+  return format.is_in_blocks() ? std::string(format.name) : kPerTensorMark;
 }
 
 class GpuTarget final : public ProfileTarget {
