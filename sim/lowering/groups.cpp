@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// Replicas whose ranks share out one copy of the weights.
+/// Returns the number of data-parallel replicas in one shard group.
 std::int64_t replicas_that_share(const Plan& plan) { return plan.sharers() / plan.cp; }
 
 bool has_two_levels(const Model&, const Plan& plan) {
@@ -25,16 +25,17 @@ bool travels_by_node(const Model& model, const Plan& plan) {
   return has_expert_grid(model, plan) && ExpertGrid(plan).ranks > 1 &&
          plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode;
 }
-/// As ExpertGrid numbers the ranks of a stage.
+/// Returns the axes that span a pipeline stage, in the order in which ExpertGrid numbers its ranks.
 std::vector<Axis> ranks_of_stage() { return {Axis::kData, Axis::kContext, Axis::kTensor}; }
-/// GroupRow::part, where it follows from that grid and the place that the rank has on it.
+/// Adapts `kPart`, a function of a rank's position in the expert grid, for use as GroupRow::part.
 template <auto kPart>
 std::int64_t on_grid(const Plan& plan, const RankCoordinates& at) {
   const ExpertGrid grid(plan);
   return kPart(grid, grid.place(plan, at));
 }
 
-/// The first four are those of Channel; channels.cpp has what reports and traces call them.
+/// Returns the built-in kinds of process groups. The first four match enum Channel, and their names
+/// in reports and traces are in program/channels.cpp.
 std::vector<GroupRow> table() {
   return {
       {.name = "tensor", .differs_in = {Axis::kTensor}},
@@ -52,7 +53,7 @@ std::vector<GroupRow> table() {
              return at[Axis::kPipeline] == 0 || at[Axis::kPipeline] == plan.pp - 1;
            }},
       {.name = "model", .differs_in = {Axis::kPipeline, Axis::kTensor}},
-      // Two stages that hold the same parts of the model.
+      // Pairs of mirrored stages, which hold the same layers (DualPipe).
       {.name = "copies",
        .differs_in = {Axis::kPipeline},
        .report_key = "copies",
@@ -69,7 +70,7 @@ std::vector<GroupRow> table() {
        .report_line = "context-parallel communication",
        .track = std::string("context") + kParallelTrackMark,
        .exists = [](const Model&, const Plan& plan) { return plan.cp > 1; }},
-      // Ranks that hold the same part of the weights, each in a group of its own.
+      // HSDP: the ranks that hold the same shard, one from each shard group.
       {.name = "shards",
        .differs_in = {Axis::kData},
        .report_key = "shards",
@@ -83,7 +84,7 @@ std::vector<GroupRow> table() {
            [](const Plan& plan, const RankCoordinates& at) {
              return at[Axis::kData] % replicas_that_share(plan);
            }},
-      // Neighbours that share out a second copy of the weights.
+      // ZeRO++: neighboring ranks that shard a second copy of the weights.
       {.name = "secondary",
        .differs_in = {Axis::kData, Axis::kContext},
        .report_key = "secondary",
@@ -114,7 +115,8 @@ std::vector<GroupRow> table() {
            [](const Model& model, const Plan& plan) {
              return composition_of(model).compares_replicas && plan.replicas_of_site() > 1;
            }},
-      // Neighbours that share out heads, and the ring of such groups.
+      // Two-level context parallelism: neighboring ranks split the attention heads, and these
+      // groups form a ring (the next row).
       {.name = "context.heads",
        .differs_in = {Axis::kContext},
        .report_key = "context",
@@ -131,7 +133,7 @@ std::vector<GroupRow> table() {
        .exists = has_two_levels,
        .part = [](const Plan& plan,
                   const RankCoordinates& at) { return at[Axis::kContext] % plan.head_ranks(); }},
-      // Ranks that share out the experts of a layer.
+      // Expert parallelism: the ranks among which a layer's experts are distributed.
       {.name = "experts",
        .differs_in = ranks_of_stage(),
        .report_key = "experts",
@@ -144,7 +146,7 @@ std::vector<GroupRow> table() {
        .part = on_grid<[](const ExpertGrid& grid, const ExpertGrid::Place& place) {
          return place.tensor + grid.tensor_ranks * place.copy;
        }>},
-      // Those that share out each expert.
+      // Expert tensor parallelism: the ranks that split each expert's matrices.
       {.name = "experts.tensor",
        .differs_in = ranks_of_stage(),
        .report_key = "experts",
@@ -157,7 +159,8 @@ std::vector<GroupRow> table() {
        .part = on_grid<[](const ExpertGrid& grid, const ExpertGrid::Place& place) {
          return place.expert + grid.ranks * place.copy;
        }>},
-      // Of those that share out experts: on one node, and with the same place on all nodes.
+      // Hierarchical dispatch divides an expert-parallel group into the ranks of one node ("near")
+      // and the ranks with the same local index on all nodes ("far").
       {.name = "experts.near",
        .differs_in = ranks_of_stage(),
        .report_key = "experts",
@@ -184,7 +187,7 @@ std::vector<GroupRow> table() {
          return place.tensor +
                 grid.tensor_ranks * (place.expert % grid.near + grid.near * place.copy);
        }>},
-      // Those that train the same experts, within a shard group.
+      // Expert data parallelism: the ranks of a shard group that train the same experts.
       {.name = "experts.data",
        .differs_in = ranks_of_stage(),
        .report_key = "data",
@@ -198,7 +201,7 @@ std::vector<GroupRow> table() {
          return place.tensor +
                 grid.tensor_ranks * (place.expert + grid.ranks * (place.copy / grid.sharers));
        }>},
-      // All ranks, of which each has a part of the gradients of experts: for their norm.
+      // All ranks, which all-reduce their partial norms of the experts' gradients.
       {.name = "experts.norm",
        .differs_in = {Axis::kPipeline, Axis::kData, Axis::kContext, Axis::kTensor},
        .report_key = "model",
@@ -208,8 +211,8 @@ std::vector<GroupRow> table() {
   };
 }
 
-/// Calls visit(coordinates) for every place that `from` can have along `axes`, the first axis
-/// slowest.
+/// Calls visit(coordinates) for every rank that differs from `from` only along `axes`. The first
+/// axis varies slowest.
 template <typename Visit>
 void for_all(const RankGrid& grid, std::span<const Axis> axes, RankCoordinates from, Visit visit) {
   for (const Axis axis : axes) from[axis] = 0;

@@ -18,7 +18,7 @@ std::string chunk_name(const char* what, std::uint32_t chunk, std::uint32_t task
          (task > 0 ? ".task" + std::to_string(task) : "");
 }
 
-/// The parts that lie on a stage, by chunk.
+/// Returns the virtual stages that the schedule places on stage `at`, by local chunk index.
 std::vector<Chunk> chunks_of(const std::vector<Chunk>& parts, const Schedule& schedule,
                              const StagePosition& at) {
   std::vector<Chunk> chunks(at.chunks);
@@ -32,7 +32,7 @@ std::vector<Chunk> chunks_of(const std::vector<Chunk>& parts, const Schedule& sc
   return chunks;
 }
 
-/// A message of either kind of pass waits for what both end in.
+/// Appends each of `events` to `known`, unless it is already there.
 void add_new(const std::vector<EventId>& events, std::vector<EventId>& known) {
   for (const EventId event : events)
     if (std::ranges::find(known, event) == known.end()) known.push_back(event);
@@ -203,11 +203,11 @@ void PipelineStage::write_versions(Pass pass, std::uint32_t chunk) {
   Passes& versions = passes(pass, chunk);
   versions.usual = write({}, "");
   if (first_differs) versions.first = write({.first = true}, ".first_microbatch");
-  // The last microbatch is of the first task (task_of).
+  // In a multi-task model, the last microbatch always belongs to task 0 (task_of).
   if (last_differs && task_ == 0) versions.last = write({.last = true}, ".last_microbatch");
 }
 
-/// Before its student, in the same pass.
+/// Emits the distillation teacher's forward pass, which precedes the student's in the same block.
 void PipelineStage::write_teacher(std::uint32_t chunk) {
   if (!teacher_) return;
   const ChunkBuffers& buffers = buffers_.teacher()->chunks()[chunk];
@@ -227,8 +227,8 @@ void PipelineStage::write_teacher(std::uint32_t chunk) {
   autocast_.end_forward(buffers);
 }
 
-/// What the teacher has between two stages, where its student gets or sends the like; kNone without
-/// a teacher, and on the way back.
+/// Returns the teacher's activation that is received (if `arrives`) or sent along with the
+/// student's. Returns kNone without a teacher, and in the backward pass.
 BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) const {
   if (!teacher_ || pass != Pass::kForward) return kNone;
   const ChunkBuffers& buffers = buffers_.teacher()->chunks()[chunk];
@@ -237,11 +237,11 @@ BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) con
 
 void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, MicrobatchRole role) {
   if (buffers.graphs.empty()) return;
-  // The gradients are then complete after each graph, and may start a bucket.
+  // In the last microbatch, each graph's gradients become final and may start a bucket's reduction.
   const bool reduces = role.last && pass == last_pass(step_);
   scaled_weights_.share_maxima(buffers, pass);
   std::vector<GraphWeights> weights;
-  std::size_t ops = 0;  // roughly; a list that grows moves all that it has
+  std::size_t ops = 0;  // an estimate of the op count, to avoid reallocations
   for (const GraphInstance& graph : buffers.graphs) {
     weights.push_back(weights_of(graph, buffers));
     for (const GraphStep& step : graph.entry->steps.of(pass))
@@ -249,7 +249,7 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
                  ? 1 + kernels_of(graph.graph().operators[step.op], step).size()
                  : 1;
   }
-  // Passes that take turns consist of many short blocks.
+  // Interleaved passes are split into many short blocks, for which the estimate is too large.
   if (!step_.takes_turns()) writer_.program().facts().blocks.back().ops.reserve(ops);
   KeptLayerInputs kept_inputs(writer_, step_, pass);
   for (const ChunkStep& step : chunk_steps(pass, weights, step_, role)) {
@@ -281,7 +281,8 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
   if (reduces) data_parallel_.end_of_chunk();
 }
 
-/// Before the backward pass of the last one of layers that run again together.
+/// If graph `last` ends a group of layers that are recomputed together, emits the recomputation of
+/// the entire group. Call it before that graph's backward pass.
 void PipelineStage::run_group_again(const ChunkBuffers& buffers, std::size_t last) {
   const auto place = [&](std::size_t graph) { return buffers.graphs[graph].entry->group; };
   if (place(last).alone() || !place(last).last) return;
@@ -295,7 +296,8 @@ void PipelineStage::write_forward(std::uint32_t chunk, MicrobatchRole role, std:
   Passes& forward = passes(Pass::kForward, chunk);
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   std::vector<EventId> waits = arrivals(forward.messages);
-  // A loss alone may begin with a gather into a buffer that passes before it have read.
+  // A virtual stage with only the head may begin with an all-gather into a reused buffer, so it
+  // must wait for the earlier kernels that read that buffer.
   if (chunk > 0 && buffers.graphs.size() == 1 && step_.keeps_gather_buffers())
     waits.push_back(writer_.computed());
   writer_.begin_block(std::move(name), std::move(waits));
@@ -314,8 +316,8 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   std::vector<EventId> waits = arrivals(backward.messages);
   if (buffers.output == kNone) waits = loss_done_;
-  // An embedding alone begins with a gather into a buffer that passes before it have read.
-  // A chunked loss begins with a gather of what the forward pass has written.
+  // A pass that begins with an all-gather must wait for earlier kernels. With only the embedding,
+  // it overwrites a reused buffer that they read. With a chunked loss, it reads their output.
   const bool gathers_first =
       step_.keeps_gather_buffers() || (buffers.output == kNone && step_.shape.chunked_loss);
   if (gathers_first && !buffers.graphs.empty()) add_new({writer_.computed()}, waits);
@@ -327,16 +329,17 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
 }
 
 void PipelineStage::write_weights(std::uint32_t chunk, MicrobatchRole role, std::string name) {
-  // It may begin with a gather into a buffer that passes before it have read. Where its first graph
-  // has no product or is the embedding, it begins with a collective of what they have written.
+  // A pass that begins with a collective must wait for earlier kernels. An all-gather may overwrite
+  // a reused buffer that they read. If the first graph has no weight-gradient GEMM or is the
+  // embedding, the first collective reads their output.
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   const bool has_no_product =
       !buffers.graphs.empty() && (buffers.graphs.back().entry->steps.of(Pass::kWeights).empty() ||
                                   buffers.graphs.back().graph().input == kNoTensor);
   std::vector<EventId> waits;
   if (step_.keeps_gather_buffers() || has_no_product) waits.push_back(writer_.computed());
-  // A backward pass without kernels has not waited for the gradient that it received, nor one that
-  // ends in the first adapter's collective for that.
+  // Also wait for the events that the backward pass left pending: the receive of its gradient if it
+  // has no kernels, or the first adapter's collective if it ends with that.
   const Messages& backward = passes(Pass::kBackward, chunk).messages;
   if (step_.adapters || std::ranges::count(backward.sent_after, backward.received) > 0)
     add_new(backward.sent_after, waits);
@@ -345,8 +348,8 @@ void PipelineStage::write_weights(std::uint32_t chunk, MicrobatchRole role, std:
   writer_.end_block();
 }
 
-/// The receive buffer is taken when the receive is posted. A tensor in parts arrives in a buffer of
-/// its own, and the pass gathers it.
+/// Emits the block that allocates a receive buffer and posts the receive. If each tensor-parallel
+/// rank receives only a slice, the slice gets a separate buffer, and the pass all-gathers it.
 void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arrives,
                                   std::uint32_t tag, const MessageSide& side) {
   Messages& messages = passes(pass, chunk).messages;
@@ -359,7 +362,8 @@ void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arriv
                                    BufferCategory::kCommunication);
   const BufferId buffer = step_.gathers_messages() ? messages.part : arrives;
   messages.receive = writer_.begin_block("receive." + name);
-  // First, so that one event tells of both: messages of a channel keep their order.
+  // The teacher's activation is received first. Messages on a channel stay in order, so the event
+  // of the student's message covers both.
   if (const BufferId of_teacher = taught(pass, chunk, true); of_teacher != kNone) {
     program.alloc(of_teacher);
     program.recv(side.stream,
@@ -377,8 +381,8 @@ void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arriv
   writer_.end_block();
 }
 
-/// What was sent is freed when it has gone. Unless messages overlap, that free stands on the
-/// compute stream: later compute waits for the send, as after Work.wait() of torch.distributed.
+/// Emits the blocks that send a tensor and then free it. Without p2p_overlap, the free is on the
+/// compute stream, so later kernels wait for the send, as after Work.wait() of torch.distributed.
 void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, std::uint32_t tag,
                                const MessageSide& side) {
   Messages& messages = passes(pass, chunk).messages;
@@ -510,7 +514,8 @@ void PipelineStage::call_round(std::span<const Action> round) {
   for (const Action& action : round) call_pass(action);
 }
 
-/// Passes that make weight gradients need no message: they run while messages travel.
+/// Returns the weight-gradient passes at the start of `rest`. They need no message, so they overlap
+/// with the sends and receives.
 std::span<const Action> PipelineStage::weight_passes_at(std::span<const Action> rest) {
   std::size_t count = 0;
   while (count < rest.size() && rest[count].pass == Pass::kWeights) ++count;
@@ -520,7 +525,7 @@ std::span<const Action> PipelineStage::weight_passes_at(std::span<const Action> 
 std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) const {
   if (rest.empty()) return rest;
   std::size_t count = 1;
-  // Messages that overlap leave at once: nobody waits for them.
+  // With p2p_overlap, nothing waits for a send, so it is not deferred until after the next pass.
   const auto goes_on = [&](const Action& action) {
     return action.one_with_next || (action.exchanges_with_next && !step_.traits.p2p_overlap);
   };

@@ -1,14 +1,15 @@
-// Sites send their weights to a few neighbours and take the mean with what they get. Nobody waits
-// for a site that it does not hear from: messages go from one rank to another, and leave when their
-// sender has come (ChannelRow::eager).
+// Gossip averaging [Lian et al. 2017; Assran et al. 2019]. Each site (a group of replicas) averages
+// its weights with those of k peers, and waits for no other site. Sends are eager
+// (ChannelRow::eager): they start without waiting for the receiver. The peers may change from one
+// exchange ("turn") to the next. An exchange is three blocks:
 //
-//   prepare   a copy of this rank's share of the weights, in the type of the wire
-//   talk      it is sent to every peer of this turn, and theirs arrive in memory of their own
-//   mix       weights = mean of all of them
+//   prepare   copies this rank's slice of the weights, in the communication dtype
+//   talk      sends the copy to each peer, and receives k copies into separate buffers
+//   mix       weights = (weights + sum of the received copies) / (k + 1)
 //
-// With a delay of a step the first two stand before the forward pass, so that messages travel
-// beside the whole step, and what is mixed in is a step old (Assran et al. 2019, overlap SGP).
-// Where gradients travel instead, all three stand before the optimizer's step.
+// With a delay of one step, the first two blocks precede the forward pass. The messages then
+// overlap with the entire step, and the received weights are one step old (overlap SGP in Assran et
+// al.). If gradients are exchanged instead, all three blocks precede the optimizer step.
 #include "sim/lowering/replicas/gossip.h"
 
 #include <algorithm>
@@ -24,7 +25,7 @@ namespace {
 
 using enum BufferCategory;
 
-/// Of messages at one distance.
+/// The send and receive channels for one peer offset.
 struct Neighbour {
   GossipPeer peer;
   Channel to{}, from{};
@@ -178,9 +179,9 @@ class Gossip {
   Dtype wire_dtype_;
   Stream send_{}, receive_{};
   std::vector<Neighbour> neighbours_;
-  std::vector<EventId> arrived_;    ///< by peer of a turn
-  std::vector<BufferId> received_;  ///< the same
-  BufferId outgoing_ = kNone;       ///< of the turn at hand
+  std::vector<EventId> arrived_;    ///< the receive event for each peer of an exchange
+  std::vector<BufferId> received_;  ///< the receive buffer for each peer of an exchange
+  BufferId outgoing_ = kNone;       ///< the send buffer of the current exchange
   std::vector<std::vector<GossipPeer>> turns_;
   std::size_t turn_ = 0;
 };
