@@ -40,8 +40,8 @@ std::string import_command_of(const RunFiles& files, const std::string& topology
 Error with_import_command(const Error& error, const std::string& command) {
   std::vector<Problem> problems = error.problems();
   const bool names_option = std::ranges::any_of(problems, [](const Problem& problem) {
-    return problem.message.find(" --") != std::string::npos &&
-           problem.message.find("`stepcast import auto") == std::string::npos;
+    return std::ranges::any_of(problem.related,
+                               [](const std::string& name) { return name.starts_with("--"); });
   });
   if (names_option)
     problems.back().message +=

@@ -35,9 +35,6 @@ bool is_harmless_everywhere(const Flag& flag) {
 
 bool is_interpolation(const std::string& value) { return value.find('$') != std::string::npos; }
 
-constexpr const char* kOpenValueAdvice =
-    "; the file gives no concrete value: set it with --set NAME=VALUE";
-
 }  // namespace
 
 bool Config::has_below(std::string_view prefix) const {
@@ -101,10 +98,8 @@ bool Config::on(std::string_view key, bool otherwise) {
   const std::string value = lower_case(word(key));
   if (is_one_of(value, {"true", "yes", "on", "1"})) return true;
   if (!is_one_of(value, {"false", "no", "off", "0"}))
-    refuse(key,
-           "= \"" + word(key) + "\" must be true or false" +
-               (value == "auto" || is_interpolation(value) ? kOpenValueAdvice : ""),
-           /*unsupported=*/false);
+    refuse_value(key, "= \"" + word(key) + "\" must be true or false",
+                 value == "auto" || is_interpolation(value));
   return false;
 }
 
@@ -152,9 +147,8 @@ void Config::require_one_of(std::string_view key, std::string_view known) {
 
 void Config::reject_value(std::string_view key, std::string_view known) {
   if (is_interpolation(word(key)))
-    return refuse(
-        key, "= \"" + word(key) + "\" must be one of: " + std::string(known) + kOpenValueAdvice,
-        /*unsupported=*/false);
+    return refuse_value(key, "= \"" + word(key) + "\" must be one of: " + std::string(known),
+                        /*is_open=*/true);
   refuse(key, "= \"" + word(key) + "\" is not supported; known: " + std::string(known));
 }
 

@@ -71,7 +71,8 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     run.gpu_problems.push_back(
         {.message = run.gpu_problems.empty()
                         ? "stepcast finds no number of GPUs in the file; add it with --gpus"
-                        : "so it is unknown on how many GPUs the file runs; add that with --gpus"});
+                        : "so it is unknown on how many GPUs the file runs; add that with --gpus",
+         .related = {"--gpus"}});
     throw Error(ErrorKind::kUsage, std::move(run.gpu_problems));
   }
   const std::int64_t replica = plan.tp * plan.cp * plan.pp;
@@ -79,14 +80,16 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     throw Error(ErrorKind::kInfeasible,
                 std::to_string(run.num_gpus) + " GPUs are not a multiple of the " +
                     std::to_string(replica) + " GPUs of one model replica (tp * cp * pp)" +
-                    degree_settings(run) + "; give the number of GPUs with --gpus");
+                    degree_settings(run) + "; give the number of GPUs with --gpus",
+                {"--gpus"});
   plan.dp = run.num_gpus / replica;
   if (run.shard_groups > 1 && plan.dp * plan.cp % run.shard_groups != 0)
     throw Error(ErrorKind::kInfeasible,
                 {{.path = setting_of_field(run, "plan.shard_group"),
                   .message = ": " + std::to_string(run.shard_groups) +
                              " shard groups must divide the " + std::to_string(plan.dp * plan.cp) +
-                             " data-parallel ranks (dp * cp); change it or --gpus"}});
+                             " data-parallel ranks (dp * cp); change it or --gpus",
+                  .related = {"--gpus"}}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   // A secondary ZeRO partition that spans all sharding ranks equals the primary one, so disable it.
   if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;

@@ -152,6 +152,7 @@ void complete_gpus(DescribedRun& described, RunInput& input) {
   if (gpus == 0 && input.machine_gpus == 1) gpus = 1;
   if (gpus != 0 || described.gpu_problems.empty()) return;
   described.gpu_problems.back().message += "; give the number of GPUs with --gpus";
+  described.gpu_problems.back().related.emplace_back("--gpus");
   throw Error(ErrorKind::kUsage, std::move(described.gpu_problems));
 }
 
@@ -184,6 +185,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     problems.back().message +=
         "; for its time to count, also add " + joined_options(guessed) +
         ", and if you know them --mean-length N and --set deepspeed=FILE or fsdp=full_shard|false";
+    problems.back().related.emplace_back("--set");
     throw Error(error.kind(), std::move(problems));
   }
   // Even if the FLOP count reveals ZeRO-3, offloading is unknown, so the sharding remains a guess.
@@ -269,6 +271,7 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
   problems.back().message +=
       "; give the log of this run, or correct the configuration with --gpus, --seq-len, --model or "
       "--set";
+  problems.back().related = {"--gpus", "--seq-len", "--model", "--set"};
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 

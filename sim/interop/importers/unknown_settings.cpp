@@ -56,7 +56,8 @@ Problem unknown_settings_problem(const std::vector<UnknownSetting>& settings) {
           .message = std::string(one ? "unknown setting" : "unknown settings") +
                      " that may change the run: " + listed + "; to import the run without " +
                      (one ? "it" : "them") + ", add --accept " + option,
-          .unsupported = true};
+          .unsupported = true,
+          .related = {"--accept"}};
 }
 
 }  // namespace

@@ -47,12 +47,8 @@ std::int64_t FlagList::whole(std::string_view name, std::int64_t otherwise) {
   if (error == std::errc{} && end == text.data() + text.size() && value >= 0 &&
       value <= 1'000'000'000)
     return value;
-  refuse(name,
-         "= \"" + text + "\" must be a whole number" +
-             (text.find('$') == std::string::npos && text != "auto"
-                  ? ""
-                  : "; the file gives no concrete value: set it with --set NAME=VALUE"),
-         /*unsupported=*/false);
+  refuse_value(name, "= \"" + text + "\" must be a whole number",
+               text.find('$') != std::string::npos || text == "auto");
   return otherwise;
 }
 
@@ -63,14 +59,22 @@ std::int64_t FlagList::size(std::string_view name) {
   return std::max<std::int64_t>(value, 1);
 }
 
-void FlagList::refuse(std::string_view name, std::string message, bool unsupported) {
+void FlagList::refuse(std::string_view name, std::string message, bool unsupported,
+                      std::vector<std::string> options) {
   const Flag* const flag = find(name);
   problems_.add(
       {.file = file_,
        .line = flag == nullptr ? 0 : flag->line,
        .path = flag == nullptr || flag->written_as.empty() ? std::string(name) : flag->written_as,
        .message = std::move(message),
-       .unsupported = unsupported});
+       .unsupported = unsupported,
+       .related = std::move(options)});
+}
+
+void FlagList::refuse_value(std::string_view name, const std::string& rule, bool is_open) {
+  if (!is_open) return refuse(name, rule, /*unsupported=*/false);
+  refuse(name, rule + "; the file gives no concrete value: set it with --set NAME=VALUE",
+         /*unsupported=*/false, {"--set"});
 }
 
 std::vector<std::string> FlagList::never_asked() const {

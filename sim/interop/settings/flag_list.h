@@ -55,7 +55,12 @@ class FlagList {
 
   /// Records an error about flag `name`, with the flag's line number if it is present. `message` is
   /// appended to the name, so it reads like ": missing".
-  void refuse(std::string_view name, std::string message, bool unsupported = true);
+  /// `options` are the options of `stepcast import` that the message recommends.
+  void refuse(std::string_view name, std::string message, bool unsupported = true,
+              std::vector<std::string> options = {});
+  /// Reports a value that breaks `rule`. If it `is_open`, like "auto" or "${X}", the message asks
+  /// for --set.
+  void refuse_value(std::string_view name, const std::string& rule, bool is_open);
 
   const std::vector<Flag>& all() const { return flags_; }
   const std::string& file() const { return file_; }

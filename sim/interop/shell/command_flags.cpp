@@ -107,6 +107,7 @@ class CommandReader {
                       .message = (unknown->written.empty() ? "a word" : unknown->written) + " (" +
                                  role + ") is unknown: " + unknown->reason +
                                  (name.empty() ? "" : "; add --set " + name + "=VALUE")};
+      if (!name.empty()) problem.related = {"--set"};
       if (problems.empty() || problems.back().message != problem.message)
         problems.push_back(std::move(problem));
     }

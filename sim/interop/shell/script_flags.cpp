@@ -24,7 +24,8 @@ bool sets_flag(const std::string& name) { return name.find('-') != std::string::
 [[noreturn]] void reject_setting(const std::string& name, const std::string& why) {
   throw Error(ErrorKind::kUsage,
               "--set " + name + " has no effect: " + why +
-                  "; to set a flag, spell it with dashes, as in --set seq-length=4096");
+                  "; to set a flag, spell it with dashes, as in --set seq-length=4096",
+              {"--set"});
 }
 
 bool has_word(const Invocation& call, std::string_view names) {
@@ -246,15 +247,18 @@ struct ScriptReading {
 Problem second_command(const Invocation& first, const Invocation& second,
                        const EvaluatedScript& script, const FlagRules& rules) {
   const auto causes = script.unknowns.in(first.condition + second.condition);
-  return {.line = second.line,
-          .message = "several commands have " + rules.marker + ": this one differs from " +
-                     (second.line == first.line ? "its earlier call"
-                                                : "that of line " + std::to_string(first.line)) +
-                     (causes.empty() ? "; keep only the one to import"
-                                     : ". Which one runs is unknown: " + causes[0]->reason) +
-                     (causes.empty() || causes[0]->setting.empty()
-                          ? ""
-                          : "; add --set " + causes[0]->setting + "=VALUE")};
+  Problem problem{
+      .line = second.line,
+      .message = "several commands have " + rules.marker + ": this one differs from " +
+                 (second.line == first.line ? "its earlier call"
+                                            : "that of line " + std::to_string(first.line)) +
+                 (causes.empty() ? "; keep only the one to import"
+                                 : ". Which one runs is unknown: " + causes[0]->reason)};
+  if (!causes.empty() && !causes[0]->setting.empty()) {
+    problem.message += "; add --set " + causes[0]->setting + "=VALUE";
+    problem.related = {"--set"};
+  }
+  return problem;
 }
 
 ScriptReading read_script(const std::string& text, const std::string& file, const FlagRules& rules,

@@ -150,7 +150,7 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   const std::int64_t replicas = num_gpus / run.plan.tp;
   const auto refuse_global = [&](const std::string& rule) {
     config.refuse(global_key, "= " + std::to_string(global) + " must be " + rule,
-                  /*unsupported=*/false);
+                  /*unsupported=*/false, {"--gpus"});
   };
   if (micro > 0 && steps > 0) {
     if (global % (micro * steps) != 0 || (replicas > 0 && global / (micro * steps) != replicas))
@@ -165,7 +165,7 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
     config.refuse(micro_key,
                   ": missing, and deriving it requires the number of GPUs: add --gpus, or --set " +
                       micro_key + "=N",
-                  /*unsupported=*/false);
+                  /*unsupported=*/false, {"--gpus", "--set"});
   } else {
     const std::int64_t passes = replicas * run.microbatches;
     if (global % passes != 0)
@@ -197,7 +197,8 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
     throw Error(ErrorKind::kUsage,
                 "DeepSpeed's file does not specify the model or the sequence length; add --model "
                 "(a shipped name, a model file or a Hugging Face config.json) and --seq-len, and "
-                "--gpus unless the file has all three batch settings");
+                "--gpus unless the file has all three batch settings",
+                {"--model", "--seq-len", "--gpus"});
   Config config(settings);
   FrameworkRun run;
   run.stack = "deepspeed";

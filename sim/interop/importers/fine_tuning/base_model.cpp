@@ -21,10 +21,12 @@ void read_quantized_name(Config& config, const std::string& key, const std::stri
   if (!format && lower_case(name).find("4bit") != std::string::npos && config.on("load_in_4bit"))
     return;
   if (!format)
-    return config.refuse(key, "= \"" + name +
-                                  "\" is a checkpoint in a quantized format that is not supported, "
-                                  "or that its name does not show; pass its config.json with "
-                                  "--model");
+    return config.refuse(key,
+                         "= \"" + name +
+                             "\" is a checkpoint in a quantized format that is not supported, "
+                             "or that its name does not show; pass its config.json with "
+                             "--model",
+                         /*unsupported=*/true, {"--model"});
   tune.quantize(*format, key);
   tune.assume(
       "quantized_checkpoint",
@@ -124,11 +126,13 @@ void read_named_model(Config& config, const std::string& key, const std::string&
   if (!local.empty()) return read_model_file(local, config, key, tune);
   if (read_hub_model(config, key, name, tune) || read_logged_model(config, key, tune)) return;
   tune.missing.push_back(
-      (name.empty() ? "the file names no model"
-                    : key + " = \"" + config.word(key) +
-                          "\" is not a shipped model, a folder with a config.json, or in the "
-                          "Hugging Face cache") +
-      "; add --model config.json, or --model with a name from `stepcast list models`");
+      {.message =
+           (name.empty() ? "the file names no model"
+                         : key + " = \"" + config.word(key) +
+                               "\" is not a shipped model, a folder with a config.json, or in the "
+                               "Hugging Face cache") +
+           "; add --model config.json, or --model with a name from `stepcast list models`",
+       .related = {"--model"}});
 }
 
 }  // namespace
@@ -160,8 +164,10 @@ void read_base_model(Config& config, const std::string& key, const std::string& 
   read_named_model(config, key, path, tune);
   const Model& model = tune.run.model;
   if (names_multimodal_model(path) && model.num_layers > 0 && !model.vision)
-    config.refuse(key, "= \"" + name + "\" has a vision or audio tower, but " + model.name +
-                           " has none; pass the checkpoint's config.json with --model");
+    config.refuse(key,
+                  "= \"" + name + "\" has a vision or audio tower, but " + model.name +
+                      " has none; pass the checkpoint's config.json with --model",
+                  /*unsupported=*/true, {"--model"});
 }
 
 }  // namespace stepcast

@@ -51,7 +51,7 @@ void add_trl_names(Config& config) {
         saved->name,
         ": the run may train these adapters further, or merge them; add --set "
         "use_peft=true with their lora_r and lora_target_modules, or --set use_peft=false",
-        /*unsupported=*/false);
+        /*unsupported=*/false, {"--set"});
   const std::string bits = config.first_of("bits quantization_bit");
   if (!config.has(bits)) return;
   config.require_one_of(bits, "4 8 16 32");

@@ -37,7 +37,7 @@ struct FineTune {
   /// harmless ones.
   std::vector<const KeyTables*> known_keys = {};
   /// One sentence for each value that the files lack and a command-line option must supply.
-  std::vector<std::string> missing = {};
+  std::vector<Problem> missing = {};
 
   std::string model_folder = {};  ///< the folder from which config.json was read, if any
   /// The data sets that the configuration names. They are read if all are local JSON files.

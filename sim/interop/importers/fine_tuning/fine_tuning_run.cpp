@@ -151,7 +151,8 @@ std::optional<DataSet> data_set_of(Config& config, FineTune& tune) {
                           .trains_on_pairs = tune.objective.kind == ObjectiveKind::kDpo,
                           .system = system_prompt_of(config, tune)};
   if (!options.lengths.empty() && options.mean_length > 0)
-    throw Error(ErrorKind::kUsage, "--lengths and --mean-length both give the lengths; use one");
+    throw Error(ErrorKind::kUsage, "--lengths and --mean-length both give the lengths; use one",
+                {"--mean-length"});
   if (!options.lengths.empty()) return read_data_set(std::span(&options.lengths, 1), counting);
   std::vector<std::string> paths;
   for (const std::string& name : tune.data_files) {
@@ -209,9 +210,10 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
   Training& training = tune.run.training;
   SequenceLengths& lengths = tune.lengths;
   if (options.length_sd >= 0 && options.mean_length == 0)
-    throw Error(ErrorKind::kUsage, "--length-sd requires --mean-length");
+    throw Error(ErrorKind::kUsage, "--length-sd requires --mean-length", {"--mean-length"});
   if (!options.tokenizer.empty() && !data)
-    throw Error(ErrorKind::kUsage, "--tokenizer counts the tokens of a data set; add --lengths");
+    throw Error(ErrorKind::kUsage, "--tokenizer counts the tokens of a data set; add --lengths",
+                {"--lengths"});
   if (options.seq_len != 0) training.seq_len = options.seq_len;
   const std::int64_t image_tokens = finish_images(data ? data->images : std::nullopt, tune);
   const bool fills_sequences = !lengths.varies_tokens() && training.seq_len > 0;
@@ -323,10 +325,8 @@ FrameworkRun finished_run(Config& config, FineTune& tune) {
                   "16 bits",
                   /*unsupported=*/false);
   config.raise_problems();
-  std::vector<Problem> missing;
-  for (const std::string& what : tune.missing)
-    missing.push_back({.file = config.file(), .message = what});
-  if (!missing.empty()) throw Error(ErrorKind::kUsage, std::move(missing));
+  for (Problem& problem : tune.missing) problem.file = config.file();
+  if (!tune.missing.empty()) throw Error(ErrorKind::kUsage, std::move(tune.missing));
 
   finish_gpus(tune);
   finish_numbers(tune);
@@ -391,8 +391,8 @@ FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
     }
   }
   if (training.format == "torchtune" && files.size() > 1)
-    throw Error(ErrorKind::kUsage,
-                "torchtune uses neither Accelerate nor DeepSpeed; remove --with");
+    throw Error(ErrorKind::kUsage, "torchtune uses neither Accelerate nor DeepSpeed; remove --with",
+                {"--with"});
   Config config = config_of(training, replaced);
   read(config, tune);
   return finished_run(config, tune);

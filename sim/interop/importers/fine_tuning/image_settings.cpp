@@ -45,7 +45,8 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
     config.refuse(config.has(sign) ? sign : "is_multimodal",
                   ": the run has images, but the model " + tune.run.model.name +
                       " has no vision tower; pass the checkpoint's config.json with --model, or "
-                      "remove the key with --set KEY=null");
+                      "remove the key with --set KEY=null",
+                  /*unsupported=*/true, {"--model", "--set"});
 }
 
 void leave_out_images(const std::string& sign, FineTune& tune) {

@@ -53,7 +53,7 @@ void read_megatron_adapters(FlagList& flags, FrameworkRun& run) {
     config.refuse(has_rank ? targets_flag : rank_flag,
                   ": missing, and its default for LoRA differs between the forks of Megatron-LM; "
                   "add it with --set NAME=VALUE",
-                  /*unsupported=*/false);
+                  /*unsupported=*/false, {"--set"});
   }
   config.raise_problems();
   flags = std::move(config);

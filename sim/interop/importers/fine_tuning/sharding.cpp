@@ -123,8 +123,10 @@ Config fsdp_settings(Config& config, FineTune& tune) {
     const std::string name = config.word("fsdp_config");
     if (const std::string path = find_moved_file(name, config.file()); !path.empty())
       return Config(settings_of_file(path));
-    tune.missing.push_back("fsdp_config = \"" + name + "\" was not found; give its path with " +
-                           "--set fsdp_config=FILE, or null to do without it");
+    tune.missing.push_back({.message = "fsdp_config = \"" + name +
+                                       "\" was not found; give its path with " +
+                                       "--set fsdp_config=FILE, or null to do without it",
+                            .related = {"--set"}});
   }
   return config.below("fsdp_config.");
 }
@@ -153,7 +155,9 @@ void read_named_deepspeed_file(Config& config, const std::string& key, FineTune&
         R"("stage": )" + std::to_string(zero->stage) +
             (zero->offloads ? R"(, "offload_optimizer.device": "cpu")" : "") +
             (zero->offloads && zero->stage == 3 ? R"(, "offload_param.device": "cpu")" : ""));
-  tune.missing.push_back(key + " = \"" + name + "\" was not found; add the file with --with FILE");
+  tune.missing.push_back(
+      {.message = key + " = \"" + name + "\" was not found; add the file with --with FILE",
+       .related = {"--with"}});
 }
 
 /// Reads the ZeRO settings that Accelerate's file has instead of a DeepSpeed file.

@@ -42,7 +42,8 @@ std::string trl_trainer(Config& config, FineTune& tune) {
                         (is_listed(word, kRlMethods) ? "; " + std::string(kRlIsNotModeled)
                                                      : ", which is not supported") +
                         "; if the run is SFT or DPO, add --set "
-                        "trainer=sft or --set trainer=dpo");
+                        "trainer=sft or --set trainer=dpo",
+                    /*unsupported=*/true, {"--set"});
       break;
     }
   tune.assume("trl_trainer",

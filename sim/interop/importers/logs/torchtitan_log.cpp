@@ -245,7 +245,8 @@ class TorchtitanLogReader final : public LogReader {
   }
 
   void reject_config(std::int64_t line, const char* message) {
-    log_.broken_configuration = {.line = static_cast<int>(line), .message = message};
+    log_.broken_configuration = {
+        .line = static_cast<int>(line), .message = message, .related = {"--log"}};
   }
 
   void read_dictionary(std::string_view text, const PlainLine& line) {

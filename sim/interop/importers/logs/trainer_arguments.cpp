@@ -131,14 +131,16 @@ std::optional<Problem> TrainerArguments::damage() const {
     return Problem{.line = first_line_,
                    .message =
                        "the list of arguments that begins here is cut off; import a log that has "
-                       "all of it, or the run's configuration with --log"};
+                       "all of it, or the run's configuration with --log",
+                   .related = {"--log"}};
   for (const auto& [name, line] : broken_)
     if (!values_.contains(name))
       return Problem{.line = line,
                      .path = name,
                      .message =
                          ": a line break or other output has broken this row of the arguments; "
-                         "join the row, or import the run's configuration with --log"};
+                         "join the row, or import the run's configuration with --log",
+                     .related = {"--log"}};
   return std::nullopt;
 }
 

@@ -217,7 +217,8 @@ class TrainerLogReader final : public LogReader {
           .line = static_cast<int>(run_.header_line),
           .message =
               "the batch sizes after \"Running training\" are cut off or broken, so the number of "
-              "GPUs is unknown; give it with --gpus"};
+              "GPUs is unknown; give it with --gpus",
+          .related = {"--gpus"}};
     }
   }
 

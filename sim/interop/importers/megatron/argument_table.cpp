@@ -221,7 +221,7 @@ void ArgumentTableReader::add_whole_line(std::string_view line, int number) {
   }
   if (place_ == Place::kNoHeading && names_.contains(argument->name))
     end_table(/*last_row_may_be_cut=*/false);
-  if (last_row_.stray_line != 0) reject_last_row(last_row_.stray_line, kBrokenRow);
+  if (last_row_.stray_line != 0) reject_last_row(last_row_.stray_line, Damage::kRowIsBroken);
   last_row_ = {
       .name = std::string(argument->name), .value = std::string(argument->value), .line = number};
   if (names_.empty()) current_.first_line = number;
@@ -248,13 +248,17 @@ bool ArgumentTableReader::is_rest_of_row(std::string_view line) const {
 
 /// Records that the argument table is corrupted, unless the damage is confined to a row that does
 /// not affect the run.
-void ArgumentTableReader::reject_last_row(int line, const std::string& message) {
+void ArgumentTableReader::reject_last_row(int line, Damage damage) {
+  const bool is_broken_row = damage == Damage::kRowIsBroken;
   if (!last_row_.next_has_begun) {
     if (!current_.flags.empty() && current_.flags.back().line == last_row_.line)
       current_.flags.pop_back();
-    if (message == kBrokenRow && is_harmless_megatron_flag(flag_name_of(last_row_.name))) return;
+    if (is_broken_row && is_harmless_megatron_flag(flag_name_of(last_row_.name))) return;
   }
-  if (!current_.damage) current_.damage = {.file = file_, .line = line, .message = message};
+  if (current_.damage) return;
+  current_.damage = {
+      .file = file_, .line = line, .message = is_broken_row ? kBrokenRow : kCutTable};
+  if (is_broken_row) current_.damage->related = {"--log"};
 }
 
 void ArgumentTableReader::end_table(bool last_row_may_be_cut) {
@@ -269,9 +273,9 @@ void ArgumentTableReader::end_table(bool last_row_may_be_cut) {
   const bool lacks_end = place_ == Place::kInTable && (!names_.contains("world_size") ||
                                                        (ends_in_world_size && last_row_may_be_cut));
   if (place_ == Place::kAfterFooter) {
-    if (last_row_.stray_line != 0) reject_last_row(last_row_.stray_line, kBrokenRow);
+    if (last_row_.stray_line != 0) reject_last_row(last_row_.stray_line, Damage::kRowIsBroken);
   } else if (lacks_end || is_contradicted) {
-    reject_last_row(current_.first_line, kCutTable);
+    reject_last_row(current_.first_line, Damage::kTableIsCut);
   }
   if (names_.contains("num_layers") || (current_.damage && announced_gpus_ != 0)) {
     current_.earlier_tables = last_ ? last_->earlier_tables + 1 : 0;

@@ -43,7 +43,8 @@ class ArgumentTableReader {
   void add_whole_line(std::string_view line, int number);
   void end_held_line();
   bool is_rest_of_row(std::string_view line) const;
-  void reject_last_row(int line, const std::string& message);
+  enum class Damage : std::uint8_t { kRowIsBroken, kTableIsCut };
+  void reject_last_row(int line, Damage damage);
   void end_table(bool last_row_may_be_cut);
 
   std::string file_;

@@ -77,7 +77,7 @@ void require_zero_stage(FlagList& flags) {
   flags.refuse("--deepspeed-config",
                ": the ZeRO stage is unknown, because stepcast cannot read this file; add --set "
                "zero-stage=N with the file's zero_optimization.stage, or 0 if it has none",
-               /*unsupported=*/false);
+               /*unsupported=*/false, {"--set"});
   flags.raise_problems();
 }
 

@@ -46,7 +46,7 @@ void refuse_switches_that_may_be_off(FlagList& flags) {
       flags.refuse(
           flag.name,
           "= \"" + value + "\": the file gives no concrete value: set it with --set NAME=VALUE",
-          /*unsupported=*/false);
+          /*unsupported=*/false, {"--set"});
     if (!flags.from_log && is_one_of(value, {"false", "False"}))
       flags.refuse(flag.name,
                    "= " + value + ": Megatron-LM's switches take no value; remove the flag",

@@ -70,7 +70,7 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
                      " builds latent attention, add --set multi-latent-attention=true, and "
                      "--set first-k-dense-replace=N if it begins with dense layers; otherwise "
                      "remove the flag",
-                 /*unsupported=*/false);
+                 /*unsupported=*/false, {"--set"});
   if (has_word_among(name, kLlamaLikeNames) && !model.gated_mlp && !flags.has("--normalization"))
     return flags.refuse(kProgramFlag,
                         "= " + name +
@@ -78,7 +78,7 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
                             "Llama's, add --set --swiglu=true --set --normalization=RMSNorm --set "
                             "position-embedding-type=rope --set disable-bias-linear=true --set "
                             "untie-embeddings-and-output-weights=true",
-                        /*unsupported=*/false);
+                        /*unsupported=*/false, {"--set"});
   // Flags that spell out Llama's layers suggest that the program takes its layers from them.
   const bool describes_layers = model.gated_mlp && model.norm == Norm::kRmsNorm &&
                                 model.position_embedding != PositionEmbedding::kLearned;

@@ -197,7 +197,8 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     settings_.refuse("model.flavor",
                      "= \"" + flavor + "\" of model \"" + name +
                          "\" is not known to stepcast; give the model with --model "
-                         "(a shipped name, a model file or a Hugging Face config.json)");
+                         "(a shipped name, a model file or a Hugging Face config.json)",
+                     /*unsupported=*/true, {"--model"});
   }
 }
 
@@ -215,7 +216,8 @@ void TorchtitanReader::read_num_layers(const FrameworkOptions& options) {
       (!lists_layer(num_layers_ - 1) || lists_layer(num_layers_)))
     settings_.refuse("model_spec.model.layers",
                      ": the list does not have the " + std::to_string(num_layers_) + " layers of " +
-                         run_.shipped_model + "; give the model with --model");
+                         run_.shipped_model + "; give the model with --model",
+                     /*unsupported=*/true, {"--model"});
 }
 
 std::int64_t TorchtitanReader::sequences_of(const char* key, std::int64_t default_tokens) {

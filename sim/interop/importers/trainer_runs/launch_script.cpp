@@ -60,7 +60,8 @@ RunFile named_accelerate_file(const Flag* name, const std::string& script, Descr
     throw Error(ErrorKind::kUsage, {{.file = script,
                                      .line = name->line,
                                      .message = "Accelerate's file " + written +
-                                                " was not found; add it with --with FILE"}});
+                                                " was not found; add it with --with FILE",
+                                     .related = {"--with"}}});
   run.assumed.push_back(
       assumption_note("missing_accelerate_file",
                       written + ", which is not here, is " + text +

@@ -208,7 +208,8 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
           ErrorKind::kUsage,
           {{.file = file.path,
             .message = program.name() + " may train adapters, but no argument says so; add --set "
-                                        "use_peft=true or --set use_peft=false"}});
+                                        "use_peft=true or --set use_peft=false",
+            .related = {"--set"}}});
     }
   }
   const bool uses_peft = given.has("use_peft") ? given.on("use_peft") : defaults.on("use_peft");
@@ -253,7 +254,8 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
     throw Error(ErrorKind::kUsage, {{.file = script,
                                      .line = command.line,
                                      .message = "the configuration " + command.config_file +
-                                                " was not found; add it with --with FILE"}});
+                                                " was not found; add it with --with FILE",
+                                     .related = {"--with"}}});
   if (!path.ends_with(std::filesystem::path(command.config_file).lexically_normal().string()))
     run.assumed.push_back(assumption_note(
         "configuration_file",

@@ -448,7 +448,8 @@ TrainingCommand find_training_command(const std::string& text, const std::string
                                    : "no command here starts a program with the Trainer's "
                                      "arguments; import the run's configuration or its output "
                                      "folder instead. " +
-                                         std::string(kCaptureAdvice)}});
+                                         std::string(kCaptureAdvice),
+                    .related = {"--set"}}});
   const std::size_t number = chosen ? number_of<std::size_t>(chosen.mapped()).value_or(0) : 1;
   if (number < 1 || number > runs.size())
     throw Error(ErrorKind::kUsage, "--set command=" + chosen.mapped() + " must be from 1 to " +
