@@ -131,7 +131,7 @@ find_package(Python3 COMPONENTS Interpreter)
 set(partly_skipped "OK \\(skipped=")
 # A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
 set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|gpu_(check.*|plans)|isolation|live_.*|manual"
-                           "pages_in_browser|pytorch_step|serve|transformers_.*)$")
+                           "pages_in_browser|pytorch_step|refitting|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 if(Python3_FOUND)
   # Scripts of tools/: tests/tools/<script>_test.py. Their COST starts them first, so that no core idles at the end.
