@@ -32,7 +32,8 @@ struct PhaseCorrection {
 ///   w = n c / (n c + 1 - c),
 /// and the fraction 1 - w c of the variance remains.
 PhaseCorrection correction_of(const RlScenario& scenario, RlPhase phase) {
-  const std::string engine = engine_text(scenario), trainer = trainer_text(scenario);
+  const std::string engine = engine_settings_key(scenario),
+                    trainer = trainer_settings_key(scenario);
   for (const bool wants_same : {true, false}) {
     double runs = 0, sum = 0;
     for (const RlObservation& run : scenario.rl.observations) {
@@ -107,7 +108,7 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
           ? 1
           : work / (std::accumulate(times.begin(), times.end(), Seconds(0)) - times[kReward]);
   RlObservation run{scenario.trainer.model.name, scenario.trainer.topology.device.name,
-                    engine_text(scenario), trainer_text(scenario)};
+                    engine_settings_key(scenario), trainer_settings_key(scenario)};
   for (const RlPhase phase : kRlPhases)
     if (phase != kReward && simulated[phase] > Seconds(0))
       run.ratios[phase] = std::clamp(spread * (times[phase] / simulated[phase]), 1e-3, 1e3);

@@ -21,7 +21,7 @@ std::shared_ptr<const StepFacts> rl_facts(const RlScenario& scenario, StepFacts 
   facts.seq_len = rl.longest_sequence();
   facts.tokens = static_cast<double>(rl.sequences()) * (rl.prompt_mean + rl.responses.mean);
   facts.samples = static_cast<double>(rl.prompts);
-  facts.plan = engine_text(scenario) + "; " + trainer_text(scenario);
+  facts.plan = engine_settings_key(scenario) + "; " + trainer_settings_key(scenario);
   facts.plan_summary =
       trainer_summary(scenario) + "; engines of TP " + std::to_string(rl.engine.tp);
   facts.memory_assumptions.clear();

@@ -81,7 +81,8 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
               with_thousands(static_cast<double>(rl.responses.max)) + "), in " +
               counted(rl.minibatches, "minibatch") +
               (rl.reference ? ", with a reference model" : ""),
-          "generation: " + engine_text(scenario), "training: " + trainer_text(scenario)};
+          "generation: " + engine_settings_key(scenario),
+          "training: " + trainer_settings_key(scenario)};
 }
 
 /// A measured time that is off by this factor probably has the wrong unit. It is half the factor
@@ -205,7 +206,7 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
                     (rl.reference ? ", a reference model" : "") +
                     (rl.staleness > 0 ? ", one step ahead" : "") + ", " + trainer.stack.name,
                 ", ");
-  document.line("generation", engine_text(scenario), ", ");
+  document.line("generation", engine_settings_key(scenario), ", ");
   document.line("training", trainer_summary(scenario), ", ");
   document.line("memory", rl_memory_text(prediction.memory) + "; not validated for RL");
   if (report.run)
@@ -267,8 +268,8 @@ std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
   json.member("model", scenario.trainer.model.name);
   json.member("topology", scenario.trainer.topology.name);
   json.member("num_gpus", scenario.num_gpus());
-  json.member("engines", engine_text(scenario));
-  json.member("trainer", trainer_text(scenario));
+  json.member("engines", engine_settings_key(scenario));
+  json.member("trainer", trainer_settings_key(scenario));
   json.member("step_time_s", report.step_time.value());
   write_expected_time(json, report);
   json.member("grade", name_of(report.grade));

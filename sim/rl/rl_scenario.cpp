@@ -189,7 +189,7 @@ void require_runnable(const RlScenario& scenario) {
   problems.raise_if_any(ErrorKind::kInfeasible);
 }
 
-std::string engine_text(const RlScenario& scenario) {
+std::string engine_settings_key(const RlScenario& scenario) {
   const EngineSettings& engine = scenario.rl.engine;
   return counted(scenario.engine_gpus() / engine.tp, "engine") + " of tp " +
          std::to_string(engine.tp) + ", gpu_memory_utilization " +
@@ -217,7 +217,7 @@ std::string trainer_summary(const RlScenario& scenario) {
   return text + (rl.offload ? ", offload" : "");
 }
 
-std::string trainer_text(const RlScenario& scenario) {
+std::string trainer_settings_key(const RlScenario& scenario) {
   const RlSettings& rl = scenario.rl;
   std::string text = scenario.trainer.stack.name;
   for (const FieldRow<Plan>& row : plan_fields())

@@ -38,9 +38,11 @@ std::string why_not_verl_batch(const RlScenario& scenario);
 /// Throws Error(kInfeasible) unless the scenario has a plan, and engines that can run.
 void require_runnable(const RlScenario& scenario);
 
-/// These describe the settings that decide the speed of generation and of training.
-std::string engine_text(const RlScenario& scenario);
-std::string trainer_text(const RlScenario& scenario);
+/// These return the settings that decide the speed of generation and of training. The strings are
+/// a stored format and must not be reworded: `rl.observations` of a saved scenario identifies the
+/// settings of each measured run by them. Reports print them too.
+std::string engine_settings_key(const RlScenario& scenario);
+std::string trainer_settings_key(const RlScenario& scenario);
 /// Returns a short form of the trainer's plan: "DP 8, FSDP, 16,384 tokens per microbatch".
 std::string trainer_summary(const RlScenario& scenario);
 

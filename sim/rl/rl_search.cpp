@@ -271,8 +271,8 @@ Document rl_search_document(const RlScenario& question, const std::vector<RlChoi
   document.paragraph(
       "The best settings for each simulated plan; batches, lengths and staleness are unchanged:");
   for (const RlChoice& choice : choices) {
-    document.line(to_text(choice.step_time), trainer_text(choice.scenario), ", ");
-    document.line("", engine_text(choice.scenario), ", ");
+    document.line(to_text(choice.step_time), trainer_settings_key(choice.scenario), ", ");
+    document.line("", engine_settings_key(choice.scenario), ", ");
   }
   if (const Seconds measured = question.rl.measured.step_time; measured > Seconds(0))
     document.paragraph("Your run took " + to_text(measured) + " per step.");

@@ -101,6 +101,17 @@ TEST(Rl, AMeasuredRunCorrectsItsSlowPhaseAndNarrowsTheInterval) {
   EXPECT_EQ(estimate_step(scenario, simulated).step_time, before.step_time);
 }
 
+// Saved scenarios contain these strings. If they changed, a stored run would no longer count as a
+// repeat of its own settings.
+TEST(Rl, TheSettingsOfAMeasuredRunKeepTheirStoredForm) {
+  const RlScenario scenario =
+      grpo({"rl.generation.gpus=4", "plan.dp=4", "rl.generation.cuda_graphs=false"});
+  EXPECT_EQ(engine_settings_key(scenario),
+            "4 engines of tp 1, gpu_memory_utilization 0.6, no CUDA graphs, on 4 separate GPUs");
+  EXPECT_EQ(trainer_settings_key(scenario),
+            "transformers, tp 1, pp 1, dp 4, token_budget 8192, zero_stage 3, recompute full");
+}
+
 TEST(Rl, TheSearchKeepsWhatAffectsLearning) {
   const RlScenario asked = grpo({"rl.generation.tp=2", "rl.generation.cuda_graphs=false"});
   const std::vector<RlChoice> choices = search_rl(asked, {.plans = 2});
