@@ -68,8 +68,11 @@ bool exceeds_memory(const ScriptOutcome& outcome) { return outcome.fit >= Fit::k
 
 std::string caveats_of(const PricedEdit& row) {
   std::string text;
-  if (const std::string lines = lines_text(row.edit); lines.find(',') != std::string::npos)
-    text = "At " + lines + ".";
+  const std::vector<SourceLocation>& sources = row.edit.sources;
+  const bool has_several_lines = std::ranges::any_of(sources, [&](const SourceLocation& source) {
+    return source.file != sources.front().file || source.line != sources.front().line;
+  });
+  if (has_several_lines) text = "At " + lines_text(row.edit) + ".";
   if (row.edit.numerics == Numerics::kPrecision)
     append_item(text, " ", "Changes numerics: compare the loss curves.");
   if (!row.is_firm())

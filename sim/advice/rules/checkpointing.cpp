@@ -117,13 +117,13 @@ class BlockRecomputer {
 };
 
 Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& calls, int depth) {
-  const std::string plain = runs_code_in(step, "transformers/models/")
-                                ? "model.gradient_checkpointing_enable()"
-                                : "checkpoint(block, x, use_reentrant=False)";
+  const bool is_transformers_model = runs_code_in(step, "transformers/models/");
+  const std::string plain = is_transformers_model ? "model.gradient_checkpointing_enable()"
+                                                  : "checkpoint(block, x, use_reentrant=False)";
   Edit edit{.sources = step.rank().sites.model_calls,
             .change = worded_for(step, {plain, "gradient_checkpointing=True for the Trainer"}),
             .forced = "checkpointing=" + std::to_string(depth)};
-  if (edit.change.starts_with("checkpoint("))
+  if (!is_transformers_model && edit.change == plain)
     edit.how =
         "Call each block" +
         (calls.empty() ? "" : ", from " + calls.front().path + " to " + calls.back().path + ",") +

@@ -222,8 +222,9 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   const std::vector<SourceLocation>& calls = step.rank().sites.model_calls;
   std::vector<SourceLocation> sources = placement_sources(step);
   if (calls.size() > 1) sources.insert(sources.end(), calls.begin(), calls.end());
+  const bool compiles_blocks = step.has("fsdp.*");
   const std::string plain =
-      step.has("fsdp.*") ? "block.compile() for each block" : "compiled = torch.compile(model)";
+      compiles_blocks ? "block.compile() for each block" : "compiled = torch.compile(model)";
   Edit edit{.sources = sources,
             .change = worded_for(step, {.plain = plain,
                                         .trainer = "TrainingArguments(torch_compile=True)",
@@ -231,7 +232,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
             .how = "Graph breaks and varying shapes gain less.",
             .numerics = Numerics::kRounding,
             .forced = "compile"};
-  if (edit.change.starts_with("compiled"))
+  if (!compiles_blocks && edit.change == plain)
     edit.how = std::string(calls.size() > 1 ? "Do so for each module that is called there. " : "") +
                "Call `compiled`, but save `model`, whose keys stay. " + edit.how;
   return Finding{edit, compile_model, {0.5, 1.5}};

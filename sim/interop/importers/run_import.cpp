@@ -121,11 +121,12 @@ std::int64_t assumed_machine_gpus(RunInput& input) {
 
 /// Returns the guesses of `described` that the user's options do not replace.
 std::vector<std::string> open_guesses(const DescribedRun& described, const RunInput& input) {
-  std::vector<std::string> guessed = described.guessed;
-  std::erase_if(guessed, [&](const std::string& option) {
-    const std::vector<std::string> words = split_at(option, " =");
-    return words[0] == "--set" ? input.settings.contains(words[1]) : input.options.num_gpus != 0;
-  });
+  std::vector<std::string> guessed;
+  for (const GuessedSetting& guess : described.guessed) {
+    const bool is_replaced =
+        guess.key.empty() ? input.options.num_gpus != 0 : input.settings.contains(guess.key);
+    if (!is_replaced) guessed.push_back(guess.advice);
+  }
   return guessed;
 }
 

@@ -19,6 +19,7 @@ void check_flags(const Mode& mode, const Options& options) {
   const std::string_view always_read = has_file ? "" : "--samples --epochs --tokens";
   std::vector<Note> ignored;
   std::string rejected;
+  int num_rejected = 0;
   for (const Option& option : options.all()) {
     if (!option.given || option.has_place()) continue;
     const std::string name = option.long_name();
@@ -27,16 +28,15 @@ void check_flags(const Mode& mode, const Options& options) {
                                      name + " has no effect on " + std::string(mode.name),
                                      {{"option", name}}));
     else if (!has(mode.reads, option.sets_scenario ? kScenarioFlags : name))
-      rejected += (rejected.empty() ? "" : ", ") + name;
+      rejected += (num_rejected++ == 0 ? "" : ", ") + name;
   }
   if (!rejected.empty())
-    throw Error(mode.rejection,
-                rejected +
-                    (mode.rejection == ErrorKind::kUsage       ? " cannot be used"
-                     : rejected.find(',') == std::string::npos ? " is not supported"
-                                                               : " are not supported") +
-                    " for " + std::string(mode.name) + "; " +
-                    (mode.advice.empty() ? "remove it" : std::string(mode.advice)));
+    throw Error(mode.rejection, rejected +
+                                    (mode.rejection == ErrorKind::kUsage ? " cannot be used"
+                                     : num_rejected == 1                 ? " is not supported"
+                                                                         : " are not supported") +
+                                    " for " + std::string(mode.name) + "; " +
+                                    (mode.advice.empty() ? "remove it" : std::string(mode.advice)));
   for (const Note& note : ignored) print_note(note);
 }
 

@@ -127,11 +127,15 @@ void assume_usual_arguments(const TrainingLog* log, const Topology& topology, Ru
           (micro > 0 ? "" : " per_device_train_batch_size=1") +
           (global > 0 ? "" : " gradient_accumulation_steps=1"),
       {}, "--set"));
-  if (micro == 0) run.guessed.emplace_back("--set per_device_train_batch_size=N");
-  if (global == 0) run.guessed.emplace_back("--set gradient_accumulation_steps=N");
+  if (micro == 0)
+    run.guessed.push_back(
+        {.key = "per_device_train_batch_size", .advice = "--set per_device_train_batch_size=N"});
+  if (global == 0)
+    run.guessed.push_back(
+        {.key = "gradient_accumulation_steps", .advice = "--set gradient_accumulation_steps=N"});
   if (global == 0 || run.num_gpus > 0 || log->stated(RunFact::kDataParallel) > 0) return;
   run.num_gpus = std::gcd(global / micro, topology.node.gpus);
-  if (run.num_gpus > 1) run.guessed.emplace_back("--gpus N");
+  if (run.num_gpus > 1) run.guessed.push_back({.key = "", .advice = "--gpus N"});
   run.assumed.push_back(assumption_note(kGpuCountCode,
                                         "the " + std::to_string(global) +
                                             " samples of a step are on " +
@@ -273,7 +277,7 @@ DescribedRun read_output_folder(const std::string& path, const TrainingLog* log,
     if (!card.trains_all_weights) {
       run.assumed.push_back(assumption_note(
           "no_adapters", "all weights are trained, because there is no adapter_config.json"));
-      run.guessed.emplace_back("--set use_peft=true|false");
+      run.guessed.push_back({.key = "use_peft", .advice = "--set use_peft=true|false"});
     }
   }
   if (!find_output_file(path, "trainer_log.jsonl").empty()) {
