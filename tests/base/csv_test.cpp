@@ -131,7 +131,7 @@ TEST(Csv, ALetterOfACodePageIsNamedByItsCell) {
 }
 
 TEST(CsvCells, WhatMayBeThousandsOrDecimalsIsNotGuessed) {
-  // No other cell says what a comma means here.
+  // No other cell shows whether the comma is a decimal or a thousands separator.
   const CsvTable table = parse_csv("id;x\na;1,024\n", "t.csv");
   try {
     CsvCells(table, table.records[0]).number("x");
@@ -141,7 +141,7 @@ TEST(CsvCells, WhatMayBeThousandsOrDecimalsIsNotGuessed) {
               std::string::npos)
         << error.what();
   }
-  // A cell that reads one way only is read, whatever others say.
+  // An unambiguous cell is parsed even if other cells use another decimal separator.
   const CsvTable both = parse_csv("id;x;y\na;1,5;2.25\nb;1,024;1.024\n", "t.csv");
   EXPECT_EQ(CsvCells(both, both.records[0]).number("x"), 1.5);
   EXPECT_EQ(CsvCells(both, both.records[0]).number("y"), 2.25);

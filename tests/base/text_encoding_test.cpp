@@ -15,7 +15,7 @@ TEST(TextEncoding, MarksAndUtf16BecomePlainUtf8) {
   EXPECT_EQ(utf8_text("\xEF\xBB\xBF{}", "f"), "{}");
   EXPECT_EQ(utf8_text("\xFF\xFE{\0}\0"s, "f"), "{}");
   EXPECT_EQ(utf8_text("\xFE\xFF\0{\0}"s, "f"), "{}");
-  EXPECT_EQ(utf8_text("{\0}\0"s, "f"), "{}");  // no mark
+  EXPECT_EQ(utf8_text("{\0}\0"s, "f"), "{}");  // no byte order mark
   EXPECT_EQ(utf8_text("\0{\0}"s, "f"), "{}");
   // U+00E9, U+20AC and U+1F600 take two, three and four bytes in UTF-8.
   EXPECT_EQ(utf8_text("\xFF\xFE\xE9\0\xAC\x20\x3D\xD8\0\xDE"s, "f"),

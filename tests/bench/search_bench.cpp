@@ -1,4 +1,4 @@
-// Which plan? Whole searches, and what one simulated plan of a search takes.
+// Benchmarks complete plan searches, and the simulation of single plans of a search.
 #include <benchmark/benchmark.h>
 
 #include <vector>
@@ -70,7 +70,7 @@ BENCHMARK_CAPTURE(BM_SearchMegatron, long_context, "llama3-70b", 1024, 64, 13107
     ->Unit(benchmark::kMillisecond)
     ->Iterations(1);
 
-/// Every 16th plan, as `--exhaustive` goes through all of them.
+/// Simulates every 16th plan, as a sample of the work of `--exhaustive`.
 void BM_SimulatePlansOfGpt22bOn64(benchmark::State& state) {
   Scenario scenario = gpt_22b_on_64().scenario;
   std::vector<Plan> plans;

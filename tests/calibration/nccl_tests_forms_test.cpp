@@ -111,7 +111,7 @@ TEST(NcclTestsForms, ACommandNamesTheProgramThatFollowsIt) {
   EXPECT_EQ(log.runs[1].launch, BenchLaunch::kSingleProcess);
 }
 
-/// As versions before 2.17 print it: no word of the program. 16 ranks on two nodes.
+/// Returns a log of 16 ranks on two nodes. As before version 2.17, it omits the program's name.
 std::string unnamed_table(const std::string& figures) {
   std::string text = "# nThread 1 nGpus 1 minBytes 8 maxBytes 8\n";
   for (int rank = 0; rank < 16; ++rank)
@@ -129,13 +129,15 @@ TEST(NcclTestsForms, ATitleNamesTheProgramThatFollowsIt) {
   EXPECT_EQ(log.runs[0].op, BenchOp::kAllGather);
   EXPECT_EQ(log.runs[1].op, BenchOp::kAllToAll);
   EXPECT_EQ(log.runs[2].op, BenchOp::kReduceScatter);
-  // What one title says is no word on the next table, and neither is the file's name.
+  // A title names the operation of one table only. The second table gets its operation neither from
+  // that title nor from the file's name.
   EXPECT_NE(refused("== all_gather ==\n" + table + table).find("neither the log nor its name"),
             std::string::npos);
 }
 
 TEST(NcclTestsForms, BandwidthsShowWhichOperationRan) {
-  // busbw / algbw among 16 ranks: 1.875 of all_reduce, 0.9375 of operations that move parts.
+  // On 16 ranks, busbw / algbw is 1.875 for all-reduce, and 0.9375 for operations such as
+  // all-gather.
   const std::string reduced = unnamed_table("500.0 134.22 251.66 0 500.0 134.22 251.66 0");
   const std::string gathered = unnamed_table("500.0 134.22 125.83 0 500.0 134.22 125.83 0");
   EXPECT_EQ(parse(reduced).runs.at(0).op, BenchOp::kAllReduce);
@@ -259,7 +261,7 @@ TEST(NcclTestsForms, WhatTimesNothingOfUseIsSaid) {
   const std::string twice = prolog("all_reduce_perf", 1) +
                             "#  Rank  0 Group  0 Pid 200 on  node-1 device  0 [0x07] H100\n";
   EXPECT_NE(refused(twice + table).find("rank 0 appears twice"), std::string::npos);
-  // Beside a run of use it is left out.
+  // An unsupported run is skipped if the log also has a usable one.
   const NcclTestsLog log =
       parse(prolog("gather_perf", 2) + table + prolog("all_reduce_perf", 2) + table);
   EXPECT_EQ(log.runs.size(), 1u);

@@ -46,7 +46,8 @@ TEST(Chakra, AnExportedStepIsReplayedAsItWasPredicted) {
         R"({"tp": 8, "pp": 2, "schedule": "interleaved", "virtual_stages": 2})",
         R"({"pp": 2, "schedule": "zb_v", "virtual_stages": 2})"})
     EXPECT_NEAR(there_and_back(plan), 1, 1e-4) << plan;
-  // The steps of a ring become messages, whose ranks meet in pairs.
+  // The steps of ring attention are exported as sends and receives, which synchronize pairs of
+  // ranks.
   EXPECT_NEAR(there_and_back(R"({"cp": 4, "cp_exchange": "ring"})"), 1, 0.03);
 }
 

@@ -33,7 +33,7 @@ std::vector<std::string> files_of(const std::vector<std::string>& folders) {
 class BadScenario : public ::testing::TestWithParam<std::string> {};
 
 TEST_P(BadScenario, IsRefusedByBothInTheSameWords) {
-  // Nothing in it says that it is a scenario.
+  // `check` cannot recognize an empty object as a scenario.
   if (GetParam() == "scenario/empty_object") GTEST_SKIP();
   const std::string file = (kCorpus / (GetParam() + ".json")).string();
   const ProgramRun checked = run_program({STEPCAST_BINARY, "check", file});
@@ -73,7 +73,7 @@ TEST(BadTopology, IsRefusedAloneAsInAScenario) {
   }
 }
 
-/// What `predict` says of a scenario, and what `check` does.
+/// The outputs of `predict` and of `check` for one scenario.
 struct Answers {
   std::string predicted, checked;
 };
@@ -95,7 +95,7 @@ std::string scenario_text(const std::string& topology, const std::string& stack,
          "\"}" + more + "}";
 }
 
-// Files that are sound one by one, in combinations that nobody has a figure or a way for.
+// Each file is valid alone, but some combinations are infeasible or not supported.
 TEST(GeneratedScenarios, AreRefusedByBothInTheSameWords) {
   ScratchFolder folder;
   std::set<std::string> said;
@@ -115,7 +115,7 @@ TEST(GeneratedScenarios, AreRefusedByBothInTheSameWords) {
         expect_agreement(scenario_text(topology, "megatron-lm", plan, "bf16",
                                        R"(, "collectives": {"algorithm": {"all_reduce": ")" +
                                            std::string(algorithm) + "\"}}"));
-  // Some are sound, some infeasible, some beyond what can be costed.
+  // The scenarios include valid, infeasible (exit code 4) and unsupported (exit code 6) ones.
   EXPECT_EQ(said, (std::set<std::string>{"", "4", "6"}));
 }
 

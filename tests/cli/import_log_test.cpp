@@ -74,7 +74,7 @@ double number_at(JsonValue value, std::initializer_list<const char*> keys) {
 }
 
 TEST_F(ImportLog, MeasuredTakesALogAsItTakesItsImport) {
-  // A log counts only near its simulation, which takes a few milliseconds for this model.
+  // A logged time is used only if it is near the simulated one, a few milliseconds for this model.
   ASSERT_EQ(import({"table.log"}).exit_code, 0);
   const std::string simulated = stepcast({"predict", "mine.json", "--json"}).out;
   const double seconds = number_at(parse_json(simulated, "").root(), {"step_time_s"});

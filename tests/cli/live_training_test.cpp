@@ -32,7 +32,7 @@ std::vector<double> losses(const JsonDocument& result) {
   return losses;
 }
 
-/// Header and length of data of a safetensors file agree with its size.
+/// Returns whether the size of a safetensors file matches the lengths of its header and data.
 bool is_whole(const std::string& file) {
   const std::string text = read_file_bytes(file, 1 << 28);
   std::uint64_t length = 0;
@@ -72,7 +72,7 @@ TEST(LiveTraining, AFullDiskIsSaidBehindTheResults) {
   EXPECT_EQ(run.err, "/dev/full: cannot write: No space left on device\n");
 }
 
-/// It is killed while it saves again and again.
+/// Kills a run that saves checkpoints repeatedly.
 TEST(LiveTraining, AKillLeavesAWholeModel) {
   const ScratchFolder folder;
   const std::string model = folder.path("model.safetensors");
@@ -107,7 +107,7 @@ TEST(LiveTraining, EvaluationsLeaveTheTrainingAsItIs) {
   EXPECT_NEAR(evaluations[1].member("loss")->as_number().value_or(0), losses(result).back(), 0.3);
 }
 
-/// Both lie in one chart.
+/// With equal tags, TensorBoard draws the measured and the predicted curve in one chart.
 TEST(LiveTraining, CurvesOfARunHaveTheTagsOfItsPrediction) {
   const ScratchFolder folder;
   const std::string scenario = std::string(STEPCAST_SOURCE_DIR) + "/scenarios/live-tiny-dp2.json";
@@ -146,7 +146,7 @@ TEST(LiveTraining, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
     EXPECT_NEAR(both[0].member("measured_losses")->elements().at(step).as_number().value_or(0),
                 both[1].member("measured_losses")->elements().at(step).as_number().value_or(1),
                 1e-5);
-  // The cluster's own plan shares out weights, too, and gathers them.
+  // The predicted times differ, because the cluster's own plan also shards and all-gathers weights.
   EXPECT_NE(both[0].member("predicted_step_time_s")->as_number(),
             both[1].member("predicted_step_time_s")->as_number());
   EXPECT_TRUE(std::filesystem::exists(folder.path("csv")));

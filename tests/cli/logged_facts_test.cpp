@@ -31,7 +31,8 @@ std::string trainer_steps(const std::string& trainable, const std::string& metri
   return text + "{'loss': 1.0, " + metrics + "'epoch': 1.0}\n";
 }
 
-/// 100 steps of 32 samples with 500 tokens, of which the Trainer counts the 9 x 256 of the norms.
+/// Returns the state after 100 steps of 32 samples with 500 tokens. Under ZeRO-3, the Trainer's
+/// total_flos counts only the 9 x 256 parameters of the norms.
 std::string zero_3_state(const std::string& metrics = "") {
   return printed(R"({
 "epoch": 1.0, "global_step": 100, "max_steps": 100, "num_train_epochs": 1, "train_batch_size": 1,

@@ -14,7 +14,7 @@ ProgramRun tune(const std::string& scenario, std::vector<std::string> options) {
   return run_program(options);
 }
 
-/// A rate of 1e5 throws the weights far away, one of 1e-9 leaves them where they are.
+/// A learning rate of 1e5 diverges, and one of 1e-9 hardly changes the weights.
 TEST(TuneCommand, TrainsTheBestLearningRateLongest) {
   const ProgramRun run = tune("live-tiny-1", {"--live", "--vary", "learning_rate=1e5,3e-3,1e-9",
                                               "--trials", "3", "--steps", "9", "--json"});
@@ -27,8 +27,8 @@ TEST(TuneCommand, TrainsTheBestLearningRateLongest) {
   EXPECT_EQ(trials[2].member("losses")->elements().size(), 1u);
 }
 
-/// Twice the batch takes half the steps, and both see the same held-out sequences: where nothing is
-/// learnt their losses are the same.
+/// Twice the batch size takes half the steps. Both trials evaluate the same held-out sequences, so
+/// with a negligible learning rate their losses are equal.
 TEST(TuneCommand, BatchesOfAnySizeGetTheSameTokens) {
   const ProgramRun run =
       tune("live-tiny-1", {"--live", "--vary", "learning_rate=1e-12", "--vary",

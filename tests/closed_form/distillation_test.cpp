@@ -24,7 +24,7 @@ TEST(Distillation, CostsOneForwardPassOfTheTeacher) {
   }
 }
 
-/// Products of all forward passes, causal attention as if it saw all tokens.
+/// Returns the matmul FLOPs of all forward passes, counting causal attention as unmasked.
 double forward_flops(const Job& job) {
   double sum = 0;
   for (const RankPlace& place : job.ranks) {
@@ -54,8 +54,8 @@ Held held_by_teacher(const Scenario& scenario, const Job& job) {
   return held;
 }
 
-// 70,553,706,496 parameters in 16 bits, without gradients and an optimizer's state. Norms lie on
-// all tensor-parallel ranks, and the vocabulary is padded.
+// The teacher has 70,553,706,496 parameters in 16 bits, and no gradients or optimizer state. Norms
+// are replicated on all tensor-parallel ranks, and the vocabulary is padded.
 TEST(Distillation, HoldsTheTeachersWeightsAndRunsThemOnce) {
   Scenario scenario = load_scenario("distil-llama3-8b-64xh100", kLibrary);
   for (const std::int64_t pp : {1, 2}) {
@@ -97,8 +97,8 @@ TEST(Distillation, SaysWhatTheTeacherLacks) {
   EXPECT_NE(refusal_of("teacher.sends=logits").find("sends"), std::string::npos);
 }
 
-// A replica has 16 microbatches of 8,192 tokens, and 8 bytes for each of 64 words instead of 4 for
-// one.
+// A replica has 16 microbatches of 8,192 tokens. A token needs 8 bytes for each of the teacher's
+// top 64 logits, instead of 4 bytes for one label.
 TEST(Distillation, FromDiskCostsTheStoredWordsAndNoTeacher) {
   const std::string changes[] = {"teacher.on=disk", "teacher.top_k=64"};
   const Scenario stored = load_changed_scenario("distil-llama3-8b-64xh100", kLibrary, changes);

@@ -34,8 +34,9 @@ std::int64_t count(const Job& job, KernelKind kind) {
   return sum;
 }
 
-// Of 32 layers with 218,112,000 parameters each, 24 are frozen, and so is the embedding: 128,256 by
-// 4,096, padded to 129,024. A rank of eight has an eighth, but all of two norms a layer.
+// The embedding (128,256 x 4,096, padded to 129,024 rows) and 24 of the 32 layers, with 218,112,000
+// parameters each, are frozen. Each of eight ranks holds an eighth, except that the two norms of a
+// layer are replicated.
 TEST(FrozenLayers, HaveNoGradientsAndNoMoments) {
   const Job all = build_programs(fine_tuning(""));
   const Job rest = build_programs(fine_tuning(R"(, "frozen": {"embedding": true, "layers": 24})"));
@@ -46,7 +47,7 @@ TEST(FrozenLayers, HaveNoGradientsAndNoMoments) {
   EXPECT_EQ(held(all, kOptimizerState) - held(rest, kOptimizerState), Bytes(12 * frozen));
 }
 
-// Four products in each of 32 layers and one for the logits, for each of four microbatches.
+// Each of four microbatches runs four GEMMs in each of 32 layers, and one for the logits.
 TEST(FrozenLayers, RunForwardAloneWhereNothingBeforeThemIsTrained) {
   using enum KernelKind;
   const Job all = build_programs(fine_tuning(""));
@@ -61,7 +62,7 @@ TEST(FrozenLayers, RunForwardAloneWhereNothingBeforeThemIsTrained) {
   EXPECT_EQ(count(middle, kGemmDgrad), count(all, kGemmDgrad));
 }
 
-// Behind a trained embedding two thirds of a layer's FLOPs are left, else one third.
+// A frozen layer keeps two thirds of its FLOPs if the embedding needs gradients, else one third.
 TEST(FrozenLayers, CountForTheWorkThatTheyAre) {
   const auto flops = [](const std::string& frozen) {
     const Scenario scenario = fine_tuning(frozen);

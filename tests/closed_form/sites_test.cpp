@@ -1,4 +1,4 @@
-// What several sites cost, and whom a late one holds up.
+// Tests the cost of training across sites, and how the delay of one site spreads to the others.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -11,9 +11,9 @@ namespace {
 
 const Library kLibrary = find_library();
 
-// 1,100,048,384 parameters in 2 bytes, of which a site sends 2 (k - 1) / k over a ring of k = 4:
-// 3.300 GB, which take 207.9 s on the slowest line. Measured were 300 s (Jaghouar et al. 2024): it
-// gave 69 % of its rate, which no part of the prediction knows.
+// The model has 1,100,048,384 parameters of 2 bytes. In a ring of k = 4, a site sends 2 (k - 1) / k
+// times that: 3.300 GB, which take 207.9 s on the slowest link. Jaghouar et al. 2024 measured 300
+// s, so the link reached 69 % of its bandwidth. The prediction does not model that loss.
 TEST(SitesOfARun, SendAndWaitAsOpenDiLoCo) {
   const Report report = predict(load_scenario("opendiloco-1.1b-32xh100", kLibrary)).report;
   EXPECT_EQ(report.sites->period, 500);
@@ -24,7 +24,8 @@ TEST(SitesOfARun, SendAndWaitAsOpenDiLoCo) {
   EXPECT_NEAR((report.step_time - report.sites->usual_step) / (exchange / 500), 1, 0.01);
 }
 
-// A fragment is hidden once the steps that it travels beside take as long as it does.
+// The transfer of a model fragment is hidden once the steps that overlap it last as long as it
+// does.
 TEST(SitesOfARun, HideFragmentsBehindEnoughSteps) {
   Scenario scenario = load_scenario("opendiloco-1.1b-32xh100", kLibrary);
   scenario.plan.between_sites.fragments = 2;
@@ -35,13 +36,13 @@ TEST(SitesOfARun, HideFragmentsBehindEnoughSteps) {
   const Report waiting = with_delay(0), partly = with_delay(2);
   const Seconds step = waiting.sites->usual_step;
   EXPECT_EQ(partly.sites->sent, waiting.sites->sent);
-  // Each of two fragments has two steps for free in a period.
+  // In each period of 500 steps, the transfer of each of two fragments overlaps two steps.
   EXPECT_NEAR((waiting.step_time - partly.step_time) * 500.0 / step, 4, 0.3);
   const auto enough = static_cast<std::int64_t>(1.2 * (waiting.sites->slowest_step / step));
   EXPECT_NEAR(with_delay(enough).step_time / step, 1, 0.001);
 }
 
-/// Of 8 ranks those that end later when rank 3 begins late, after so many steps.
+/// Returns how many of 8 ranks finish `steps` steps later if rank 3 starts late.
 std::ptrdiff_t late_after(std::uint32_t steps, const std::string& between_sites) {
   const Scenario scenario =
       parse_scenario(R"({"model": "tiny-gpt", "stack": "pytorch", "topology": "v100-16g-1x100",
@@ -73,7 +74,7 @@ std::ptrdiff_t late_after(std::uint32_t steps, const std::string& between_sites)
   return count;
 }
 
-// Nobody waits for whom it does not hear from: a delay has reached 2^t sites after t steps.
+// A site waits only for the peer that sends to it, so a delay reaches 2^t sites after t steps.
 TEST(SitesOfARun, PassADelayOnToOnePeerAStep) {
   const std::string gossip = R"(, "sites": 8, "between_sites": {"pattern": "gossip"})";
   EXPECT_EQ(late_after(1, gossip), 2);

@@ -1,4 +1,4 @@
-// Linear layers with two of each four weights left out, against those that torchao published.
+// Compares linear layers with 2:4 sparsity with the times that torchao has published.
 #include <gtest/gtest.h>
 
 #include "sim/plan/weight_options.h"
@@ -14,9 +14,10 @@ Seconds time_of(const CostModel& cost, KernelKind kind, std::int64_t m, std::int
   return cost.kernel({.kind = kind, .dtype = Dtype::kFp16, .dims = {m, n, k, 1}}).time;
 }
 
-// A100, fp16, 13,008 tokens, forward and backward (README of torchao's sparsity/training): 1.661 ms
-// dense and 1.342 ms sparse from 1024 to 4096, 1.643 and 1.294 ms back:
-// four fifths. Predicted are seven eighths, since pruning takes the mean of both here.
+// The README of torchao's sparsity/training times forward and backward for 13,008 tokens in fp16 on
+// an A100. From 1024 to 4096 features, dense takes 1.661 ms and sparse 1.342 ms; from 4096 to 1024,
+// they take 1.643 and 1.294 ms. The measured ratio is 4/5. The predicted one is 7/8, because the
+// model uses one mean cost for pruning.
 TEST(SparseTraining, GainsWhatPublishedLinearLayersDo) {
   const Scenario scenario = parse_scenario(
       R"({"model": "gpt2-small", "topology": "dgx-a100-80g", "stack": "pytorch", "plan": {},

@@ -27,8 +27,8 @@ void expect_refusal(const char* name, const std::vector<std::string>& changes,
   }
 }
 
-// Four layers of width h = 32 take 24 s h^2 + 4 s^2 h each. Eight texts of 32 tokens end in 256
-// words, and eight of 4 tokens in 4 classes.
+// Each of four layers of width h = 32 takes 24 s h^2 + 4 s^2 h FLOPs. Eight sequences of 32 tokens
+// use a vocabulary of 256, and eight of 4 tokens a classifier with 4 classes.
 TEST(TasksOfAStep, AreCountedByTheirOwnLengths) {
   const Scenario scenario = changed(kMerged);
   const auto trunk = [](double s) { return 4 * (24 * s * 32 * 32 + 4 * s * s * 32); };
@@ -52,7 +52,8 @@ TEST(TasksOfAStep, SendWhatIsAsLongAsTheirTextsInTheOrderDrawn) {
   EXPECT_EQ(tokens, (std::vector<std::int64_t>{4, 4, 4, 4, 32, 32, 32, 32}));
 }
 
-// Of two sites each sends as many bytes as are summed. The heads are a norm and a classifier.
+// In an all-reduce between two sites, each sends the size of the buffer. The task heads, a norm and
+// a classifier, are not sent.
 TEST(TasksOfAStep, AtSitesOfTheirOwnSendTheTrunkAlone) {
   const Scenario scenario = changed(kMerged);
   const std::int64_t trunk = count_parameters(scenario.model).total - 64 - (32 * 4 + 4);

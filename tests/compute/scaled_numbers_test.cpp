@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// Both copies of a 4096 x 14336 weight, 58,720,256 numbers.
+/// Returns the bytes of both quantized copies of a 4096 x 14336 weight (58,720,256 elements).
 std::int64_t both(ScaleRecipe recipe) {
   const ScaledFormat& format = format_of(recipe);
   return (scaled_size(format, 4096, 14336, true) + scaled_size(format, 14336, 4096, true)).value();
@@ -18,9 +18,9 @@ TEST(ScaledNumbers, WeightsTakeTheirBitsAndTheirScales) {
   EXPECT_EQ(both(ScaleRecipe::kCurrent), 2 * (numbers + 4));
   // 32 x 112 squares of 128, an fp32 scale for each: 14,336 bytes.
   EXPECT_EQ(both(ScaleRecipe::kBlockwise), 117'440'512 + 2 * 14'336);
-  // A byte for 32 numbers.
+  // MXFP8 has a one-byte scale for every 32 elements.
   EXPECT_EQ(both(ScaleRecipe::kMxfp8), 121'110'528);
-  // Half a byte, a byte for 16 numbers, and the tensor's fp32 scale.
+  // NVFP4 has half a byte per element, a one-byte scale per 16 elements, and one fp32 tensor scale.
   EXPECT_EQ(both(ScaleRecipe::kNvfp4), 66'060'288 + 8);
 }
 
@@ -31,7 +31,7 @@ TEST(ScaledNumbers, ActivationsInBlocksHaveAScaleForEachPieceOfARow) {
 }
 
 TEST(ScaledNumbers, CastsMoveWhatTheyReadAndWrite) {
-  // 1000 numbers of 2 bytes, and 2000 bytes out.
+  // The cast reads 1000 elements of 2 bytes, and writes 2000 bytes.
   EXPECT_EQ(bytes_of(cast_kernel(1000, Bytes(2000))), Bytes(4000));
   EXPECT_EQ(bytes_of(cast_kernel(1000, Bytes(0))), Bytes(2000));
 }

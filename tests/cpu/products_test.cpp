@@ -1,4 +1,4 @@
-// Products of other libraries, processors and orders of summation (tests/support/products.h).
+// Tests GEMMs that imitate other libraries, CPUs and summation orders (tests/support/products.h).
 #include "tests/support/products.h"
 
 #include <cmath>
@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// The largest error of a product, in parts of what is allowed.
+/// Returns the largest error of a GEMM as a fraction of its tolerance.
 double worst_error(const Gemm& shape) {
   const auto a = random_values(shape.m * shape.k, 1), b = random_values(shape.k * shape.n, 2);
   std::vector<float> got(static_cast<std::size_t>(shape.m * shape.n)), want = got;
@@ -48,7 +48,7 @@ TEST(CheckOfProducts, PassesHereAndInEveryOrderOfSums) {
   }
 }
 
-/// What check_products() says of such products; empty: nothing.
+/// Returns the error of check_products() for this GEMM implementation, or an empty string.
 std::string refusal_of(Products products) {
   const TakenProducts taken(products);
   try {

@@ -22,7 +22,8 @@ Routed route(const RouteShape& shape, const std::vector<float>& logits,
   return routed;
 }
 
-/// Of each kind: softmax and sigmoid, weights as they are and adding up to one, groups.
+/// Returns routers of each kind: softmax and sigmoid, raw and normalized weights, and expert
+/// groups.
 std::vector<RouteShape> shapes() {
   const RouteShape plain{.tokens = 41, .experts = 12, .chosen = 3, .capacity = 8};
   std::vector<RouteShape> all;
@@ -46,7 +47,7 @@ TEST(Routing, ExpertsTakeTokensInOrderUntilTheyAreFull) {
   EXPECT_EQ(routed.slots, (std::vector<std::int32_t>{2, 3, -1}));
 }
 
-// exp(0), exp(ln 2), exp(ln 5): an eighth, a quarter, five eighths.
+// The exponentials are 1, 2 and 5, so the softmax is 1/8, 1/4 and 5/8.
 TEST(Routing, WeightsArePartsOfTheSoftmaxOrAddUpToOne) {
   const std::vector<float> logits = {0, std::log(2.0F), std::log(5.0F)};
   RouteShape shape{.tokens = 1, .experts = 3, .chosen = 2, .capacity = 1};
@@ -75,8 +76,8 @@ TEST(Routing, ABiasEntersTheChoiceOnly) {
   EXPECT_FLOAT_EQ(routed.weights[0], 0.5F);
 }
 
-// Groups {0, 1}, {2, 3}, {4, 5}, of which one is taken, by the sum of its two best: the best expert
-// of all, 4, is in another one.
+// The router selects one of the groups {0, 1}, {2, 3} and {4, 5} by the sum of its top two scores.
+// Expert 4 has the highest score, but its group is not selected.
 TEST(Routing, ExpertsOfATokenLieInFewGroups) {
   const Routed routed = route({.tokens = 1,
                                .experts = 6,

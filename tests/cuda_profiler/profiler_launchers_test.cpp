@@ -103,7 +103,7 @@ TEST(ProfilerLaunchers, SumTheWeightGradientOfAnExpertOverItsOwnTokens) {
     ASSERT_EQ(gemm.at<float>(2)[i], static_cast<float>(kTokensOfExpert[i / 15])) << i;
 }
 
-// 131 weights end within a vector and within a block.
+// With 131 weights, the last vector and the last quantization block are partial.
 TEST(ProfilerLaunchers, DequantizeTwoNf4CodesFromEachByte) {
   Launched kernel({.kind = kDequantizeWeights, .dtype = Dtype::kBf16, .dims = {131}}, {});
   for (std::size_t i = 0; i < 132; i += 2)

@@ -104,7 +104,7 @@ TEST(StrictStreams, ABlockedStreamHoldsUpThoseOfItsHardwareQueue) {
     ::unsetenv("CUDA_DEVICE_MAX_CONNECTIONS");
     bool released = false;
     Machine& machine = Machine::instance();
-    // All three pieces are issued before the patience can run out.
+    // The long deadlock timeout lets the host enqueue all three pieces of work first.
     const Setting patient("PATIENCE_MS", 60'000);
     machine.enqueue(waiting.handle(), "a wait", [&](WorkMemory&) { return released; });
     machine.enqueue(waiting.handle(), "its successor", [](WorkMemory&) { return true; });

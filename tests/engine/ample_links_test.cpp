@@ -1,4 +1,4 @@
-// Which links of small clusters can never be full.
+// Tests the detection of links that can never be saturated, on small clusters.
 #include "sim/engine/ample_links.h"
 
 #include <gtest/gtest.h>
@@ -25,7 +25,8 @@ TEST(AmpleLinks, UplinksThatCarryAllCardsAtOnce) {
 }
 
 TEST(AmpleLinks, NotThinOnesThatFollowEachOther) {
-  // Up and down are as wide as one card. Either would do without the other, but not both.
+  // An uplink and a downlink each have the bandwidth of one NIC. Either could be ignored as long as
+  // the other limits the flows, but not both.
   EXPECT_EQ(count(AmpleLinks(Fabric(rail_cluster(4, 2, 2, 1, 1), 4)).result()), 0u);
 }
 

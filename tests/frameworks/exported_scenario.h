@@ -13,7 +13,7 @@ struct ExportCase {
   std::string model;
   std::string plan;
   std::string training = {};
-  std::string switches = {};  ///< of the stack
+  std::string switches = {};  ///< overrides of the stack's options
   std::string topology = "dgx-h100";
   int num_gpus = 64;
 

@@ -17,7 +17,7 @@ namespace stepcast {
 namespace {
 
 struct BrokenRule {
-  std::string path;  ///< of the only problem
+  std::string path;  ///< the field of the only expected problem
   ExportCase scenario;
 };
 

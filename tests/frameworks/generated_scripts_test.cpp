@@ -82,7 +82,8 @@ const Grammar kKnownShell = {
       "~v=~n bash -c 'torchrun t.py --num-layers ${A:-9} --b ${B:-9} \"$@\"' x ~W"}},
 };
 
-/// What only a real run knows. bash finds `secret` and `hidden.sh`, but the reader does not.
+/// Constructs whose values are known only at run time. bash finds the files `secret` and
+/// `hidden.sh`, but the script reader does not.
 const Grammar kUnknownShell = {
     {'N', {"$(cat secret)", "$(probe ~n)", "${~v//[12]/3}"}},
     {'F', {"$(probe --k~n)", "--seed $(probe ~n)", "--save $(probe x)/y"}},

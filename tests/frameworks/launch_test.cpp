@@ -223,7 +223,8 @@ TEST(Launch, SaysBeforeASearchWhatNoPlanCanExport) {
                         const LaunchOptions& options = {}) {
     require_exportable(example.under(stack), options);
   };
-  const std::string plan = R"("dp": 64, "zero_stage": 2)";  // of neither torchtitan nor FSDP
+  // Neither torchtitan nor FSDP runs this.
+  const std::string plan = R"("dp": 64, "zero_stage": 2)";
   EXPECT_NO_THROW(check("torchtitan", {"llama3-8b", plan}));
   EXPECT_NO_THROW(check("transformers", {"gemma2-9b", plan}));
   EXPECT_THROW(check("torchtitan", {"gemma2-9b", plan}), Error);

@@ -32,7 +32,7 @@ TEST(MegatronFlags, UnknownFlagsStopTheImportUntilTheyAreAccepted) {
 }
 
 TEST(MegatronFlags, OtherModelsAndMethodsAreRejectedEvenIfAccepted) {
-  // The last two begin like harmless families.
+  // The last two flags share a prefix with families of flags that are safely ignored.
   for (const std::string flag :
        {"--hybrid-layer-pattern M*M-", "--perform-rl-step", "--num-experts-switch 4", "--eval-only",
         "--spec models.gemma3_spec layer", "--load-in-4bit", "--inference", "--prompt-file p"})

@@ -1,4 +1,4 @@
-// Runs of Megatron-LM come in as people have them, and go out so that they come in again.
+// Tests the import of Megatron-LM runs as users write them, and the round trip through an export.
 #include <gtest/gtest.h>
 
 #include "sim/base/file_io.h"
@@ -147,7 +147,7 @@ TEST(Megatron, FlagsOfPlansMeanWhatTheyDoThere) {
       "tp 2, pp 1, dp 1, micro_batch_size 1, sequence_parallel, tp_overlap ring, recompute none");
 }
 
-/// What the command says is what the scenario says: the same step comes of it.
+/// Importing an exported command gives the same predicted step as the original scenario.
 TEST(Megatron, CommandsComeBackAsTheSameStep) {
   int written = 0;
   for (const auto& [name, file] : shipped_files(kLibrary, &Library::scenario_file)) {
@@ -170,7 +170,7 @@ TEST(Megatron, CommandsComeBackAsTheSameStep) {
     if (run.shard_groups > 1) back.plan.replicas.shard_group = back.plan.dp / run.shard_groups;
     // Megatron-FSDP has no flag for it.
     back.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
-    // Of the cluster, which no command says.
+    // This field comes from the topology, so the command has no flag for it.
     back.plan.experts.node_gpus = scenario.plan.experts.node_gpus;
     EXPECT_EQ(predict(back).report.step_time.value(), predict(scenario).report.step_time.value())
         << name;

@@ -1,4 +1,4 @@
-// Runs of other frameworks come in by their files of settings.
+// Tests the import of other frameworks' configuration files.
 #include "sim/interop/settings/settings.h"
 
 #include <gtest/gtest.h>
@@ -129,7 +129,7 @@ TEST(Torchtitan, KnowsBatchesInTokens) {
   EXPECT_TRUE(pipelines_fsdp2(scenario.plan, scenario.traits));
 }
 
-/// What the configuration says is what the scenario says: the same step comes of it.
+/// Importing an exported configuration gives the same predicted step as the original scenario.
 TEST(Torchtitan, ConfigurationsComeBackAsTheSameStep) {
   const Library library{.root = STEPCAST_SOURCE_DIR};
   for (const char* plan : {
@@ -209,7 +209,7 @@ TEST(Nemo, SpeaksAsMegatronDoes) {
   EXPECT_TRUE(run.plan.overlap_grad_reduce);
   EXPECT_EQ(run.training.precision, Dtype::kBf16);
 
-  // What is wrong is named as it stands in the file.
+  // An error names the setting as the file spells it.
   const auto refused = [](const std::map<std::string, std::string>& replaced) {
     return refusal([&] {
       FlagList changed = sample("nemo-gpt.yaml", replaced);

@@ -1,6 +1,5 @@
-// A short run of every fuzz target in the test suite: inputs that people save, changed at random
-// from one seed, so that each build sees the same ones. tools/fuzz looks longer, and where coverage
-// leads.
+// Runs every fuzz target briefly on realistic inputs. They are mutated from a fixed seed, so each
+// build sees the same ones. tools/fuzz runs longer, guided by coverage.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -22,7 +21,7 @@ namespace {
 constexpr std::size_t kMaxBytes = 8192;
 
 struct Parser {
-  std::string name;  ///< also of its seeds, tests/fuzz/seeds/NAME
+  std::string name;  ///< also names the seed folder, tests/fuzz/seeds/NAME
   Target* target;
   int inputs = 5000;  ///< They take a second or two at most.
 };

@@ -1,5 +1,5 @@
-// A sketch of a node, made a topology and read back: nothing that we write may be refused by
-// ourselves.
+// Converts an imported node to a topology file and reads it back. stepcast must accept every file
+// that it writes.
 #pragma once
 
 #include "sim/interop/topologies/node_sketch.h"

@@ -1,6 +1,6 @@
-// With one namespace the linker takes two definitions of one name for one, and keeps one of each
-// inline function and destructor without a word: memory is corrupted in silence. So no two files
-// that one program may link define the same type, inline function or inline variable.
+// Checks the one-definition rule. The project has one namespace, and the linker silently merges
+// inline functions and destructors of the same name, which can corrupt memory. So no two files that
+// one program may link define the same type, inline function or inline variable.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -24,12 +24,12 @@ std::string types_of(const std::string& parameters) {
 
 /// Which definitions are asked for.
 enum class Scope {
-  kShared,  ///< for other files too, with their namespace
+  kShared,  ///< definitions with external linkage, qualified by their namespace
   kOwn,     ///< in unnamed namespaces: all functions and constants, too
 };
 
-/// What `code` defines. The formatter lets only what stands in a namespace begin a line, and names
-/// a namespace of more than one line where it ends.
+/// Returns the names that `code` defines. Relies on clang-format, which leaves only namespace-scope
+/// declarations unindented, and ends a multi-line namespace with a comment.
 std::vector<std::string> definitions(std::istream& code, Scope scope = Scope::kShared) {
   static const std::regex kNamespace(R"(namespace ([\w:]*) ?\{)"), kEnd(R"(\}  // namespace.*)"),
       kDeclaration(R"((?!template <.*>$)\w.*)"),
@@ -147,8 +147,8 @@ int of(int n) {
             expected);
 }
 
-/// Files whose definitions meet in one program: the product's all do, a test program adds its
-/// folder.
+/// Returns a key for the program that links `file`. All source files of stepcast are linked
+/// together, and each test program adds the files of its folder.
 std::string program_of(const fs::path& file) {
   const fs::path part = fs::relative(file, STEPCAST_SOURCE_DIR);
   if (*part.begin() != "tests") return "";
@@ -178,9 +178,10 @@ TEST(House, NoTwoFilesOfAProgramDefineTheSame) {
     }
 }
 
-/// A room compiles as one file in a unity build (tools/quickstart), in half the time.
+/// A unity build (tools/quickstart) halves the build time by compiling a module as one file, so
+/// file-local names must be unique in their module.
 TEST(House, NoTwoFilesOfARoomHaveOwnThingsOfOneName) {
-  std::map<std::string, std::set<fs::path>> found;  // by room and name
+  std::map<std::string, std::set<fs::path>> found;  // by module and name
   const auto add_room = [&](const fs::path& room) {
     for (const auto& entry : fs::recursive_directory_iterator(room)) {
       if (entry.path().extension() != ".cpp") continue;

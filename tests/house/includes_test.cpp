@@ -126,8 +126,8 @@ TEST(House, LoweringSeesNoTimesAndTheEngineNoPlan) {
   EXPECT_FALSE(modules.at("kernels/cuda/ops").contains("kernels/cpu"));
 }
 
-// Whoever writes a job states its facts (sim/workload/step_facts.h). Only a search has plans to
-// print.
+// Reports read a workload only through sim/workload/step_facts.h, which the builder of a job fills
+// in. Only the report of a search prints plans.
 TEST(House, ReportsAndPricesReadOnlyTheFactsOfAWorkload) {
   const std::regex reader("sim/(report|html|evidence|run|offers|predict/result)/.*");
   const std::regex member(R"(scenario(\.|->)(model|training|traits)\b)");

@@ -1,5 +1,5 @@
-// Compressed gradients, trained for real: where a method leaves nothing out it changes rounding
-// alone, and where it does the rest is sent later.
+// Live training with gradient compression. Lossless settings change only the rounding, and lossy
+// ones send the residual in later steps (error feedback).
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -28,7 +28,7 @@ double loss_distance(const TinyTraining& base, const Case& c) {
   return distance(train(base), other).loss;
 }
 
-// By SGD, since Adam makes a whole step of what rounding leaves where a gradient is zero.
+// Uses SGD, because Adam would scale the rounding error of a zero gradient up to a full step.
 TEST(Compression, OfAllElementsAndOfFullRankChangesRoundingAlone) {
   TinyTraining tiny = long_enough();
   tiny.training.optimizer = "sgd";
@@ -72,7 +72,7 @@ std::int64_t factor_elements(const Shapes& shapes, std::int64_t rank) {
   return sum;
 }
 
-/// Outputs, and inputs times window, of every layer; two vectors for each batch norm.
+/// Returns each layer's shape as (outputs, inputs x kernel size), and two vectors per batch norm.
 Shapes resnet_18_for_cifar_10() {
   Shapes shapes = {{64, 27}, {1, 128}, {10, 512}, {1, 10}};
   for (std::int64_t in = 64, out = 64; out <= 512; in = out, out *= 2) {
@@ -106,7 +106,7 @@ TEST(Compression, PowerSgdSendsWhatItsPaperSays) {
   EXPECT_EQ(sent, 4 * factor_elements(weights, 3));
 }
 
-// Bytes round each element to 1/254 of the largest of its 256.
+// 8-bit quantization rounds each element to 1/254 of the largest in its block of 256.
 TEST(Compression, ToBytesIsCloseToPlainGradients) {
   const double apart =
       loss_distance(long_enough(), plan("int8", 2, 1, 1, compressed({.method = "int8"})));
@@ -114,7 +114,7 @@ TEST(Compression, ToBytesIsCloseToPlainGradients) {
   EXPECT_LT(apart, 2e-2);
 }
 
-// What was not sent comes later.
+// Error feedback sends the dropped part of a gradient in later steps.
 TEST(Compression, LearnsFromFewElementsAndRanks) {
   TinyTraining tiny = long_enough();
   tiny.steps = 40;
@@ -129,7 +129,7 @@ TEST(Compression, LearnsFromFewElementsAndRanks) {
     TinyTraining changed = tiny;
     plan("few", 2, 1, 1, compressed(how)).change(changed);
     const Outcome outcome = train(changed);
-    // Signs know no size, and are the slowest to begin with.
+    // Sign compression drops the magnitudes, so it learns most slowly at first.
     EXPECT_GT(outcome.losses.front() - outcome.losses.back(),
               (how.method == "sign" ? 0.05 : 0.2) * learned)
         << how.method;
@@ -138,10 +138,10 @@ TEST(Compression, LearnsFromFewElementsAndRanks) {
 
 using Numbers = std::vector<float>;
 
-/// Of one rank in one step, all tensors one behind the other as their buffers have them.
+/// The gradients and weights of one rank. Each entry concatenates all tensors in buffer order.
 struct Trace {
   std::vector<Numbers> gradients;  ///< by step
-  std::vector<Numbers> weights;    ///< one more: those before the first
+  std::vector<Numbers> weights;    ///< by step, preceded by the initial weights
 };
 
 std::vector<Trace> traces_of(const TinyTraining& tiny, double rate) {
@@ -178,7 +178,8 @@ std::vector<Trace> traces_of(const TinyTraining& tiny, double rate) {
   return traces;
 }
 
-/// What signs leave of `from`, and take out of it: each part has its mean magnitude.
+/// Returns the sign-compressed `from`, scaled by the mean magnitude of each chunk of `part`
+/// elements. Leaves the residual in `from`.
 Numbers taken_by_signs(Numbers& from, std::size_t part) {
   Numbers taken(from.size());
   for (std::size_t begin = 0; begin < from.size(); begin += part) {
@@ -191,8 +192,8 @@ Numbers taken_by_signs(Numbers& from, std::size_t part) {
   return taken;
 }
 
-// Tang et al. 2021, algorithm 1, by plain loops on the gradients that the ranks made: two steps of
-// Adam, and then signs of moments, in two rounds with what each leaves out.
+// Applies algorithm 1 of Tang et al. 2021 to the ranks' recorded gradients: two steps of Adam, then
+// sign-compressed momentum, exchanged in two rounds that each have error feedback.
 TEST(Compression, OneBitAdamIsWhatPlainLoopsMakeOfIt) {
   TinyTraining tiny;
   tiny.model.num_layers = 1;
@@ -227,7 +228,8 @@ TEST(Compression, OneBitAdamIsWhatPlainLoopsMakeOfIt) {
       for (std::size_t i = 0; i < count; ++i)
         weights[i] -= kRate * m[i] / (std::sqrt(v[i]) + kEpsilon);
     }
-    // A number next to zero may have the other sign by rounding, which Adam makes a step of.
+    // Rounding can flip the sign of a value near zero, which changes its weight by a full Adam
+    // step.
     std::size_t apart = 0;
     for (std::size_t i = 0; i < count; ++i)
       apart +=

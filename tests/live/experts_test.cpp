@@ -1,5 +1,5 @@
-// Mixtures of experts train to the losses of one rank wherever their experts lie. With room for
-// E / k times an even share no token is ever dropped, so that every plan computes the same.
+// MoE models train to the losses of one rank under any placement of experts. With a capacity factor
+// of E / k no token is dropped, so all plans compute the same result.
 #include <gtest/gtest.h>
 
 #include "tests/live/plans.h"

@@ -1,4 +1,4 @@
-// Training with numbers that are rounded to few bits and back.
+// Tests training with fake quantization, which quantizes values and dequantizes them again.
 #include <gtest/gtest.h>
 
 #include "sim/plan/weight_options.h"
@@ -19,12 +19,12 @@ TEST(FakeQuantization, TrainsTheSameUnderEveryPlan) {
   const FakeQuantization both{.weight_bits = 4, .group = 8, .activation_bits = 8};
   expect_same(rounded(gpt(), both), plans, 3);
   expect_same(rounded(llama(), both), plans, 3);
-  // With few ranks' columns, groups are the same.
+  // Groups of 8 do not span tensor-parallel shards, so they are the same as on one rank.
   expect_same(rounded(gpt(), {.weight_bits = 4, .group = 8}), {plan("tp 2", 1, 2, 1)}, 3);
 }
 
-/// Of activations, a number half way between two may go to either, since sums are rounded
-/// otherwise.
+/// Activations are not quantized here: the two kinds of kernels round sums differently, so a value
+/// midway between two levels could go to either.
 TEST(FakeQuantization, TrainsOnPlainLoopsAsOnFastKernels) {
   TinyTraining tiny = rounded(llama(), {.weight_bits = 8, .group = 16});
   const Outcome fast = train(tiny);
@@ -33,7 +33,7 @@ TEST(FakeQuantization, TrainsOnPlainLoopsAsOnFastKernels) {
   EXPECT_TRUE(d.small()) << d;
 }
 
-/// Four bits hold 15 numbers: what they lose shows, and eight lose a sixteenth of it.
+/// Four bits have 15 levels, which visibly changes the loss. Eight bits have 1/16 of that error.
 TEST(FakeQuantization, ChangesTheLossByWhatIsRounded) {
   const double exact = train(gpt()).losses.front();
   const auto off_by = [&](std::int64_t bits) {

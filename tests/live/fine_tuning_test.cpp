@@ -91,7 +91,7 @@ TEST(LiveLora, StartsAsTheBaseModelAndTrainsOnlyTheAdapters) {
   }
 }
 
-/// The base model is frozen, so it is the same as a copy.
+/// The base model is frozen, so with its adapters off it equals a separate reference model.
 TEST(LiveDpo, TrainsWithItsAdaptersOffAsWithACopy) {
   const auto adapters_off = [](TinyTraining& tiny) { tiny = with_dpo(tiny); };
   const Adapters with_head{.also_trained = {"head"}};

@@ -1,5 +1,4 @@
-// Weights that stay as they are: all others are trained as if nothing were left out, under every
-// plan.
+// Freezing weights does not change the gradients of the remaining ones, under any plan.
 #include <gtest/gtest.h>
 
 #include "sim/plan/weight_options.h"
@@ -13,8 +12,7 @@ TinyTraining frozen(TinyTraining tiny, const WeightOptions& weights) {
   return tiny;
 }
 
-/// Of a training in which nothing is frozen, the gradients of weights that the other one trains are
-/// the same in the first step.
+/// Expects the trainable weights to have the same first-step gradients as when nothing is frozen.
 void expect_same_gradients_of_the_rest(const TinyTraining& tiny, const WeightOptions& weights,
                                        std::size_t fewer) {
   const Outcome all = train(tiny), rest = train(frozen(tiny, weights));

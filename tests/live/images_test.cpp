@@ -1,5 +1,5 @@
-// A model made of parts trains under every plan as on one rank. Norms of a batch see a microbatch,
-// so that all plans have microbatches of one size.
+// A composed image model trains under every plan as on one rank. Batch norm computes its statistics
+// per microbatch, so all plans use the same microbatch size.
 #include <gtest/gtest.h>
 
 #include "kernels/launch/cpu_launchers.h"
@@ -24,7 +24,7 @@ Model shipped(const std::string& name) {
   return model;
 }
 
-/// Losses of the first steps; fails where ranks have another peak than the walk.
+/// Returns the losses of the first steps. Fails if a rank's peak memory is not the predicted one.
 std::vector<double> losses_under(const Plan& plan, const std::string& name = "tiny-resnet") {
   const Model model = shipped(name);
   Plan own = plan;
@@ -85,7 +85,7 @@ TEST(Images, OfSeveralTasksTrainUnderEveryPlanAsOnOneRank) {
   }
 }
 
-/// A new model gives next to nothing, so that its loss is the mean square of its targets.
+/// An untrained model outputs almost zero, so its loss is the mean square of its targets.
 TEST(Images, AreLearnedByTheirSquaredErrorUnderEveryPlan) {
   const std::vector<double> one = losses_under({}, "tiny-autoencoder");
   const StripesTask task(16, 16, 10, 7);

@@ -1,4 +1,4 @@
-// A model that tells clips of sound apart trains under every plan as on one rank.
+// An audio classifier trains under every plan as on one rank.
 #include <gtest/gtest.h>
 
 #include "kernels/launch/cpu_launchers.h"
@@ -35,7 +35,7 @@ TEST(Listener, TrainsUnderEveryPlanAsOnOneRank) {
   const std::vector<double> one = listen_under(model, {});
   ASSERT_EQ(one.size(), 30u);
   EXPECT_LT(one.back(), one.front());
-  // Groups of layers that run again end at the pieces around the encoder, which do not.
+  // Groups of recomputed layers end at the modules around the encoder, which are not recomputed.
   const auto in_groups_of = [](std::int64_t layers) {
     Plan plan{.recompute = Recompute::kUniform};
     plan.recompute_detail.layers = layers;

@@ -113,7 +113,8 @@ TEST(MessageOrder, OneFOneBPostponesNoSendPastAKernel) {
   }
 }
 
-// A hold that came before its mark would wait for the previous step's, which protects nothing.
+// A stream wait issued before its event is recorded would wait for the previous step's event, and
+// would not protect the buffer.
 TEST(MessageOrder, MemoryWaitsReferToSendsThatAreIssued) {
   for (const Schedule& schedule : kSchedules) {
     const Job job = pipeline_job(schedule, 4, 12);

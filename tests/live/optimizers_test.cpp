@@ -1,5 +1,5 @@
-// Optimizers that keep something else than numbers for every weight: their first step against plain
-// loops, and the same training under every plan.
+// Tests optimizers with other state than Adam's. Their first step must match a reference
+// implementation, and they must train identically under every plan.
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -17,7 +17,7 @@ struct FirstStep {
   Weights before, gradient = {}, after = {};
 };
 
-/// Of every tensor, on one rank.
+/// Returns the first optimizer step of every tensor, by name, on one rank.
 std::map<std::string, FirstStep> first_step(const std::string& optimizer, double rate) {
   TinyTraining tiny;
   tiny.training.optimizer = optimizer;
@@ -43,7 +43,8 @@ std::map<std::string, FirstStep> first_step(const std::string& optimizer, double
 
 using Matrix = std::vector<double>;
 
-/// a (m, k) b (k, n), either of them transposed in memory.
+/// Returns a (m, k) times b (k, n). `turn_a` and `turn_b` mean that the operand is stored
+/// transposed.
 Matrix product(const Matrix& a, bool turn_a, const Matrix& b, bool turn_b, std::int64_t m,
                std::int64_t n, std::int64_t k) {
   Matrix result(static_cast<std::size_t>(m * n));
@@ -56,7 +57,7 @@ Matrix product(const Matrix& a, bool turn_a, const Matrix& b, bool turn_b, std::
   return result;
 }
 
-/// Five steps of x = a x + (b x x' + c (x x')^2) x, always by x x'.
+/// Runs five Newton-Schulz iterations x = a x + (b x x' + c (x x')^2) x, with x x' for any shape.
 Matrix orthogonal(Matrix x, std::int64_t rows, std::int64_t columns) {
   double square = 0;
   for (const double value : x) square += value * value;
@@ -100,7 +101,7 @@ TEST(Muon, MovesMatricesOfLayersAlongOrthogonalOnes) {
   EXPECT_EQ(matrices, 4 * 6);
 }
 
-// After one step the moments are the squares' own sums, whatever the decay.
+// After one step, the moments are the row and column sums of the squared gradients, for any decay.
 TEST(Adafactor, DividesByTheRootsOfRowsAndColumns) {
   const double rate = 0.01;
   const auto plain = first_step("sgd", 0);
@@ -131,7 +132,7 @@ TEST(Adafactor, DividesByTheRootsOfRowsAndColumns) {
   }
 }
 
-// Moments begin as zeros, which bytes say exactly.
+// The moments start at zero, which 8 bits represent exactly, so the first step equals Adam's.
 TEST(Adam8Bit, BeginsAsAdamAndStaysClose) {
   const auto adam = first_step("adam", 0.01), bytes = first_step("adam_8bit", 0.01);
   for (const auto& [name, step] : adam)
@@ -149,7 +150,7 @@ TEST(Adam8Bit, BeginsAsAdamAndStaysClose) {
 void expect_same_losses(const std::string& optimizer, const std::vector<Case>& cases,
                         TinyTraining tiny = gpt()) {
   tiny.training.optimizer = optimizer;
-  tiny.model.vocab_size = 32;  // what pads a vocabulary would count in its norm
+  tiny.model.vocab_size = 32;  // Vocabulary padding would count in the tensor's norm.
   tiny.steps = 12;
   const Outcome one = train(tiny);
   for (const Case& c : cases) {
@@ -161,7 +162,7 @@ void expect_same_losses(const std::string& optimizer, const std::vector<Case>& c
   }
 }
 
-// Whole matrices on their owners, however state is shared out.
+// One rank orthogonalizes each complete matrix, however the optimizer state is sharded.
 TEST(Muon, TrainsAlikeUnderEveryPlan) {
   expect_same_losses("muon", {plan("dp 2", 2, 1, 1), plan("dp 4, zero 1", 4, 1, 1, zero),
                               plan("dp 2, zero 3", 2, 1, 1, split_weights), plan("tp 2", 1, 2, 1),
@@ -205,8 +206,8 @@ TEST(Optimizers, OfOtherFormsLearn) {
   }
 }
 
-// Newton and Schulz by hand: 4096 x 14336 takes 5.498 TFLOP. All matrices of Llama 3.1 8B take
-// 665.9, of which attention's are four a layer, two of them small.
+// Newton-Schulz takes 5.498 TFLOP for a 4096 x 14336 matrix, and 665.9 TFLOP for all matrices of
+// Llama 3.1 8B. Attention counts as four matrices per layer, of which K and V are small.
 TEST(Muon, ProductsHaveTheFlopsOfTheirPaper) {
   EXPECT_NEAR(newton_schulz_flops(4096, 14336).value(), 5.498e12, 1e9);
   const Flops layer = newton_schulz_flops(4096, 4096) * 2 + newton_schulz_flops(1024, 4096) * 2 +

@@ -1,4 +1,4 @@
-// However replicas share out and exchange what they train, they train as one rank does.
+// Data-parallel replicas train as one rank does, under every kind of sharding and reduction.
 #include <gtest/gtest.h>
 
 #include <random>
@@ -76,8 +76,7 @@ TEST(Replicas, GatherWeightsWhenever) {
   });
 }
 
-/// A plan of at most eight ranks with all choices at random; what does not fit together is left
-/// out.
+/// Returns a random plan of at most eight ranks, without incompatible options.
 Case random_mix(std::uint32_t seed) {
   std::mt19937 random(seed);
   const auto pick = [&](std::initializer_list<std::int64_t> values) {

@@ -1,4 +1,4 @@
-// An encoder and a decoder that asks it train under every plan as on one rank.
+// An encoder-decoder model with cross-attention trains under every plan as on one rank.
 #include "sim/base/json_document.h"
 #include "sim/model/composition.h"
 #include "tests/live/plans.h"
@@ -6,7 +6,7 @@
 namespace stepcast::live_test {
 namespace {
 
-/// A shipped model on plain loops, and short texts.
+/// Returns a shipped model with short sequences, to be trained on the reference kernels.
 TinyTraining shipped(const std::string& name) {
   Problems problems;
   const JsonDocument file =

@@ -1,5 +1,5 @@
-// Sites that keep their weights together in other ways than a sum of gradients in every step: what
-// each way comes to where its result is known, trained for real.
+// Live training across sites that synchronize by other methods than a gradient all-reduce in every
+// step. Each method is tested in a case whose result is known.
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -13,7 +13,7 @@ namespace {
 using Pattern = BetweenSites::Pattern;
 using Exchange = BetweenSites::Exchange;
 
-/// Plain means in every step.
+/// Returns settings that average the sites' weights after every step.
 BetweenSites outer_rate_one() {
   return {.exchange = Exchange::kWeightChanges, .learning_rate = 1, .momentum = 0};
 }
@@ -33,7 +33,7 @@ TinyTraining with_sgd() {
   return tiny;
 }
 
-/// Gradients are those of a site, so only losses can be compared.
+/// Each site has different gradients, so only the losses can be compared.
 void expect_same_losses(const TinyTraining& base, const std::vector<Case>& cases, double most) {
   const Outcome one = train(base);
   TinyTraining apart = base;
@@ -48,8 +48,8 @@ void expect_same_losses(const TinyTraining& base, const std::vector<Case>& cases
   }
 }
 
-// Gradient descent is linear in the gradients, its momentum included: the mean of sites that have
-// stepped alone is the step along the mean.
+// SGD with momentum is linear in the gradients, so averaging the weights after local steps equals
+// one step with the mean gradient.
 TEST(Sites, MeansInEveryStepAreDataParallelism) {
   const auto diloco = between(outer_rate_one());
   const auto two_sites = between(outer_rate_one(), 2);
@@ -133,7 +133,7 @@ double largest_difference(const std::vector<Weights>& ranks) {
   return largest;
 }
 
-// Between exchanges sites go their own ways; behind each they are one again.
+// The sites' weights diverge between exchanges, and are equal after each exchange.
 TEST(Sites, MeetEveryPeriod) {
   TinyTraining tiny = with_sgd();
   plan("2 sites", 2, 1, 1, between({.period = 3, .exchange = Exchange::kWeightChanges}))
@@ -167,7 +167,7 @@ TEST(Sites, StepByTheOuterOptimizer) {
   }
 }
 
-// Adam is not linear: only a mean that comes before its step is data parallelism.
+// Adam is not linear, so only averaging before its update is equivalent to data parallelism.
 TEST(Sites, MeansOfGradientsAreDataParallelismUnderAdam) {
   const BetweenSites gossip{
       .pattern = Pattern::kGossip, .graph = "complete", .exchange = Exchange::kGradients};
@@ -190,8 +190,8 @@ TEST(Sites, GoTheirOwnWaysFromAGivenStepOn) {
   for (const std::size_t step : {3, 4}) EXPECT_GT(largest_difference(steps[step]), 1e-4) << step;
 }
 
-// Changes leave behind step 3. Until they have arrived sites train as if they never met; then each
-// is half way between its own weights and the mean of step 3.
+// Weight changes are sent after step 3. The sites train independently until these arrive. Each site
+// then moves halfway from its own weights to the mean weights of step 3.
 TEST(Sites, MergeWhatTravelledBesideTheirSteps) {
   const auto steps_under = [](const BetweenSites& rule) {
     TinyTraining tiny = with_sgd();
@@ -213,7 +213,8 @@ TEST(Sites, MergeWhatTravelledBesideTheirSteps) {
   }
 }
 
-/// Sites that do not learn, and begin as waves of frequency `wave` over the ring of sites.
+/// Returns a run whose sites gossip over `graph`. Callers use a learning rate of zero, so that only
+/// the averaging changes the weights.
 TinyTraining still_sites(std::int64_t sites, const std::string& graph, int steps) {
   TinyTraining tiny = with_sgd();
   tiny.model.num_layers = 1;
@@ -223,7 +224,7 @@ TinyTraining still_sites(std::int64_t sites, const std::string& graph, int steps
   return tiny;
 }
 
-// The slowest wave of a ring of 16 shrinks by 1/3 + 2/3 cos(2 pi / 16) = 0.949253 a step.
+// On a ring of 16, the slowest eigenmode decays by 1/3 + 2/3 cos(2 pi / 16) = 0.949253 per step.
 TEST(Gossip, SitesOnARingAgreeAtTheRateOfTheSpectralGap) {
   const auto steps = weights_by_step(still_sites(16, "ring", 20), 0, [](std::size_t rank, auto) {
     return std::cos(2 * 3.14159265F * static_cast<float>(rank) / 16);
@@ -258,15 +259,15 @@ auto ask_servers(bool waits, std::int64_t sites = 1) {
   };
 }
 
-// Who adds the gradients up does not change their sum.
+// Synchronous parameter servers compute the same sum of gradients as an all-reduce.
 TEST(Servers, ThatAllWaitForAreASumOfGradients) {
   expect_same_for_both({plan("dp 2", 2, 1, 1, ask_servers(true)),
                         plan("dp 4, buckets", 4, 1, 1, all(buckets, ask_servers(true))),
                         plan("dp 2, tp 2, pp 2", 2, 2, 2, ask_servers(true))});
 }
 
-// The changes of n replicas are added, not averaged. Gradient descent is linear in the rate, so at
-// 1 / n of it n replicas that nobody waits for go the way of the mean gradient.
+// Asynchronous servers add the updates of n replicas instead of averaging them. SGD is linear in
+// the learning rate, so 1 / n of that rate gives the step of the mean gradient.
 TEST(Servers, ThatNobodyWaitsForAddUpTheChangesOfAll) {
   const TinyTraining tiny = with_sgd();
   const auto steps_of = [&](const Case& c, double rate) {

@@ -1,4 +1,4 @@
-// Training with two of each four weights left out.
+// Tests training with 2:4 sparse weights.
 #include <gtest/gtest.h>
 
 #include "sim/plan/weight_options.h"
@@ -13,7 +13,7 @@ TinyTraining sparse(TinyTraining tiny) {
   return tiny;
 }
 
-/// Fours lie within the parts of tensor-parallel ranks.
+/// No group of four weights spans two tensor-parallel shards.
 TEST(Sparsity, TrainsTheSameUnderEveryPlan) {
   const std::vector<Case> plans = {
       plan("dp 2, zero 1", 2, 1, 1, zero), plan("pp 2", 1, 1, 2), plan("tp 2", 1, 2, 1),

@@ -25,7 +25,8 @@ void in_towers(TinyTraining& tiny) {
   tiny.plan.stages = std::make_shared<const StagePlan>(stages);
 }
 
-// A new model guesses: among 256 words for half of the texts, among 4 classes for the others.
+// An untrained model guesses uniformly: among 256 token IDs for half of the sequences, and among 4
+// classes for the others.
 TEST(TextTasks, CountByTheirSharesWhateverTheirLengthAndAreLearned) {
   TinyTraining tiny = reader();
   tiny.steps = 40;

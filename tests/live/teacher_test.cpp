@@ -1,5 +1,5 @@
-// A student learns the words of its teacher: under every plan as on one rank, and nothing where
-// both are the same model.
+// Knowledge distillation trains under every plan as on one rank. A student that equals its teacher
+// learns nothing.
 #include "sim/plan/teacher.h"
 
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 namespace stepcast::live_test {
 namespace {
 
-/// Half as deep and half as wide as its teacher, with as many words.
+/// Returns a student half as deep and half as wide as its teacher, with the same vocabulary.
 TinyTraining taught(TinyTraining tiny, double temperature = 1) {
   Model teacher = tiny.model;
   teacher.name = "teacher";
@@ -25,8 +25,8 @@ TinyTraining taught(TinyTraining tiny, double temperature = 1) {
   return tiny;
 }
 
-/// Divergences are small, and differences of logarithms that are not: what rounds them is the size
-/// of a cross entropy.
+/// The KL divergence is a small difference of large logarithms, so its rounding error scales with
+/// the cross-entropy.
 void expect_same_student(const Outcome& one, const Outcome& other, const std::string& name) {
   Distance d = distance(one, other);
   d.loss *= one.losses.front() / std::log(20);
@@ -128,7 +128,7 @@ TEST(Teacher, IsApproached) {
   EXPECT_LT(outcome.losses.back(), 0.5 * outcome.losses.front());
 }
 
-/// Both begin with the same weights.
+/// The student and the teacher start with the same weights.
 TEST(Teacher, HasNothingToTeachToItsEqual) {
   for (const std::int64_t tp : {1, 2}) {
     TinyTraining tiny = gpt();
@@ -140,7 +140,7 @@ TEST(Teacher, HasNothingToTeachToItsEqual) {
   }
 }
 
-/// Without the teacher's maxima of all ranks, exponentials of different sizes are added up.
+/// Unless the teacher's row maxima are all-reduced, the ranks sum differently scaled exponentials.
 TEST(Teacher, IsMisunderstoodWhereMaximaAreNotShared) {
   TinyTraining tiny = taught(gpt());
   tiny.plan.tp = 2;

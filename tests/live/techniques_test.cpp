@@ -1,5 +1,5 @@
-// Techniques that share out sequences, weights or backward passes train as one rank does, alone and
-// mixed; and so do rows that a test brings along.
+// Context parallelism, sharded weights and split backward passes train as one rank does, alone and
+// combined. So do custom layers, schedules and techniques that a test defines.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -27,7 +27,7 @@ const std::vector<Case> kSequences = {
     plan("cp 2, recompute selective", 1, 1, 1, all(share_sequences, selective)),
 };
 
-/// Of four ranks that share sequences, neighbours share out heads.
+/// Uses four context-parallel ranks in two levels, in which neighbors split the attention heads.
 void two_levels(TinyTraining& tiny) {
   tiny.plan.cp = 4;
   tiny.plan.cp_exchange = ContextExchange::kTwoLevel;
@@ -110,7 +110,7 @@ std::function<void(TinyTraining&)> with_stages(const std::function<void(StagePla
 std::function<void(TinyTraining&)> laid_out(const std::string& layout) {
   return with_stages([layout](StagePlan& stages) { stages.parts = read_layout(layout); });
 }
-/// Passes in an order that no schedule of the table has.
+/// Selects a custom pipeline schedule, whose passes `rows` lists.
 std::function<void(TinyTraining&)> listed(const std::string& rows) {
   return with_stages([rows](StagePlan& stages) {
     stages.schedule = std::make_shared<const ListedSchedule>(read_schedule("own.csv", rows));
@@ -176,7 +176,7 @@ TEST(Techniques, StagesThatThePlanLaysOut) { expect_same_for_both(kStagePlans); 
 TEST(Techniques, SharedOutWeightsAndGradients) { expect_same_for_both(kSplitWeights); }
 TEST(Techniques, StateInTheMemoryOfTheHost) { expect_same_for_both(kOnHost); }
 
-// Four ranks tell the directions of a ring apart.
+// Uses four ranks, because with two the next and the previous rank of a ring are the same.
 TEST(Techniques, ProductsInPartsBesideTheirCollectives) {
   const auto keep_gathered = [](TinyTraining& t) { t.traits.gathered_inputs_kept = true; };
   const auto four_sequences = [](TinyTraining& t) { t.plan.micro_batch_size = 4; };
@@ -196,7 +196,7 @@ TEST(Techniques, ProductsInPartsBesideTheirCollectives) {
   expect_same(gpt(), {cases[4]}, 3);
 }
 
-// No rank knows the norm of all gradients then, so that one is not compared.
+// No rank computes the global gradient norm in this mode, so the norm is not compared.
 TEST(Techniques, AnOptimizerThatDoesNotWaitForTheNorm) {
   TinyTraining tiny = plain_llama();
   const Outcome one = train(tiny);
@@ -208,7 +208,7 @@ TEST(Techniques, AnOptimizerThatDoesNotWaitForTheNorm) {
   EXPECT_TRUE(other.peaks_equal_the_walk);
 }
 
-// Tensors are worth a copy from 1 MiB on: 1,024 tokens of 256 units.
+// Only tensors of at least 1 MiB are offloaded: here 1,024 tokens of 256 features.
 TEST(Techniques, ActivationsInTheMemoryOfTheHost) {
   TinyTraining tiny = llama();
   tiny.model.num_heads = tiny.model.num_kv_heads = 4;
@@ -227,7 +227,7 @@ TEST(Techniques, ActivationsInTheMemoryOfTheHost) {
               2);
 }
 
-// The logits read the last layer's output once more for their weights, behind its backward pass.
+// The head's weight gradient reads the last layer's output after that layer's backward pass.
 TEST(Techniques, FullRecomputationWithoutAFinalNorm) {
   for (TinyTraining tiny : {plain_gpt(), plain_llama()}) {
     tiny.model.final_norm = false;
@@ -256,7 +256,7 @@ Case random_mix(std::uint32_t seed) {
   do {
     p = {.tp = pick({1, 2}), .pp = pick({1, 2, 4}), .dp = pick({1, 2, 4}), .cp = pick({1, 2})};
   } while (p.world_size() > 8);
-  // Some layers have two key heads, which two tensor-parallel ranks can't share out further.
+  // Some layers have two KV heads. With tp = 2, context parallelism cannot split them further.
   if (p.cp > 1) p.cp_exchange = static_cast<ContextExchange>(pick({0, 1, p.tp == 1 ? 2 : 1}));
   p.zero_stage = pick({0, 1, 2, 3});
   p.sequence_parallel = pick({0, 1}) == 1;
@@ -294,7 +294,7 @@ TEST(Techniques, InRandomMixes) {
   expect_close(tiny, mixes);
 }
 
-// ---- rows of one's own, without a line changed in lowering ----
+// ---- custom layers, schedules and techniques, which need no change to lowering ----
 
 /// A layer that is a norm and one square matrix.
 OperatorGraph square_layer(const Model& model, const LocalShape& shape) {
@@ -325,7 +325,8 @@ std::vector<Action> one_by_one(const StagePosition& at) {
   return actions;
 }
 
-/// Weight gradients come first, and "twins" compare what leaves a layer: they have the same.
+/// A custom technique: moves weight gradients before input gradients, and all-reduces each layer's
+/// output among "twins", which are ranks with identical outputs.
 void edit(const OperatorGraph& graph, GraphSteps& steps) {
   StepList& backward = steps.of(Pass::kBackward);
   for (std::size_t i = 1; i < backward.size(); ++i)

@@ -1,5 +1,5 @@
-// The verifier looks at a block once for all of its calls. On programs of many plans, each with a
-// random fault, it finds what following every op finds.
+// The verifier analyzes a block once for all of its calls. On programs of many plans, each with a
+// random fault, it must find the errors that a trace of every op finds.
 #include <gtest/gtest.h>
 
 #include <random>
@@ -52,7 +52,7 @@ std::vector<Program> programs(std::int64_t microbatches = 4) {
 
 std::size_t below(std::mt19937& random, std::size_t count) { return random() % count; }
 
-/// Leaves something out, or puts it elsewhere.
+/// Removes or moves a random element of the program.
 void change(Program& program, std::mt19937& random) {
   if (below(random, 8) == 0) {
     std::swap(program.calls[below(random, program.calls.size())],
@@ -106,9 +106,9 @@ TEST(CallsAreSound, AgreesWithFollowingEveryOp) {
       sound += expected ? 1 : 0;
     }
   }
-  EXPECT_GT(sound, rounds / 20);  // both answers are met often
+  EXPECT_GT(sound, rounds / 20);  // Valid and invalid programs are both common.
   EXPECT_LT(sound, rounds * 19 / 20);
-  EXPECT_LT(cautious, rounds / 50);  // where ops work on different rows of a buffer
+  EXPECT_LT(cautious, rounds / 50);  // false alarms for ops on different rows of a buffer
 }
 
 TEST(CallsAreSound, MissesNoFaultInALongStepOrAfterASimilarProgram) {

@@ -1,4 +1,4 @@
-// Experts on ranks: what travels, what is kept, and who trains which weights.
+// Tests expert parallelism: communication volume, saved activations and gradient groups.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -56,8 +56,8 @@ TinyJob qwen3() {
   return tiny;
 }
 
-// 4,096 * 8 rows of 2,048 numbers in bf16, there and back, in both directions; 4,096 rows for each
-// of the 8 experts of a rank.
+// Dispatch and combine each move 4,096 * 8 rows of 2,048 bf16 elements, in both passes. Each of a
+// rank's 8 experts gets 4,096 rows.
 TEST(ExpertParallel, BytesOfQwen3OnSixteenRanks) {
   const Job job = qwen3().job();
   expect_sound(job);
@@ -75,7 +75,7 @@ TEST(ExpertParallel, BytesOfQwen3OnSixteenRanks) {
   EXPECT_EQ(products, 2);
 }
 
-// DeepEP: of 16 ranks a token reaches 6.597 in the mean, of 2 nodes 1.994.
+// With DeepEP's dispatch, a token reaches on average 6.597 of 16 ranks and 1.994 of 2 nodes.
 TEST(ExpertParallel, ByNodeATokenTravelsOnceToEachNodeAndRank) {
   TinyJob tiny = qwen3();
   tiny.plan.experts.dispatcher = ExpertPlan::Dispatcher::kByNode;
@@ -93,7 +93,8 @@ TEST(ExpertParallel, ByNodeATokenTravelsOnceToEachNodeAndRank) {
   }
 }
 
-// All tokens to all ranks, and sums of all of them back; slots and weights of 8 experts go along.
+// All tokens are all-gathered, with the slots and routing weights of their 8 experts, and the
+// results are reduce-scattered.
 TEST(ExpertParallel, GatheredTokensAreSixteenTimesAsMany) {
   TinyJob tiny = qwen3();
   tiny.plan.experts.dispatcher = ExpertPlan::Dispatcher::kAllGather;
@@ -107,8 +108,8 @@ TEST(ExpertParallel, GatheredTokensAreSixteenTimesAsMany) {
   EXPECT_EQ(bytes_over(program, "backward.chunk0", "experts", kReduceScatter), tokens + choices);
 }
 
-// Weights of experts are summed over the ranks that have the same ones, all others over all
-// replicas; each rank holds an ep-th of the experts.
+// Expert gradients are reduced over the ranks that hold the same experts, and other gradients over
+// all replicas. Each rank holds 1 / ep of the experts.
 TEST(ExpertParallel, GradientsOfExpertsHaveTheirOwnGroup) {
   TinyJob tiny;
   add_experts(tiny);
@@ -134,8 +135,8 @@ TEST(ExpertParallel, WithOneCopyOfTheExpertsTheirGradientsAreNotReduced) {
     EXPECT_NE(channel.name, "experts.data");
 }
 
-// ZeRO-1 shares out the state of dense weights over 8 ranks, that of experts over the 2 that have
-// the same: 12 bytes for each weight.
+// The optimizer state has 12 bytes per parameter. ZeRO-1 shards it over 8 ranks for dense weights,
+// and for experts over the 2 ranks that hold the same ones.
 TEST(ExpertParallel, ZeroSharesOutTheStateOfExpertsAmongTheirCopies) {
   TinyJob tiny;
   add_experts(tiny);
@@ -173,7 +174,7 @@ TEST(ExpertParallel, ALayerKeepsTheRowsOfItsExperts) {
   EXPECT_EQ(kept(2) - kept(1), tiny.tokens() * (attention + routing + rows));
   const std::int64_t alone = kept(2) - kept(1);
   tiny.plan.dp = tiny.plan.experts.ranks = 4;
-  EXPECT_EQ(kept(2) - kept(1), alone);  // as many rows come as go
+  EXPECT_EQ(kept(2) - kept(1), alone);  // A rank receives as many rows as it sends.
 }
 
 /// Kernels between the begin of the first all_to_all and the wait for it.
@@ -193,7 +194,8 @@ int beside_dispatch(const Program& program, std::string_view block) {
   return kernels;
 }
 
-// Forward the product up and the activation; backward the gradients of the product down.
+// The dispatch overlaps the shared expert's up projection and activation in the forward pass, and
+// the gradients of its down projection in the backward pass.
 TEST(ExpertParallel, SharedExpertsWorkWhileRowsTravel) {
   TinyJob tiny;
   add_experts(tiny);
@@ -291,8 +293,9 @@ TEST(ExpertLoad, AnEvenOneChangesNothing) {
   EXPECT_EQ(text_of(tiny), without);
 }
 
-// The first of four ranks has experts 0 and 1 of 8, which get (3 + 2) / 2 times the mean: so many
-// times the rows travel to it and back, and are multiplied there. What it sends is as ever.
+// The first of four ranks holds experts 0 and 1 of 8, with (3 + 2) / 2 times the mean load. The
+// rows that it receives, computes and returns grow by that factor. The rows that it dispatches do
+// not.
 TEST(ExpertLoad, TheFullestRankCounts) {
   TinyJob tiny;
   add_experts(tiny);

@@ -133,11 +133,11 @@ TEST(MemoryOptions, UnpaddedExpertsHoldOnlyTheirTokens) {
 
 TEST(MemoryOptions, OffloadByModuleMovesOnlyItsInput) {
   SmallLlama llama;
-  llama.plan.micro_batch_size = 16;  // Tensors below 1 MiB stay.
+  llama.plan.micro_batch_size = 16;  // Tensors below 1 MiB are not offloaded.
   const std::int64_t all = llama.saved();
   llama.plan.replicas.offload_activations = true;
   llama.plan.replicas.offload_modules = {Submodule::kMlpActivation};
-  // The last layer stays, and the others save a gate and a value of 512 features.
+  // The last layer is not offloaded. Each other layer offloads a gate and a value of 512 features.
   EXPECT_EQ(all - llama.saved(), 3 * llama.tokens() * 2 * 512 * 2);
 }
 

@@ -1,4 +1,4 @@
-// What lies in the memory of the host, and what passes the link to it.
+// Tests CPU offload: the data in host memory, and the bytes copied between host and device.
 #include <gtest/gtest.h>
 
 #include "sim/lowering/transforms/state_offload.h"
@@ -26,7 +26,7 @@ std::ostream& operator<<(std::ostream& out, const Copied& copied) {
   return out << copied.down << " down, " << copied.up << " up";
 }
 
-/// In a step, by one rank.
+/// Returns the bytes that one rank copies to and from the host in a step.
 Copied copied_by(const Program& program) {
   Copied copied;
   for (const Call& call : program.calls)
@@ -44,7 +44,7 @@ std::int64_t held(const Program& program, BufferCategory category, bool host) {
   return sum;
 }
 
-/// The program of the first rank, which has to be sound.
+/// Returns the program of the first rank, and expects it to pass verification.
 Program sound(const TinyJob& tiny, std::int64_t microbatches = 1) {
   TinyJob copy = tiny;
   const Job job = copy.job(microbatches);
@@ -53,7 +53,7 @@ Program sound(const TinyJob& tiny, std::int64_t microbatches = 1) {
   return job.programs.front();
 }
 
-// Four bytes of every gradient come down, two of every new weight go up.
+// Per parameter, 4 bytes of gradient go to the host, and 2 bytes of updated weight to the device.
 TEST(OnHost, HoldsTheOptimizerOfASingleGpu) {
   const TinyJob tiny = on_host(Offload::kOptimizer, 0, 1);
   const std::int64_t n = count_parameters(tiny.model).total;
@@ -71,7 +71,7 @@ TEST(OnHost, HoldsThisRanksPartOfASharedOutOptimizer) {
   EXPECT_EQ(copied_by(sound(tiny, 2)), (Copied{.down = 4 * n / 8, .up = 2 * n / 8}));
 }
 
-// Each microbatch's gradients come down, and a norm of four bytes goes up.
+// Each microbatch's gradients go to the host, and the 4-byte gradient norm goes to the device.
 TEST(OnHost, HoldsSumsOfGradients) {
   TinyJob tiny = on_host(Offload::kGradients, 2, 8);
   tiny.become_llama();
@@ -81,7 +81,8 @@ TEST(OnHost, HoldsSumsOfGradients) {
   EXPECT_EQ(held(program, BufferCategory::kGradients, false), 0);
 }
 
-// Weights go up for every pass of every microbatch; new ones stay where they are made.
+// Weights are copied to the device for every pass of every microbatch. Updated weights stay on the
+// host.
 TEST(OnHost, HoldsWeights) {
   TinyJob tiny = on_host(Offload::kWeights, 3, 8);
   tiny.become_llama();
@@ -92,7 +93,7 @@ TEST(OnHost, HoldsWeights) {
   EXPECT_EQ(held(program, BufferCategory::kParameters, true), 2 * n / 8);
 }
 
-/// Most bytes of tensors that come and go, on the host or the device.
+/// Returns the peak bytes of non-resident tensors, on the host or on the device.
 std::int64_t max_alive(const Program& program, bool host) {
   std::int64_t alive = 0, most = 0;
   const auto size = [&](BufferId id) {
@@ -107,7 +108,7 @@ std::int64_t max_alive(const Program& program, bool host) {
   return most;
 }
 
-/// Long sequences: tensors of layers are worth a copy.
+/// Returns a job whose activations are large enough to be offloaded.
 TinyJob long_sequences() {
   TinyJob tiny;
   tiny.become_llama();
@@ -123,7 +124,7 @@ TEST(OnHost, HoldsWhatLayersKeepUntilTheirBackwardPass) {
   EXPECT_EQ(copied.down, copied.up);
   tiny.plan.replicas.offload_activations = false;
   const Program plain = tiny.job(2).programs.front();
-  // All but what the last layer keeps, which the head's backward pass follows at once.
+  // All saved activations are offloaded except the last layer's, since backward needs these first.
   const std::int64_t without = max_alive(plain, false), with = max_alive(program, false);
   const std::int64_t on_host = max_alive(program, true);
   EXPECT_EQ(on_host, copied.down / 2);

@@ -1,5 +1,5 @@
-// Modules that predict further tokens lie on the last stage, with the output matrix, and read the
-// word embedding of the first.
+// Multi-token prediction modules run on the last stage, with the output matrix, and share the first
+// stage's token embedding.
 #include <gtest/gtest.h>
 
 #include "sim/lowering/lower.h"

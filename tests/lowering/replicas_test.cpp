@@ -1,5 +1,4 @@
-// What replicas keep and send under each way to share out their weights, against the closed forms
-// of the literature.
+// Compares the memory and traffic of each data-parallel sharding mode with published formulas.
 #include <gtest/gtest.h>
 
 #include "sim/program/verify.h"
@@ -62,7 +61,7 @@ std::int64_t sent(const Job& job, std::string_view over = "data") {
   return bytes;
 }
 
-/// Of `all` bytes, those that one of `ranks` sends.
+/// Returns the bytes that each rank sends in a ring all-gather or reduce-scatter of `all` bytes.
 std::int64_t of_ring(std::int64_t all, std::int64_t ranks) { return all / ranks * (ranks - 1); }
 double gigabytes(std::int64_t bytes) { return static_cast<double>(bytes) / 1e9; }
 

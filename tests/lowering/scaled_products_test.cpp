@@ -1,4 +1,4 @@
-// Programs whose products run in 8 and 4 bits: what is cast, kept and sent.
+// Tests programs with FP8 and FP4 GEMMs: their casts, saved tensors and communication.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -38,8 +38,9 @@ std::int64_t count_products(const Program& program, std::string_view block, Dtyp
 
 class EveryRecipe : public ::testing::TestWithParam<ScaleRecipe> {};
 
-// In 16 bits a layer keeps the outputs of both norms and of the activation for its products alone,
-// and the result of attention for attention, too. Those four inputs are kept as they were cast.
+// In 16 bits, a layer saves the outputs of both norms and of the activation only for its GEMMs,
+// whereas attention also needs its own output. In low precision, these four GEMM inputs are saved
+// in quantized form.
 TEST_P(EveryRecipe, InputsOfProductsAreKeptAsTheyWereCast) {
   const LowPrecisionJob low(GetParam());
   TinyJob plain = low;
@@ -64,7 +65,7 @@ TEST_P(EveryRecipe, ProgramsAreSoundUnderEveryParallelism) {
   }
 }
 
-// Four layers of four products; logits stay in 16 bits.
+// Four layers have four low-precision GEMMs each. The logits stay in 16 bits.
 TEST_P(EveryRecipe, ProductsOfLayersAloneAreScaled) {
   LowPrecisionJob low(GetParam());
   const Dtype dtype = low.training.precision;
@@ -76,7 +77,7 @@ TEST_P(EveryRecipe, ProductsOfLayersAloneAreScaled) {
   EXPECT_EQ(count_products(low.job().programs.front(), "forward.chunk0", dtype), 8);
 }
 
-// Each weight twice, since products read it along both sides.
+// Each weight has a row-wise and a column-wise quantized copy, since GEMMs read it along both axes.
 TEST_P(EveryRecipe, WeightsAreKeptInBothDirections) {
   const LowPrecisionJob low(GetParam());
   TinyJob job = low, plain = low;
@@ -87,7 +88,7 @@ TEST_P(EveryRecipe, WeightsAreKeptInBothDirections) {
     one += scaled_size(format_of(GetParam()), rows, columns, true).value();
   const std::int64_t all = resident(job.job().programs.front(), kParameters);
   EXPECT_EQ(all - resident(plain.job().programs.front(), kParameters), 4 * 2 * one);
-  // Held as products read them, they have no copy in 16 bits.
+  // Weights that are gathered in low precision need no 16-bit copy.
   job.training.formats.low_precision_gather = true;
   const std::int64_t numbers = 4 * (4 * h * h + 3 * h * ffn);
   EXPECT_EQ(resident(job.job().programs.front(), kParameters), all - 2 * numbers);
@@ -117,7 +118,7 @@ TEST(ScaledProducts, WeightsAreCastInTheFirstMicrobatch) {
   EXPECT_EQ(first, 1);
 }
 
-// Ranks that split a sequence gather two inputs of a layer in 8 bits; sums travel in 16.
+// Sequence parallelism all-gathers two inputs per layer in 8 bits. Reductions stay in 16 bits.
 TEST(ScaledProducts, SplitSequencesGatherEightBits) {
   LowPrecisionJob low(ScaleRecipe::kMxfp8);
   low.plan.tp = 4;
@@ -131,12 +132,12 @@ TEST(ScaledProducts, SplitSequencesGatherEightBits) {
   const std::int64_t h = low.model.hidden_size;
   EXPECT_EQ(bytes("forward.chunk0", CollectiveKind::kAllGather), 4 * 2 * low.of_activation(h));
   EXPECT_EQ(bytes("forward.chunk0", CollectiveKind::kReduceScatter), 4 * 2 * 2 * low.tokens() * h);
-  // Backward the inputs again, and two gradients in both directions.
+  // Backward gathers both inputs again, and two gradients in row-wise and column-wise form.
   EXPECT_EQ(bytes("backward.chunk0", CollectiveKind::kAllGather),
             4 * (2 + 2 * 2) * low.of_activation(h));
 }
 
-// Weights of layers travel in a byte, all others in two.
+// The layers' weights are all-gathered in one byte per element, and all other weights in two.
 TEST(ScaledProducts, WeightsAreGatheredAsProductsReadThem) {
   LowPrecisionJob low(ScaleRecipe::kDelayed);
   low.plan.dp = 4;

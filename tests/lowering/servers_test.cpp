@@ -50,7 +50,7 @@ Tensors resnet50() {
   return tensors;
 }
 
-// The fullest server's part over the mean, from BytePS's own rule worked through by hand.
+// The expected values are the largest server's load over the mean, derived from BytePS's rule.
 TEST(Servers, ThatAHashFillsAreUneven) {
   const Tensors tensors = resnet50();
   EXPECT_EQ(tensors.size(), 161U);

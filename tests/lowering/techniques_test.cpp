@@ -14,7 +14,7 @@ using lowering_test::TinyJob;
 using enum BufferCategory;
 using enum CollectiveKind;
 
-// ---- weights that replicas share out ----
+// ---- sharded weights ----
 
 // Rajbhandari et al. 2020, figure 1: 16, 4 + 12 / d, 2 + 14 / d and 16 / d bytes per parameter.
 TEST(SharedOutWeights, TakeThePublishedBytesPerParameter) {
@@ -67,9 +67,9 @@ std::int64_t sent_by_llama(std::int64_t zero_stage, std::int64_t microbatches,
   return sent_to_replicas(job.job(microbatches).programs.front());
 }
 
-// Of N parameters each rank sends 63/64 of: 2 x 4 N (DDP); 4 N + 2 N (Megatron-LM's distributed
-// optimizer); with each of M microbatches 4 N, and 2 N (ZeRO-2); with each of them 2 x 2 N + 4 N
-// (FSDP2, which gathers in bf16).
+// With N parameters and M microbatches, a rank sends 63/64 of these bytes: 2 x 4 N under DDP, 4 N +
+// 2 N under Megatron-LM's distributed optimizer, M x 4 N + 2 N under ZeRO-2, and M (2 x 2 N + 4 N)
+// under FSDP2, which gathers in bf16.
 TEST(SharedOutWeights, TravelAsOftenAsTheyAreNeeded) {
   ASSERT_EQ(count_parameters(llama_8b().model).total, 8'030'261'248);
   EXPECT_EQ(sent_by_llama(0, 8), 63'238'307'328);
@@ -97,7 +97,7 @@ TEST(SharedOutWeights, AreGatheredLayerByLayer) {
   EXPECT_EQ(count("backward.chunk0", kReduceScatter, 872'448'000), 32);
 }
 
-// ---- sequences that ranks share ----
+// ---- context parallelism ----
 
 std::int64_t context_bytes(const Program& program, std::string_view block) {
   const auto row = std::ranges::find(program.channels, "context", &ChannelRow::name);
@@ -124,7 +124,7 @@ std::int64_t sent_in_a_ring(const Program& program, std::string_view block) {
       program, block, [](const Op&, const Collective& op) { return op.kind == kSendRecv; });
 }
 
-// The same as messages of 16,777,216 bytes from rank to rank, of every rank.
+// In ring attention, every rank sends the same total, as messages of 16,777,216 bytes.
 TEST(SharedSequences, SendAsMuchInARing) {
   TinyJob job = llama_8b();
   job.model.num_layers = 1;
@@ -137,8 +137,8 @@ TEST(SharedSequences, SendAsMuchInARing) {
   }
 }
 
-// Jacobs et al. 2023: 4 N h / P elements a rank and layer where all heads have keys of their own.
-// With 8 key heads for 32, and without what stays on the rank: 73,400,320 bytes.
+// Ulysses moves 4 N h / P elements per rank and layer without GQA (Jacobs et al. 2023). With 8 KV
+// heads for 32 query heads, and without the rank's own share, it sends 73,400,320 bytes.
 TEST(SharedSequences, SwapTokensForHeads) {
   TinyJob job = llama_8b();
   job.model.num_layers = 1;
@@ -152,10 +152,10 @@ TEST(SharedSequences, SwapTokensForHeads) {
   EXPECT_EQ(context_bytes(program, "backward.chunk0"), 134'217'728);
 }
 
-// ---- products beside collectives ----
+// ---- GEMMs overlapped with collectives ----
 
-// h = 8192, 8,192 tokens, 8 ranks: what was gathered in one piece of 134,217,728 bytes goes round
-// in 7 messages of 16,777,216, for two products forward and two backward.
+// With h = 8192, 8,192 tokens and 8 ranks, an all-gather of 134,217,728 bytes becomes 7 ring
+// messages of 16,777,216 bytes. This applies to two GEMMs in each of forward and backward.
 TEST(OverlappedProducts, SendTheSameInParts) {
   TinyJob job;
   job.become_llama();
@@ -203,10 +203,10 @@ TEST(SharedSequences, DivideTheActivationsAndNotTheWeights) {
   }
 }
 
-// ---- backward passes in two ----
+// ---- split backward passes ----
 
-// What products need for their weight gradients stays: inputs of 2, 2, 2 and 8 h bytes per token,
-// and gradients of outputs of 6, 2, 8 and 2 h (Li et al., Colossal-AI's model of ZB).
+// The deferred weight gradients need the GEMMs' inputs, of 2, 2, 2 and 8 h bytes per token, and
+// their output gradients, of 6, 2, 8 and 2 h (Li et al., Colossal-AI's model of ZB).
 TEST(SplitBackward, KeepsThirtyTwoBytesPerTokenAndHiddenUnit) {
   const auto kept = [](std::int64_t layers) {
     TinyJob tiny;

@@ -19,8 +19,8 @@ namespace {
 /// Bounds sum their times in another order than the engine.
 constexpr double kBoundRounding = 1 + 1e-9;
 
-/// The CPU limits the steps of the mixer's tiny models. So that kernels and links do too, they are
-/// a thousand times slower in a third of the draws each.
+/// The mixer's tiny models are CPU-bound. To test the other bounds, kernels are a thousand times
+/// slower in a third of the draws, and links in another third.
 void slow_down(Scenario& scenario, std::uint64_t seed) {
   StackProfile& stack = scenario.stack;
   NetworkProfile& network = scenario.network_profile;

@@ -128,7 +128,7 @@ struct Field {
   /// Integers up to this one do not count for kAnyValue, since they turn the feature off.
   std::optional<std::int64_t> neutral = {};
   bool is_typed = false;    ///< A reader has told its type.
-  bool has_values = false;  ///< `values` are known, be it that there are none.
+  bool has_values = false;  ///< `values` has been determined, but may be empty.
 
   static constexpr const char* kAnyValue = "any value";
 

@@ -276,7 +276,7 @@ class ScenarioMixer {
     return any(slots(slots(id).empty() ? kPlan : id));
   }
 
-  /// The model as it is now becomes the teacher of what further changes make of it.
+  /// Makes the current model the teacher. Later changes apply to the student.
   void add_teacher() {
     const Draft before = draft_;
     read(kTeacher, R"({"model":)" + draft_.texts[kModel] + "}");

@@ -1,4 +1,4 @@
-// Parameters and FLOPs of attention that is not of heads of one size, or does not see all tokens.
+// Tests the parameters and FLOPs of latent, sliding-window and chunked attention.
 #include <gtest/gtest.h>
 
 #include <set>
@@ -41,8 +41,8 @@ TEST(LatentAttention, SplitsHeadsAndNotWhatMakesLatentVectors) {
             whole + (187'107'328 + 7168 - whole) / 8);
 }
 
-// For the backward pass, of each token: its queries, keys and values of 128 heads, the result and a
-// sum for each; both latent vectors before and behind their norm; the same of the hidden state.
+// Saved per token are the queries, keys, values, output and softmax statistic of 128 heads, and
+// both latent vectors and the hidden state, each before and after its norm.
 TEST(LatentAttention, KeepsQueriesKeysAndValuesOfAllHeads) {
   const OperatorGraph graph = deepseek_attention(1);
   std::set<TensorId> kept;
@@ -76,8 +76,8 @@ TEST(QkNorm, HasAWeightForEachFeatureOfAHeadOrOfAllHeads) {
   EXPECT_EQ(count_parameters(model).total, without + 2 * (64 + 64));
 }
 
-// Both products of the core take 2 * 64 a pair of tokens and layer: of all 1000 * 1000, of a window
-// 1000 * 100, and of chunks 10 * 100 * 100.
+// Each of attention's two matmuls takes 2 * 64 FLOPs per token pair and layer. Full attention has
+// 1000 * 1000 pairs, a sliding window 1000 * 100, and chunked attention 10 * 100 * 100.
 TEST(Windows, HaveTheFlopsOfWhatIsSeen) {
   Model model = llama();
   const double all = forward_flops_per_sequence(model, 1000).value();

@@ -1,4 +1,4 @@
-// Models made of parts: published counts, where they are cut, and what is refused.
+// Tests composed models: published counts, their split points, and rejected descriptions.
 #include "sim/model/composition.h"
 
 #include <gtest/gtest.h>
@@ -55,15 +55,15 @@ INSTANTIATE_TEST_SUITE_P(Torchvision, PublishedCounts,
                                          Published{"efficientnet-b4", 19'341'616, 4.394},
                                          Published{"retinanet-resnet-50", 34'014'999, 151.54}));
 
-/// 53 convolutions write 11,113,984 elements an image, which their norms keep, and 9,809,408 leave
-/// activations and the pooling.
+/// Per image, the 53 convolutions output 11,113,984 elements, which their norms save. Activation
+/// functions and pooling output another 9,809,408.
 TEST(Composition, KeepsWhatNormsAndActivationsNeed) {
   std::int64_t kept = 0;
   for (const OperatorGraph& graph : pieces_of(shipped("resnet-50"), {.batch = 1, .seq_len = 1})) {
     std::vector<bool> saved(graph.tensors.size());
     for (const Operator& op : graph.operators)
       for (const TensorId tensor : op.saved)
-        if (tensor != graph.input) saved[tensor] = true;  // kept by who makes it
+        if (tensor != graph.input) saved[tensor] = true;  // The producer counts the input.
     for (const Operator& op : graph.operators)
       if (op.name.find("classes") == std::string::npos && op.name.find("head") == std::string::npos)
         for (const TensorId tensor : op.outputs)
@@ -76,7 +76,7 @@ TEST(Composition, IsCutBehindEveryBlock) {
   const Model model = shipped("resnet-50");
   EXPECT_EQ(model.num_layers, 16);
   const ModelParts parts = parts_of(model);
-  // The first blocks of four stages, the others of each, what comes first and what comes last.
+  // Each of four stages has two kinds of block, its first and the rest. The stem and head add two.
   EXPECT_EQ(parts.kinds.size(), 10u);
 }
 
@@ -167,8 +167,9 @@ TEST(Composition, GroupsDivideTheWeightsOfResnext) {
   EXPECT_EQ(count_parameters(shipped("se-resnext-101-32x4d")).total, 48'955'416);
 }
 
-// Down: 18 + 36 weights of 2 channels and 54 + 81 of 3, with two numbers for each channel that is
-// normed; 3 x 2 windows of 2 x 2 on the way up, 72 + 36 for 2 + 2 channels; 6 for the classes.
+// The encoder has 18 + 36 weights for 2 channels and 54 + 81 for 3, and each norm has two
+// parameters per channel. Upsampling has 3 x 2 kernels of 2 x 2, the decoder 72 + 36 weights for 2
+// + 2 input channels, and the classifier 6.
 TEST(Composition, AUNetReadsEachSizeTwice) {
   const Model model = read(R"({"name": "small", "parts": {"pixels": {"kind": "u_net",
       "image": [1, 4, 4], "widths": [2, 3], "classes": 2}}})");
@@ -182,7 +183,7 @@ TEST(Composition, ClipComparesThePairsOfAllReplicas) {
   const Model model = shipped("clip-vit-large-14");
   EXPECT_EQ(count_parameters(model).total, 427'616'513);
   EXPECT_NEAR(gmac(model), 81.01 + 6.65, 0.01);
-  // Both halves of 32,768 pairs are gathered, each 768 numbers of 2 bytes.
+  // Both embeddings of 32,768 pairs are all-gathered, each with 768 elements of 2 bytes.
   const OperatorGraph head = pieces_of(model, {.batch = 128, .seq_len = 1, .replicas = 256}).back();
   Bytes gathered(0);
   for (const Operator& op : head.operators)

@@ -51,8 +51,8 @@ TEST(Experts, OnlyThoseOfATokenCount) {
                    32 * layer + 2 * kTokens * kHidden * 32000);
 }
 
-// 100 tokens and 2 of 8 experts each: 25 rows for every expert. 99 tokens need 25, too, of which
-// some stay empty and are no work that the model asks for.
+// With top-2 routing over 8 experts, 100 tokens give each expert 25 rows. 99 tokens also need 25,
+// but the padding rows do not count as model FLOPs.
 TEST(Experts, EmptyRowsAreNoWorkOfTheModel) {
   const Model model = mixtral();
   for (const std::int64_t tokens : {100, 99}) {
@@ -68,7 +68,7 @@ TEST(Experts, CapacityGivesEveryExpertMoreRows) {
   LocalShape shape = shape_of(model, 100);
   shape.experts.capacity_factor = 1.25;
   const OperatorGraph layer = layer_graph(model, shape);
-  EXPECT_EQ(find(layer, "mlp.experts.up").forward.front().kernel.dims[0], 32);  // of 31.25
+  EXPECT_EQ(find(layer, "mlp.experts.up").forward.front().kernel.dims[0], 32);  // 31.25 rounded up
 }
 
 /// What the MLPs of the layers are: "d" dense, "e" experts.

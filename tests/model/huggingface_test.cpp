@@ -121,7 +121,7 @@ TEST(HuggingFaceConfig, FamiliesWithExpertsHaveTheParametersOfTheirCheckpoints) 
       "qk_nope_head_dim": 128, "qk_rope_head_dim": 64, "v_head_dim": 128, "n_group": 8,
       "topk_group": 4, "num_nextn_predict_layers": 1})"),
             671026419200);
-  // Less what reads images.
+  // The count excludes the vision tower.
   EXPECT_EQ(parameters(R"({"model_type": "llama4", "text_config": {"model_type": "llama4_text",
       "num_hidden_layers": 48, "hidden_size": 5120, "num_attention_heads": 40,
       "num_key_value_heads": 8, "head_dim": 128, "intermediate_size": 8192,

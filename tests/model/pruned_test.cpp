@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Of Llama 3.1 8B.
+/// Returns Llama 3.1 8B.
 Model llama() {
   Model model;
   model.name = "Llama";

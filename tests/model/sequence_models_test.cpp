@@ -1,4 +1,4 @@
-// Models of text and sound that are made of parts: published counts, and what is refused.
+// Tests composed text and audio models: published counts, and rejected descriptions.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -44,10 +44,10 @@ TEST(PublishedSequenceModels, TransformerXlHasItsParametersButForVectorsOfItsLay
   EXPECT_EQ(count_parameters(shipped("transformer-xl-large")).total, 285'167'482 + 17 * 2 * 1024);
 }
 
-// Whisper: 30 s and 448 tokens, 1,136.9 and 587.4 multiply-adds. A Conformer of 10 s: 13.2 for
-// fewer frames, 250 of them through 18 layers of 6.045 million, 1.15 for scores and values, 3.5 for
-// distances. Transformer big: matrices of a source and of a target word, and three kinds of
-// attention to 32 words.
+// All figures are in 10^9 multiply-adds. Whisper takes 1,136.9 for 30 s of audio and 587.4 for 448
+// tokens. For 10 s, the Conformer takes 13.2 for subsampling, 27.2 for 250 frames in 18 layers of
+// 6.045 million each, 1.15 for attention, and 3.5 for relative positions. Transformer big has the
+// GEMMs of a source and a target token, and three kinds of attention over 32 tokens.
 TEST(PublishedSequenceModels, MultiplyWhatTheirShapesSay) {
   EXPECT_NEAR(gmac(shipped("vit-large-16")), 61.55, 0.02);  // torchvision: 61.6
   EXPECT_NEAR(gmac(shipped("whisper-large-v3")), 1136.9 + 587.4, 0.2);

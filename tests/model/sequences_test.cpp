@@ -35,7 +35,7 @@ double products(const OperatorGraph& graph, std::vector<KernelCall> Operator::*c
   return sum;
 }
 
-/// A layer on its own that asks `asked` tokens of an encoder; 0: none.
+/// Returns one layer with cross-attention to `asked` encoder tokens, or without it if that is 0.
 OperatorGraph layer(const Model& model, const LocalShape& shape, std::int64_t asked,
                     bool unbiased_keys = false) {
   GraphBuilder graph("layer", model, shape);
@@ -81,8 +81,9 @@ TEST(RelativeAttention, HasAProjectionOfDistancesAndTwoVectors) {
   const auto output = add_relative_attention(builder, builder.begin_with_input(), {.memory = 16});
   const OperatorGraph graph = std::move(builder).finish(output);
   EXPECT_EQ(graph.parameters(WeightHome::kGraph), 5 * 512 * 512 + 2 * 512);
-  // Of two sequences: projections of 32 tokens with memory, results of 16; scores of contents and
-  // of distances, and values: 2 x 16 x 32 x 512 each. Distances are projected once for both.
+  // Each of two sequences projects Q, K and V for 32 tokens, memory included, and the output for
+  // 16. Content scores, position scores and values take 2 x 16 x 32 x 512 FLOPs each. Relative
+  // positions are projected once for both sequences.
   const double rows = 2.0 * (2 * 32 * 3 + 2 * 16 + 32) * 512 * 512;
   EXPECT_EQ(products(graph, &Operator::forward), rows + 2 * 3 * 2.0 * 16 * 32 * 512);
   EXPECT_EQ(products(graph, &Operator::backward) + products(graph, &Operator::wgrad),

@@ -1,4 +1,4 @@
-// What distance leaves of bandwidth: NCCL's buffers over the round trip.
+// On long links, bandwidth is limited to the size of NCCL's buffers per round-trip time.
 #include "sim/network/long_links.h"
 
 #include <gtest/gtest.h>
@@ -66,7 +66,8 @@ TEST(LongLinks, ExchangesAndMessagesHaveTheirOwnChannels) {
   EXPECT_NEAR(
       static_cast<double>(size.value()) / plan_p2p(pair, buffered(), size).uncontended.value(),
       4 * (1 << 20) / 600e-6, 1e7);
-  // 24 far peers, 16 of them over a WAN of 1.5 ms, 8 at a time: the mean way takes 1 ms.
+  // A rank has 24 peers on other nodes, and sends to 8 at a time. 16 of them are across a WAN of
+  // 1.5 ms, so the mean one-way latency is 1 ms.
   const double rate = 8 * 4 * (1 << 20) / 2e-3;
   EXPECT_NEAR(
       bandwidth(two_sites(Seconds(1.5e-3)), CollectiveKind::kAllToAll, Algorithm::kPairwise),

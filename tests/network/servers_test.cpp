@@ -24,7 +24,8 @@ ServerShares even(int servers) {
   return {.apart = std::vector(static_cast<std::size_t>(servers), 1.0 / servers)};
 }
 
-/// Of a sum over `workers` nodes, in times that one copy of the buffer takes over a card.
+/// Returns the time of a reduction over `workers` nodes, in multiples of the time to send the
+/// buffer once through a NIC.
 double copies_of(int workers, const ServerShares& shares) {
   const int servers = static_cast<int>(shares.apart.size());
   const Fabric fabric(ethernet(workers + servers), workers + servers);
@@ -35,7 +36,7 @@ double copies_of(int workers, const ServerShares& shares) {
   return (plan.uncontended - plan.latency).value() / kOneCopy;
 }
 
-// Fewer servers than workers cost in proportion; as many are enough.
+// The time grows with workers / servers, and stops falling once their numbers are equal.
 TEST(ParameterServers, OfTheirOwnGetTheBytesOfAllWorkers) {
   EXPECT_NEAR(copies_of(16, even(4)), 4, 1e-9);
   EXPECT_NEAR(copies_of(16, even(8)), 2, 1e-9);
@@ -70,8 +71,9 @@ ServerPace pace_of(int workers, int servers) {
   return find_server_pace(fabric, ideal_network_profile(), queue);
 }
 
-// At most min(n / (C + 2 m), s / m) updates a second; the cards of servers stand idle at times,
-// which costs up to a third. Equal workers miss one update of each other one.
+// The bound is min(n / (C + 2 m), s / m) updates per second. The servers' NICs are sometimes idle,
+// which costs up to a third. With equal speeds, a worker's weights are stale by one update of each
+// other worker.
 TEST(ParameterServers, ThatNobodyWaitsForReachTwoThirdsOfTheBound) {
   for (const int workers : {16, 64})
     for (const int servers : {1, 4, 8, 16}) {

@@ -1,4 +1,4 @@
-// Both generations of SimGrid's names, as stand-ins: one SimGrid is installed at a time.
+// Tests the old and the new names of SimGrid's API with mocks, since only one version is installed.
 #include "sim/network/simgrid/simgrid_names.h"
 
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// What a zone was asked for.
+/// A mock network zone that records its calls.
 struct Zone {
   std::string asked;
   double value = 0;

@@ -88,8 +88,8 @@ TEST(CompareOffers, ADayCountsAThousandthOfALargeBill) {
   EXPECT_NEAR(comparison.plans[0].even_at->value(), 4.078, 0.001);
 }
 
-// What is paid beside the hours does not fall with their price: 60,000 USD ahead are more than the
-// 46,080 of the other one.
+// A lower hourly price does not reduce fixed costs: the upfront 60,000 USD alone exceed the other
+// offer's total of 46,080 USD.
 TEST(CompareOffers, NoPriceOfAnHourMakesUpForWhatIsPaidBesideIt) {
   OfferComparison comparison;
   comparison.answers = {answer("a", 64), answer("b", 64)};
@@ -101,7 +101,8 @@ TEST(CompareOffers, NoPriceOfAnHourMakesUpForWhatIsPaidBesideIt) {
   EXPECT_TRUE(comparison.plans[0].even_at);
 }
 
-// Errors of 5 % each: 7 % between the two. 4 % dearer is 0.55 of that: cheaper in 29 cases of 100.
+// Each cost has a sigma of 5 %, so their difference has one of 7 %. An offer that costs 4 % more,
+// or 0.55 sigma, is cheaper with a probability of 29 %.
 TEST(CompareOffers, WhatIsNearerThanItsDoubtIsTied) {
   OfferComparison comparison;
   comparison.answers = {answer("a", 64), answer("b", 64)};

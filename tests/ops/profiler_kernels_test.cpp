@@ -14,7 +14,7 @@ struct Nf4Ops : testing::Test {
 using Types = testing::Types<float, Bf16, Fp16>;
 TYPED_TEST_SUITE(Nf4Ops, Types);
 
-// The weights end within a block of scales, a vector and a byte.
+// The count leaves the last quantization block, the last vector and the last byte partly filled.
 TYPED_TEST(Nf4Ops, EachWeightIsItsLevelTimesTheScaleOfItsBlock) {
   constexpr std::size_t kCount = 131;
   const auto ids = random_ids(kCount, 16, 1);

@@ -1,4 +1,4 @@
-// As kernels/cpu/routing.h computes it, which tests/cpu compares with plain loops.
+// Compares the CUDA routing kernels with kernels/cpu/routing.h, which tests/cpu checks in turn.
 #include "kernels/cuda/ops/routing.h"
 
 #include "kernels/cpu/routing.h"
@@ -105,7 +105,7 @@ void expect_same_rows(const DispatchShape& shape) {
   expect_close(on_dweights.values(), dweights, {.terms = shape.width});
 }
 
-// Rows of whole packs, and of single elements.
+// The widths cover both the vectorized and the scalar path.
 TEST(RoutingOps, RowsThereAndBack) {
   for (const std::int64_t width : {33, 128, 1040}) {
     const DispatchShape shape{.tokens = 30, .width = width, .chosen = 5, .rows = 200};

@@ -1,4 +1,4 @@
-"""What `cmake --install` leaves, as users meet it: program, manuals, and the library in a program of their own."""
+"""Tests the result of `cmake --install`: the program, the manuals, and the library in a user's project."""
 import os
 import pathlib
 import re
@@ -33,7 +33,7 @@ class Installed(unittest.TestCase):
         cls.empty.mkdir()
 
     def build(self, name, source):
-        """The program that a project of one file makes of the installed package."""
+        """Builds a one-file project against the installed package, and returns its program."""
         project = self.folder / name
         project.mkdir()
         (project / "main.cpp").write_text(source)

@@ -32,7 +32,7 @@ Prediction predict_with_spans(const Scenario& scenario) {
   return predict(scenario, options);
 }
 
-/// Share of the length of a bar that its pieces take.
+/// Returns the total length of the segments of a bar.
 double length_of(const pugi::xml_node& drawing) {
   double length = 0;
   for (const pugi::xpath_node& piece : drawing.select_nodes(".//rect"))
@@ -57,7 +57,7 @@ TEST(Pages, APredictionIsDrawnAndSaidInTables) {
   EXPECT_TRUE(headline.starts_with(
       "Llama 3 70B on 256 x H100: " + to_text(prediction.report.expected_step_time) + " per step"))
       << headline;
-  // All of the step is there: computing and idle come to its whole length.
+  // The compute and idle segments together fill the whole bar of the step.
   const double whole = kDrawingWidth - 150 - 30;
   EXPECT_NEAR(length_of(page.select_node("//svg").node()) / whole, 1, 0.01);
   // A row for each stage, in the last table but one.

@@ -1,4 +1,4 @@
-// What plans for models made of parts are refused for.
+// Tests which plans are rejected for composed models.
 #include "sim/plan/rules/composition_rules.h"
 
 #include <gtest/gtest.h>
@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// Words through two layers to `last`, which reads them as "t".
+/// Returns a model with an embedding, a two-layer transformer named "t", and the part `last`.
 Model text_model(const std::string& last) {
   Problems problems;
   Model model = read_model(parse_json(R"({"name": "m", "parts": {

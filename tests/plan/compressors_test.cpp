@@ -1,4 +1,4 @@
-// Which compression can pay, and what a plan may say of it.
+// Tests when gradient compression reduces traffic, and which of its settings a plan accepts.
 #include "sim/plan/compressors.h"
 
 #include <gtest/gtest.h>
@@ -15,8 +15,8 @@ std::string problems_of(const std::string& json) {
   return text;
 }
 
-// What is gathered grows with the ranks: elements with their indices pay below 1 / n, bytes with
-// their scales among fewer than 8.
+// All-gathered data grows with the n ranks. Top-k values with indices save traffic below a density
+// of 1 / n, and 8-bit values with scales on fewer than 8 ranks.
 TEST(Compressors, PayBelowTheirLimits) {
   const GradientCompression largest{.method = "top_k", .density = 1.0 / 64},
       bytes{.method = "int8"};

@@ -44,7 +44,8 @@ TEST(ExpertLoad, SeedsDrawOtherSharesAndAlwaysTheSame) {
   EXPECT_NE(expert_shares(one, 32), expert_shares(two, 32));
 }
 
-// Ranks have (3 + 1) / 2, (0 + 0) / 2 times the mean of four experts, 1; alone the first has 3.
+// The experts have 3, 1, 0 and 0 times the mean load. The most loaded of two ranks has (3 + 1) / 2
+// times the mean, and the most loaded of four has 3 times.
 TEST(ExpertLoad, ARankAveragesOverItsExperts) {
   const ExpertLoad load = read(R"({"tokens": [300, 100, 0, 0]})");
   EXPECT_DOUBLE_EQ(fullest_rank(&load, 4, 1), 1);

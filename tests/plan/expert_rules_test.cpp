@@ -1,4 +1,4 @@
-// Where experts may lie: a second grid over the ranks of a stage.
+// Tests the placement of experts, which form a second grid over the ranks of a pipeline stage.
 #include "sim/plan/rules/expert_rules.h"
 
 #include <gtest/gtest.h>

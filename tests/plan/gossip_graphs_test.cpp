@@ -38,7 +38,8 @@ TEST(GossipGraph, CountsExchangesUntilAllHaveHeardOfAll) {
   EXPECT_EQ(exchanges("complete", 64), 1);
 }
 
-/// What each site has of a unit that site 0 began with, after all turns.
+/// Returns each site's value after one period of gossip, if site 0 starts with 1 and the rest with
+/// 0.
 std::vector<double> shares_after_all_turns(const GossipGraph& graph, std::int64_t sites) {
   std::vector<double> share(static_cast<std::size_t>(sites));
   share[0] = 1;

@@ -1,4 +1,4 @@
-// What a plan may say of its replicas, in the words that a user sees.
+// Tests the validation of a plan's data-parallel options, and its error messages.
 #include "sim/plan/rules/replica_rules.h"
 
 #include <gtest/gtest.h>

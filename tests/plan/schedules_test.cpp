@@ -19,11 +19,11 @@ namespace {
 /// backward passes makes the gradients of weights with those of inputs.
 struct PassTimes {
   double forward = 1, inputs = 1, weights = 1;
-  /// Of a forward and a whole backward pass that run as one; 0: their sum.
+  /// The time of an overlapped pair of a forward and a full backward pass. 0 means their sum.
   double pair = 0;
 };
 
-/// When every pass ends if messages take no time.
+/// Computes the end time of every pass, assuming that messages take no time.
 class IdealWalk {
  public:
   IdealWalk(const Schedule& schedule, StagePosition shape, const PassTimes& times)
@@ -40,7 +40,7 @@ class IdealWalk {
     for (auto& ends : ends_) ends.assign(std::size_t{parts()} * shape.microbatches, -1);
   }
 
-  /// Negative when the stages wait for each other for ever.
+  /// Returns a negative time if the schedule deadlocks.
   double step_time() {
     std::vector<std::size_t> next(shape_.stages, 0);
     std::vector<double> free_at(shape_.stages, 0);
@@ -64,7 +64,7 @@ class IdealWalk {
       if (next[s] < actions_[s].size()) return -1;
     return *std::max_element(free_at.begin(), free_at.end());
   }
-  /// By stage, between its first pass and its last. After step_time().
+  /// Returns each stage's idle time between its first and last pass. Call step_time() first.
   const std::vector<double>& idle_within() const { return idle_; }
 
  private:
@@ -76,7 +76,7 @@ class IdealWalk {
     }
     throw std::out_of_range("no such part");
   }
-  /// Passes that run as one.
+  /// Returns the pass at `begin`, together with any pass that overlaps it.
   std::span<const Action> round_at(std::uint32_t stage, std::size_t begin) const {
     const std::span<const Action> rest = std::span(actions_[stage]).subspan(begin);
     std::size_t count = 1;
@@ -190,8 +190,8 @@ TEST(Schedules, OneFOneBHoldsAtMostTheStagesBehind) {
     EXPECT_EQ(max_alive("one_f_one_b", shape(5, 1, 20), stage), 5 - static_cast<int>(stage));
 }
 
-// In units of 1/v of a stage, the first stage holds p v + p - 1 (accuracy of the papers' factor
-// 1 + (p - 1) / (p v)).
+// The first stage holds p v + p - 1 chunks, which is the published factor 1 + (p - 1) / (p v) over
+// 1F1B's memory.
 TEST(Schedules, InterleavedHoldsALittleMore) {
   EXPECT_EQ(max_alive("interleaved", shape(4, 3, 16), 0), 4 * 3 + 4 - 1);
 }
@@ -209,8 +209,9 @@ TEST(Schedules, WeightGradientsFillTheBubbleOfOneFOneB) {
     }
 }
 
-// Qi et al. 2024: with F = I = W no stage waits once it has begun, so that what is left is the way
-// of the first microbatch to the last stage; and the memory of 1F1B's first stage, on every stage.
+// Qi et al. 2024: with F = I = W, no stage idles after its first pass, so the bubble is only the
+// time in which the first microbatch reaches the last stage. Every stage needs the memory of 1F1B's
+// first stage.
 TEST(Schedules, AVLeavesTheLateStartAlone) {
   for (const auto& [p, m] : {std::pair{4u, 8u}, std::pair{8u, 24u}}) {
     // A pass of a chunk takes 1/2.
@@ -298,7 +299,7 @@ TEST(Schedules, AnyNumberOfMicrobatchesGetsThrough) {
       }
 }
 
-// Megatron-LM of today: groups of at least p microbatches, and as many or none left for the last.
+// Megatron-LM allows groups of at least p microbatches, if the remainder is 0 or also at least p.
 TEST(Schedules, InterleavedTakesGroupsOfAnySize) {
   const Schedule& schedule = find_schedule("interleaved");
   for (std::uint32_t p = 2; p <= 8; ++p)

@@ -1,4 +1,4 @@
-// What a plan may say of parameter servers.
+// Tests the validation of a plan's parameter-server options.
 #include <gtest/gtest.h>
 
 #include "sim/plan/plan.h"
@@ -19,7 +19,7 @@ Read read(const std::string& json) {
   return result;
 }
 
-// Who doesn't wait is a site of its own, unless sites are said.
+// With asynchronous servers, each replica is a separate site unless the plan sets `sites`.
 TEST(Servers, ThatNobodyWaitsForMakeSitesOfReplicas) {
   const Read alone = read(R"({"dp": 8, "servers": {"count": 2, "wait": false}})");
   EXPECT_EQ(alone.problems, "");

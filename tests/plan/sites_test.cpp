@@ -1,4 +1,4 @@
-// The keys `sites` and `between_sites`: what they say, and what is refused with a way out.
+// Tests the parsing of `sites` and `between_sites`, and that their errors suggest a fix.
 #include "sim/plan/sites.h"
 
 #include <gtest/gtest.h>

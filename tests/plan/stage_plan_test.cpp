@@ -7,7 +7,7 @@
 namespace stepcast {
 namespace {
 
-/// "E3|2|1L"
+/// Formats the layers of each stage, such as "E3|2|1L", where E is the embedding and L the loss.
 std::string text_of(const std::vector<PartLayers>& parts) {
   std::string text;
   for (const PartLayers& part : parts)

@@ -111,7 +111,8 @@ TEST(NetworkLoad, FindsThePeakAndTheLostTimeOfAThinSpine) {
   const double gain = seconds_on(thin) - seconds_on(thin, "oversubscription=0.01");
   EXPECT_GT(gain, 0);
   EXPECT_NEAR(uplinks.lost.value(), gain, 1e-6 * gain);
-  // Without that limit, the NICs carry the transfers four times as fast, in a third of the gain.
+  // Without the uplinks' limit, transfers take a quarter of the time. So the time lost to the NICs
+  // is a third of that lost to the uplinks.
   EXPECT_NEAR(nics.lost.value(), gain / 3, 0.2 * gain);
 }
 

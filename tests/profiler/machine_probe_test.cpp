@@ -28,7 +28,7 @@ TEST_F(MachineProbe, OtherCachesOrAnotherBlasAreAnotherMachine) {
 }
 
 TEST_F(MachineProbe, SoAreKernelsThatTakeTenTimesAsLong) {
-  // Ten times the rates of the datasheet are ten times those of the models.
+  // Scaling the datasheet's peaks by ten makes the kernel models ten times as fast.
   core_.peak_fp32 = core_.peak_fp32 * 10.0;
   core_.memory_bandwidth = core_.memory_bandwidth * 10.0;
   for (MemoryKernelModel& kernel : profile_.memory_kernels)

@@ -1,4 +1,4 @@
-// What a person at a terminal sees of long work.
+// Tests the progress display of long commands in a terminal.
 #include "tools/cli/common/progress.h"
 
 #include <fcntl.h>

@@ -171,7 +171,7 @@ TEST(DryRunOfExtremes, MoreSequencesThanAGridHasBlocksInZ) {
                         "training.global_batch_size=65536"}));
 }
 
-// 16,384 tokens by 262,144 words are 2^32 logits.
+// 16,384 tokens with a vocabulary of 262,144 have 2^32 logits.
 TEST(DryRunOfExtremes, MoreLogitsThanAnIntHolds) {
   run_dry_on_every_kind(
       shipped("live-gpu-7b-recompute",

@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// The share of the time in which sites compute, of `steps` in `minutes` and an exchange.
+/// Returns the compute fraction of a period that has `steps` steps in `minutes`, and one exchange.
 double computing(double minutes, std::int64_t steps, Seconds exchange) {
   StepReport usual{.report = {}, .times = steps - 1}, last{.report = {}, .times = 1};
   usual.report.step_time = Seconds(60 * minutes / static_cast<double>(steps));

@@ -1,4 +1,4 @@
-// A frozen scenario against the one that it was made of, and against files that change.
+// Compares a frozen scenario with its original, also after the referenced files have changed.
 #include "sim/report/quote.h"
 
 #include <gtest/gtest.h>
@@ -24,7 +24,7 @@ struct EmptyLibrary {
   Library files{folder.root().string()};
 };
 
-// Whatever a shipped scenario names stands in the document: it needs no other file.
+// Freezing inlines every file that a shipped scenario references.
 TEST(Quote, AFrozenScenarioNeedsNoOtherFile) {
   const EmptyLibrary empty;
   for (const char* name : {"gpt-22b-8xa100-selective", "llama2-13b-32xa100-32xh100",

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Falls by 1 a step, and every second step, each over ten steps of two seconds and of one.
+/// Returns two loss curves of ten steps. One falls by 1 in each step of 2 s, and the other by 1 in
+/// every two steps of 1 s.
 MethodCurves two_methods() {
   MethodCurves curves{
       .name = "two", .measured_on = "four ranks", .predicted_for = "a cluster", .methods = {}};
@@ -91,7 +92,7 @@ TEST(JsonMerge, ReplacesMembersOneByOne) {
       R"({"a": {"e": true}})");
   EXPECT_EQ(merged(R"({"a": 1, "b": 1})", {R"({"a": 2, "b": 2, "c": 2})"}, {"b"}),
             R"({"a": 1, "b": 2})");
-  // What was replaced as a whole does not come back.
+  // Once a scalar has replaced an object, a later merge does not restore the object's keys.
   EXPECT_EQ(merged(R"({"a": {"b": 1}})", {R"({"a": 5})", R"({"a": {"c": 3}})"}),
             R"({"a": {"c": 3}})");
 }

@@ -92,7 +92,7 @@ TEST(Offer, BlocksAreWholeDaysAndEnd) {
   EXPECT_EQ(refusal(small, bill(small, 32)), "has 64 GPUs at most");
 }
 
-// A year of 8 GPUs at 1.20 USD/h is 84,096 USD, and 4,000 USD for each of them come on top, ahead.
+// A year of 8 GPUs at 1.20 USD/h costs 84,096 USD, plus an upfront 4,000 USD per GPU.
 TEST(Offer, WhatIsPaidAheadIsPartOfTheMoney) {
   const std::string year =
       R"("price_per_gpu_hour": "1.2 USD/h", "min_hours": 8760, "upfront_per_gpu": "4000 USD")";

@@ -33,7 +33,7 @@ TEST(Goodput, NoOtherIntervalIsBetter) {
     EXPECT_LT(goodput(model, best * factor).progress, most) << factor;
 }
 
-/// Time for `work` seconds of progress, failure by failure.
+/// Returns the wall time for `work` seconds of progress, by simulating random failures.
 double played_out(const FailureModel& model, double interval, double work) {
   std::mt19937_64 random(7);
   const auto until_failure = [&] {

@@ -10,7 +10,7 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 
-/// One node of an H200 or more, with what a test says of its devices and profiles.
+/// Returns a topology of one H200 node. `parts` has the JSON members for its device and profiles.
 std::string topology_of(const std::string& parts, int gpus = 4) {
   return R"({"name": "mine", "num_nodes": 1, "node": {"gpus": )" + std::to_string(gpus) +
          R"(, "intra": "nvswitch", "intra_bandwidth": "100 GB/s", "nics": 0, "host_power": "300 W"},
@@ -18,7 +18,7 @@ std::string topology_of(const std::string& parts, int gpus = 4) {
          parts + "}";
 }
 
-/// The scenario of a tiny model on all of them.
+/// Returns a scenario that trains a tiny model on all GPUs of the topology.
 std::string scenario_on(const std::string& topology, int gpus = 4) {
   return R"({"model": {"name": "tiny", "num_layers": 4, "hidden_size": 256, "num_heads": 4,
       "vocab_size": 1024, "position_embedding": "rotary"}, "stack": "megatron-lm",
@@ -66,7 +66,7 @@ TEST(Cluster, OneGpuNeedsNoNetwork) {
   const std::string scenario = folder.write("scenario.json", scenario_on("mine.json", 1));
   folder.write("mine.json", topology_of(device, 1));
   EXPECT_EQ(load_scenario(scenario, kShipped).network_profile.grade, Grade::kMeasured);
-  // Nor does one of several, whose network nobody knows.
+  // A topology with several GPUs must name its network profile.
   folder.write("mine.json", topology_of(device + R"(, "network_profile": "nccl-ib")"));
   EXPECT_EQ(load_scenario(scenario, kShipped).network_profile.name, "nccl-ib");
   folder.write("mine.json", topology_of(device));

@@ -45,7 +45,7 @@ TEST(StackDomain, OlderGpusRanTheSameSoftwareAndNewerOnesAnother) {
   EXPECT_NE(stack_warning(scenario), "");
 }
 
-// Who trains with longer sequences than the runs of a stack mostly runs other software.
+// A run with much longer sequences than the stack was fitted to usually uses different software.
 TEST(StackDomain, SequencesFarLongerThanThoseOfItsRunsAreLessSure) {
   Scenario scenario = fitted_scenario();
   scenario.stack.fitted_seq_len = 2048;

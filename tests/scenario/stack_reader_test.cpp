@@ -68,7 +68,7 @@ TEST_F(StackFile, DoubtGrowsWithTheDistanceFromWhatWasFitted) {
   EXPECT_EQ(own.grade, Grade::kTransferred);
 }
 
-// Whoever copies a fitted file and edits it has something that nobody fitted.
+// An edited copy of a fitted stack file must not count as fitted.
 TEST_F(StackFile, AnEditedCopyIsNoLongerFitted) {
   const std::string file = kShipped.stack_file("nanotron");
   std::string text = read_text_file(file, 100'000);
@@ -109,7 +109,7 @@ TEST(Stacks, ReportsNameTheSoftwareAndItsYear) {
             "NeMo of 2025, attention of cuDNN");
 }
 
-/// Those that say how they were fitted hold what was fitted, on every generation.
+/// Shipped stacks that record a fit still have the fitted constants, for every GPU generation.
 TEST(Stacks, ShippedOnesAreWhatWasFitted) {
   for (const char* name :
        {"megatron-lm", "megatron-lm-2021", "megatron-lm-2022", "megatron-lm-2023",

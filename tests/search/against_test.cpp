@@ -12,7 +12,8 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 
-/// The slower of the two with the rate changed, over the faster one, per token.
+/// Returns the time per token of `slower` over that of `faster`, after the hardware rate of `point`
+/// has been changed in `slower`.
 double ratio_at(const Scenario& slower, const Scenario& faster, const TurningPoint& point) {
   const auto rate = std::ranges::find(rates(), point.rate, &Rate::name);
   const auto time = [&](const Scenario& scenario, double factor) {
@@ -43,14 +44,14 @@ TEST(Against, AtEachTurningPointBothTakeAsLong) {
     EXPECT_NEAR(ratio_at(full, selective, point), 1, 2e-4) << point.rate;
   }
   EXPECT_TRUE(std::ranges::is_sorted(break_even.points, {}, &TurningPoint::sigmas));
-  // More money for fewer tokens: the price has to fall by what it is slower.
+  // To break even, the slower scenario's price must fall by the ratio of the two times.
   EXPECT_NEAR(break_even.even_at->value() / full.topology.price_per_gpu_hour.value(),
               break_even.faster_time / break_even.slower_time, 1e-9);
   EXPECT_EQ(found > 0, break_even_table(full, selective, break_even).find("Any one of these") !=
                            std::string::npos);
 }
 
-// Products of the other GPU are 20 % faster, and nothing else is: so these would have to be here.
+// The other GPU differs only in 20 % faster GEMMs, so the break-even point is that GEMM speedup.
 TEST(Against, RatesOfAnotherGpuAreItsOwn) {
   Scenario scenario = load_scenario("gpt-22b-8xa100-selective", kShipped);
   // Duels compare expected times. Published runs correct those of the A100 by another 0.16 %, which

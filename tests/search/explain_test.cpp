@@ -14,8 +14,9 @@ Explanation explained(const char* name) {
   return explain(load_scenario(name, Library{STEPCAST_SOURCE_DIR}));
 }
 
-// Everything twice as fast makes the step half as long (Euler's theorem on homogeneous functions).
-// The memory traffic of products and the time in which kernels start are no input: they may lack.
+// Doubling all rates halves the step time, so the elasticities sum to -1 (Euler's theorem on
+// homogeneous functions). The memory traffic of GEMMs and kernel startup times are not varied, so
+// their share may be missing.
 TEST(Explain, ElasticitiesAddUpToMinusOneButForFixedTimes) {
   const Explanation explanation = explained("gpt-22b-8xa100-selective");
   EXPECT_LE(explanation.other, 0.005) << "a rate counts twice";

@@ -1,4 +1,4 @@
-// Passes on idle machines against the formulas of textbooks.
+// Compares the times of pipelines without contention with the published formulas.
 #include "sim/search/bounds/idle_pipeline.h"
 
 #include <gtest/gtest.h>
@@ -41,9 +41,9 @@ TEST(IdlePipeline, OneMicrobatchWaitsForEveryMessage) {
   EXPECT_DOUBLE_EQ(last_end("one_f_one_b", at, equal_parts(4, 4, 0.5)), 4 * 3 + 6 * 0.5);
 }
 
-// The CPU takes 5 for each pass. Where it runs ahead, the last backward pass of the second stage
-// ends when all is issued, at 4 * 10, and that of the first one 2 later. Where it waits for every
-// tensor, passes are as long as it takes: (4 + 1) (5 + 5).
+// The CPU takes 5 to issue a pass. If it runs ahead, the second stage's last backward pass ends
+// when all passes are issued, at 4 * 10, and the first stage's ends 2 later. If it blocks on every
+// tensor, each pass takes 5, and the step (4 + 1) (5 + 5).
 TEST(IdlePipeline, NoPassEndsBeforeTheCpuHasIssuedIt) {
   const StagePosition at{.stages = 2, .microbatches = 4};
   PipelineTimes times = equal_parts(2, 2, 0);

@@ -1,4 +1,4 @@
-// Bounds against the engine and the memory walk: never above either.
+// The search's lower bounds must never exceed the simulated step time or peak memory.
 #include "sim/search/bounds/plan_bounds.h"
 
 #include <gtest/gtest.h>
@@ -75,7 +75,7 @@ TEST(PlanBounds, AreNeverAboveTheSimulatedStepOrItsMemory) {
               << 100 * median(gaps.sharpened) << " % than the sharper ones\n";
 }
 
-// Experts lie on some ranks of a stage, and their rows travel in every pass.
+// Expert parallelism adds token dispatch and combine to every pass.
 TEST(PlanBounds, AreNoHigherForMixturesOfExperts) {
   Gaps gaps;
   for (const std::uint32_t seed : {5, 6}) {

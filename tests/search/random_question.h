@@ -1,4 +1,4 @@
-// Small questions of every kind: models, clusters, stacks and batches by chance.
+// Generates small search problems with random models, clusters, stacks and batches.
 #pragma once
 
 #include <random>
@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// One of `values`; `random` alone decides, on any standard library.
+/// Returns a random element of `values`. The choice is the same with every standard library.
 template <typename Value, std::size_t count>
 Value one_of(std::mt19937& random, const Value (&values)[count]) {
   return values[random() % count];
@@ -37,7 +37,8 @@ inline OpenScenario random_question(std::uint32_t seed) {
   return read_open_scenario(parse_json(text, "question").root(), Library{STEPCAST_SOURCE_DIR});
 }
 
-/// Each of them in one question of four, since few plans of a question lack all.
+/// Enables each optional axis with a probability of only 1/4, since plans that use these axes would
+/// otherwise far outnumber the plain ones.
 inline OptionalSearchAxes random_techniques(std::uint32_t seed) {
   std::mt19937 random(seed + 1000);
   return {.context_parallel = random() % 4 == 0,

@@ -22,7 +22,7 @@ SearchResult searched(const OpenScenario& question, bool exhaustive, Goal goal =
   return search({question}, options);
 }
 
-/// All that is said of the plans.
+/// Returns the report of a search, without its counts of examined plans.
 std::string text_of(SearchResult result) {
   result.counts = {};
   return search_json(result);
@@ -98,7 +98,7 @@ TEST(Search, FindsTheLeastEnergyAndRent) {
   }
 }
 
-// Twice the GPUs are faster, and dearer: worth it where a day is.
+// Twice the GPUs are faster but cost more, so they win only if a saved day is worth enough.
 TEST(Search, DaysCountBesideTheRentAsMuchAsTheUserSays) {
   std::vector<OpenScenario> questions(2, random_question(31));
   questions[1].scenario.num_gpus *= 2;

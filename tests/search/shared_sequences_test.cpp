@@ -1,5 +1,5 @@
-// Of ranks that share sequences the slowest one's programs are simulated for all. Single kernels
-// are slower on other ranks, which is all that may be missing.
+// All ranks of a context-parallel group are simulated with the slowest rank's program. The only
+// allowed error comes from single kernels that are slower on other ranks.
 #include <gtest/gtest.h>
 
 #include "sim/stepcast.h"

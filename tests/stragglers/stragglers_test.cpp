@@ -1,5 +1,5 @@
-// Slow parts and jitter against closed forms. Eight tensor-parallel ranks meet in every layer: all
-// of them wait for the slowest.
+// Compares stragglers and jitter with closed forms. Eight tensor-parallel ranks synchronize in
+// every layer, so all wait for the slowest.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -50,7 +50,7 @@ TEST(SlowParts, ANodeIsAllOfItsGpus) {
   EXPECT_GT(node, predict(scenario).report.step_time);
 }
 
-// What crosses between the nodes takes so many times as long at the most.
+// Transfers between the nodes slow down by at most the slowdown factor of the NICs.
 TEST(SlowParts, NicsOfOneNodeHoldUpAllThatCrossIt) {
   const Scenario scenario = two_nodes();
   const double even = with(scenario, {read_slow_part("nic 0 = 1")}).report.step_time.value();
@@ -116,7 +116,8 @@ TEST(Jitter, OfKernelsCostsTheExpectedMaximumOfTheRanks) {
   EXPECT_LE(percentile(steps, 0.9), percentile(steps, 0.99));
 }
 
-// The latest of eight that are spread evenly over 2 m comes at 2 m * 8 / 9, give or take 2 m / 10.
+// The maximum of eight delays that are uniform in [0, 2 m] has the mean 2 m * 8 / 9, and a standard
+// deviation of about 2 m / 10.
 TEST(Jitter, OfHostsCostsTheLatestOne) {
   const Scenario scenario = tensor_parallel();
   const Prediction even = predict(scenario);

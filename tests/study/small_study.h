@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// Few plans are asked about.
+/// Returns options that restrict each search to a few plans.
 inline StudyOptions quick_options() {
   StudyOptions options{.workers = 2};
   options.options_for = [](const Scenario&) {

@@ -1,4 +1,4 @@
-// Studies that are killed: nothing that was kept is lost, and the end is the same.
+// A study that is killed loses no stored result, and gives the same results when it is resumed.
 #include "sim/study/sqlite_store.h"
 
 #include <gtest/gtest.h>
@@ -30,7 +30,7 @@ class SqliteStore : public ::testing::Test {
   SmallStudy small_;
 };
 
-/// Ends its process, as kill -9 does, when an answer comes: before or after it is kept.
+/// A store that kills its process, as kill -9 does, just before or after it saves a result.
 class Deadly : public AnswerStore {
  public:
   Deadly(AnswerStore& store, int lives, bool before)

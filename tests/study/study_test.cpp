@@ -14,7 +14,7 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 
-/// Answers in memory. After `left` of them it is as a full disk.
+/// An in-memory store that fails like a full disk after `left` results.
 class Memory : public AnswerStore {
  public:
   std::map<std::string, std::string> all() override { return answers; }
@@ -107,7 +107,7 @@ TEST(Study, MistakesAreSaidBeforeAnythingRuns) {
   EXPECT_THROW(SmallStudy(R"("num_gpus": [[8]])"), Error);
 }
 
-// What can't be answered is an answer, and others go on.
+// A configuration without a feasible plan is recorded with its reason, and the study continues.
 TEST(Study, SaysWhyAQuestionHasNoPlan) {
   const SmallStudy large(R"("model.hidden_size": [1024, 65536])");
   const std::vector<StudyAnswer> answers =

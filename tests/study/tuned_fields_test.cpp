@@ -33,7 +33,7 @@ TEST(TunedFields, TheLastOneChangesFastest) {
   EXPECT_EQ(tuned_text(fields, all[3]), "a=2, b=x");
 }
 
-/// Middles of the three parts of 1..1000 by logarithm: 10^0.5, 10^1.5, 10^2.5.
+/// The values are the midpoints of three equal log-scale bins of 1..1000: 10^0.5, 10^1.5, 10^2.5.
 TEST(TunedFields, ARangeIsSpreadByItsLogarithm) {
   const std::vector<TunedValues> some = some_combinations({read_tuned_field("a=1..1000")}, 3, 1);
   EXPECT_EQ(some, (std::vector<TunedValues>{{"3.16"}, {"31.6"}, {"316"}}));

@@ -1,4 +1,4 @@
-// Periods, densities and servers that are worth it.
+// Tests the tuning of synchronization periods, compression densities and parameter servers.
 #include "sim/study/tuning.h"
 
 #include <gtest/gtest.h>
@@ -22,7 +22,8 @@ TEST(Tuning, AStepIsWorkAndItsPartOfTheExchange) {
   const auto step = [&](std::size_t i) { return tuning.predictions[i].report->step_time.value(); };
   const double exchange = (step(0) - step(1)) / (1.0 / 50 - 1.0 / 100);
   EXPECT_NEAR(step(2), step(0) - exchange * (1.0 / 50 - 1.0 / 500), 1e-6 * step(2));
-  // 100 takes about 2.2 times as long as 500: the first that is within 150 %.
+  // A step with period 100 takes about 2.2 times as long as with 500, so 100 is the first period
+  // that is at most 150 % slower.
   EXPECT_EQ(tuning.chosen, 1u);
 }
 

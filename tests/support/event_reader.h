@@ -1,4 +1,4 @@
-// Reads event files by the description of their format, with nothing of the code that writes them.
+// Reads TensorBoard event files by their documented format, independently of stepcast's writer.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -93,7 +93,7 @@ inline ReadEvent read_event(std::string_view data, std::string& version) {
   return event;
 }
 
-/// All but the first ones, of the only file of a folder.
+/// Returns the events of the only file in `folder`, without the header events.
 inline std::vector<ReadEvent> read_events(const std::string& folder) {
   std::vector<ReadEvent> events;
   const std::filesystem::directory_iterator files(folder);

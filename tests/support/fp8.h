@@ -12,7 +12,7 @@ namespace stepcast::cuda {
 /// Returns the largest finite number.
 constexpr float largest_of(Fp8 kind) { return kind == Fp8::kE4m3 ? 448.0F : 57344.0F; }
 
-/// Bits of fraction, and what is added to the exponent.
+/// The number of mantissa bits, and the exponent bias.
 struct Fp8Format {
   int fraction, bias;
   std::uint32_t largest, not_a_number;  ///< without sign

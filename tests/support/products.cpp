@@ -32,7 +32,7 @@ Products asked_for() {
 
 Products taken = asked_for();
 
-/// A row of one matrix times a column of another: first elements, and how far the next ones are.
+/// The operands of a dot product of a row and a column: their first elements and their strides.
 struct Terms {
   const float* a;
   const float* b;
@@ -67,8 +67,7 @@ TakenProducts::~TakenProducts() { taken = before_; }
 
 }  // namespace stepcast
 
-/// The program's own function comes before that of a library. Matrices are row-major, as stepcast's
-/// are.
+/// The linker prefers this definition to OpenBLAS's. Matrices are row-major, as stepcast's are.
 void cblas_sgemm(CBLAS_ORDER /*order*/, CBLAS_TRANSPOSE transpose_a, CBLAS_TRANSPOSE transpose_b,
                  blasint m, blasint n, blasint k, float alpha, const float* a, blasint lda,
                  const float* b, blasint ldb, float beta, float* c, blasint ldc) {

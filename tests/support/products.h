@@ -1,6 +1,6 @@
-// Other matrix products than OpenBLAS's, for programs that link products.cpp. OpenBLAS has kernels
-// for each processor, which add up terms in different orders: a bound that holds on this machine
-// may fail on the next. And some of them compute wrongly on processors newer than themselves.
+// Replacements for OpenBLAS's GEMM, for programs that link products.cpp. OpenBLAS has kernels for
+// each CPU, which sum in different orders, so a tolerance that holds on one machine may fail on
+// another. Some of its kernels also give wrong results on newer CPUs.
 #pragma once
 
 #include <cstdint>
@@ -11,17 +11,17 @@ enum class Products : std::uint8_t {
   kOfOpenBlas,
   kRising,          ///< plain loops that add the first term first
   kFalling,         ///< the last term first
-  kHalves,          ///< the sums of both halves, which are taken in the same way
+  kHalves,          ///< recursive pairwise summation
   kWithoutOneTerm,  ///< wrong: sums of more than 32 terms lack the last one
   kCrashing,        ///< an instruction that the processor does not have
 };
 
-/// In which ways right products may round.
+/// The correct implementations, which differ only in their rounding.
 inline constexpr Products kOrdersOfSums[] = {Products::kRising, Products::kFalling,
                                              Products::kHalves};
 
-/// All fp32 products of this process, and of those that it forks, are taken so while this lives. To
-/// run a whole test program so: STEPCAST_PRODUCTS=rising, falling, or halves.
+/// During its lifetime, selects the implementation of all fp32 GEMMs in this process and its forks.
+/// STEPCAST_PRODUCTS=rising, falling or halves does so for a whole test program.
 class TakenProducts {
  public:
   explicit TakenProducts(Products products);

@@ -1,5 +1,5 @@
-// How far rounding alone may part two trainings of a model. Plans cut sums at different places, and
-// libraries of matrix products add up terms in orders of their own.
+// Bounds the rounding difference between two training runs of a model. Plans split sums at
+// different points, and GEMM libraries add terms in different orders.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// Terms of all sums between the words of a batch and an element of a gradient in fp32: forward,
-/// backward, and recomputed or over the batch.
+/// Returns the total length of the fp32 sums between the input tokens and one gradient element:
+/// those of the forward, backward and recomputed passes, and the sum over the batch.
 inline std::int64_t terms_of_training(const Model& model, const Training& training) {
   const std::int64_t norms = 2 * model.hidden_size;
   const std::int64_t attention = 2 * model.hidden_size + model.head_dim + training.seq_len;
@@ -21,8 +21,8 @@ inline std::int64_t terms_of_training(const Model& model, const Training& traini
          training.global_batch_size * training.seq_len;
 }
 
-/// Relative to the largest element of a gradient, its norm, and the first loss: what a step changes
-/// is a part of that.
+/// Returns the tolerance, relative to a gradient's largest element, its norm, or the first loss. A
+/// step changes the loss by only a fraction of that.
 inline double rounding_of_training(const Model& model, const Training& training) {
   return reference::Tolerance{.terms = terms_of_training(model, training)}.allowed(1, 1);
 }

@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// Returns FOLDER/NAME.json, laid over the file that it is like.
+/// Returns FOLDER/NAME.json, merged over the file that its "like" key names.
 inline JsonValue shipped_json(const std::string& folder, const std::string& name) {
   const JsonValue root =
       read_json_file(STEPCAST_SOURCE_DIR "/" + folder + "/" + name + ".json").root();

@@ -19,7 +19,7 @@ class SimulatedTrace {
 
   explicit SimulatedTrace(int ranks) : ranks_(static_cast<std::size_t>(ranks)) {}
 
-  double launch_time = 8;            ///< of the CPU, for each kernel
+  double launch_time = 8;            ///< CPU time to launch one kernel
   bool records_stream_waits = true;  ///< Filtered traces lack them.
   bool records_launches = true;
 

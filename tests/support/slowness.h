@@ -1,5 +1,5 @@
-// Sanitizers make a program several times as slow: limits of tests in which ranks are harmed are
-// multiplied by this.
+// Sanitizers slow a program several times, so tests that stop or kill ranks multiply their time
+// limits by this factor.
 #pragma once
 
 namespace stepcast {

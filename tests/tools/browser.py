@@ -40,7 +40,7 @@ def found_chromium():
 
 
 class Browser:
-    """One page. `requests` has the addresses that it asked for, `errors` what its console said of mistakes."""
+    """One browser page. `requests` lists the URLs that it has requested, and `errors` its console errors."""
 
     def __init__(self):
         self.requests, self.errors, self._answers, self._number, self._rest = [], [], {}, 0, b""
@@ -86,13 +86,13 @@ class Browser:
             self._read()
 
     def value(self, script):
-        """What the script comes to in the page."""
+        """Evaluates JavaScript in the page, and returns the result."""
         result = self._ask("Runtime.evaluate", expression=script, returnByValue=True, awaitPromise=True)
         assert "exceptionDetails" not in result, result
         return result["result"].get("value")
 
     def wait_for(self, script, seconds=60):
-        """The first value that isn't false."""
+        """Evaluates `script` repeatedly, and returns its first truthy value."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             value = self.value(script)
@@ -153,7 +153,7 @@ class Browser:
         return base64.b64decode(self._ask("Page.printToPDF")["data"]).count(b"/Type /Page\n")
 
     def names(self, role):
-        """What a screen reader calls the things of that role."""
+        """Returns the accessible names of the elements with an ARIA role."""
         nodes = self._ask("Accessibility.getFullAXTree")["nodes"]
         return [node.get("name", {}).get("value", "") for node in nodes if node.get("role", {}).get("value") == role]
 

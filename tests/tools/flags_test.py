@@ -61,12 +61,12 @@ VALUES: dict[str, Any] = {
     "--setup-time": "3d", "--min-rental": "100d",
     "--networks": "infiniband,ethernet", "--network": "tcp", "--nodes": "4", "--batch-size": "256",
     "--gpus-per-node": "4", "--shares": "1,2", "--max-oversubscription": "1", "--max-planes": "1"}
-# A flag may matter only beside these words.
+# Each of these flags may have an effect only together with the listed arguments.
 CONTEXTS = {"--ignore-memory": ["--topology small.json"], "--headroom": ["--topologies tight.json"],
             "--free": ["--stack torchtitan --json"],
             "--samples": ["--mean-length 300", "--mean-length 1500 --headroom 90 --topology h100"],
             "--within": ["--topologies dgx-h100,meta-roce-h100 --gpus 16"]}
-# These change the work, and only sometimes the answer.
+# These flags change how a result is computed, and only sometimes the result itself.
 OF_THE_WORK = ("--workers", "--exhaustive", "--effort", "--no-fold")
 
 

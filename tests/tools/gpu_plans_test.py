@@ -13,7 +13,8 @@ from gpu_plans import CPU_ONLY, PLANS, SCHEDULE_FILE, SCHEDULE_ROWS, Case, rando
 
 RUNS_ALL = os.environ.get("STEPCAST_GPU_PLANS") == "all"
 ORDERS = (1, 2, 3)
-# By order. With one hardware queue, a GPU starts all work in the order of issue, which deadlocks most easily.
+# The number of hardware queues for each seed of the stream order. With one queue, a GPU starts all work in the order of
+# issue, which deadlocks most easily.
 HARDWARE_QUEUES = {1: 8, 2: 1, 3: 32}
 MIXES = 60 if RUNS_ALL else 6
 STEPS = 3

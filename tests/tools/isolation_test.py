@@ -164,7 +164,8 @@ class RandomOperations(Isolated):
                 for _ in range(SEEDS):
                     self.make_project(seed := chance.randrange(1000))
                     before = tree_of(self.home / "work")
-                    # Nothing stops every system call where only the library protects the files.
+                    # The preloaded library cannot intercept every system call, so that mechanism skips the bypass
+                    # cases.
                     bypass = "bypass" if self.mechanism != "library" else ""
                     line = f"{PYTHON} {PREFIX}/file_operations.py"
                     process = self.start("sh", "-c", f"setsid {line} {seed} 5000 {bypass} > /dev/null & "

@@ -24,8 +24,7 @@ AXE = os.environ.get("STEPCAST_AXE")  # axe.min.js of the npm package axe-core
 SCREENSHOTS = os.environ.get("STEPCAST_SCREENSHOTS")
 RECORDS = pathlib.Path(__file__).resolve().parents[1] / "capture/records"
 SMALL = {"model": "gpt2-small", "topology": "dgx-h100", "gpus": "2", "tokens": "1e10"}
-# This search takes long enough to be canceled.
-# Its search lasts several seconds, so that a test can see its progress and cancel it.
+# This search lasts several seconds, so that a test can see its progress and cancel it.
 LARGE = {"model": "deepseek-v3", "topology": "dgx-h100", "gpus": "3072", "tokens": "1e12"}
 CONFIG = {"model_type": "llama", "hidden_size": 512, "intermediate_size": 2048, "num_hidden_layers": 4,
           "num_attention_heads": 8, "vocab_size": 32000, "max_position_embeddings": 2048, "torch_dtype": "bfloat16"}
@@ -436,7 +435,7 @@ class PageTest(ServerCase):
         self.fill({"topology": "RTX 3060", "job": "lora"})
         self.click("#predict")
         self.assertEqual((self.on("#model-search", "node.value"), self.page.value("location.hash")), ("Lama-9", ""))
-        # A name needs no Enter.
+        # A typed model name takes effect without pressing Enter.
         self.type_into("#model-search", "meta-llama/Llama-3.2-1B-Instruct")
         self.click("#predict")
         eventually(lambda: self.page.value("location.hash"))

@@ -63,7 +63,7 @@ TEST(FieldTopologies, VirtualAndMergedNicsAreNotCountedBesideRealOnes) {
   const std::string real = pci("0000:40:00.0", card, net("mlx5_0", 200));
   const std::string fake = pci("0000:40:00.2", function, net("mlx5_2", 200));
   EXPECT_EQ(read(cpu(gpu(0, 90) + real + fake)).nics.size(), 1u);
-  EXPECT_EQ(read(cpu(gpu(0, 90) + fake)).nics.size(), 1u);  // of a virtual machine: its only one
+  EXPECT_EQ(read(cpu(gpu(0, 90) + fake)).nics.size(), 1u);  // a virtual machine's only NIC
   const std::string merged = net("mlx5_0", 200, "dev=\"0\" net=\"0\"") + net("mlx5_0+mlx5_1", 400);
   const NodeSketch sketch = read(cpu(gpu(0, 90) + merged));
   ASSERT_EQ(sketch.nics.size(), 1u);
@@ -75,7 +75,8 @@ TEST(FieldTopologies, AnIdleGpuHasTheSlotOfTheOthers) {
   const NodeSketch sketch = read(cpu(gpu(0, 89) + gpu(1, 89, idle)));
   EXPECT_NEAR(sketch.pcie_bandwidth.value(), 31.508e9, 1e6);
   EXPECT_NE(notes_of(sketch).find("GPU 1 shows a lower PCIe speed"), std::string::npos);
-  // Where all idle, nothing tells the rate, and it is asked for.
+  // If all GPUs report an idle link speed, the PCIe bandwidth is unknown, and the user must give
+  // it.
   EXPECT_EQ(read(cpu(gpu(0, 89, idle) + gpu(1, 89, idle))).pcie_bandwidth, BytesPerSec{});
 }
 
@@ -108,7 +109,7 @@ TEST(FieldTopologies, TheLinkBetweenSocketsIsPartOfAPcieNode) {
   EXPECT_DOUBLE_EQ(node.socket_bandwidth.value(), 16e9);  // as NCCL has it for EPYC
 }
 
-/// Of `nvidia-smi topo -m`: rows of cells, GPUs first.
+/// Returns a matrix as `nvidia-smi topo -m` prints it, with the GPUs first.
 std::string matrix(const std::vector<std::string>& names, const std::vector<std::string>& rows) {
   std::string text;
   for (const std::string& name : names) text += "\t" + name;
@@ -171,7 +172,7 @@ TEST(FieldTopologies, AMatrixWithoutNvlinksIsDoubted) {
   };
   EXPECT_NE(refusal("\nLegend:\n\n  X    = Self\n  SYS  = Connection\n").find("topo -mp"),
             std::string::npos);
-  // Without its legend the device tells.
+  // Without the legend, the missing NVLinks are noticed only once the device is known to have them.
   const NodeSketch sketch = read_nvidia_smi_topology(text, "x");
   EXPECT_NE(
       message_of(ErrorKind::kInput, [&] { described(sketch, complete_options("H100-SXM-80GB")); })

@@ -11,8 +11,8 @@ namespace stepcast {
 struct DescribedNetwork {
   std::int64_t nodes = 2;
   std::string fabric = R"("kind": "rail_optimized")";  ///< the members of the object
-  std::string hardware{};                              ///< likewise
-  std::int64_t nics = 8;                               ///< and as many GPUs
+  std::string hardware{};                              ///< JSON members for the network hardware
+  std::int64_t nics = 8;                               ///< NICs per node, and also GPUs per node
   std::int64_t nic_gbps = 400;
   std::string profile = "nccl-ib";
 

@@ -33,7 +33,7 @@ TEST(Safetensors, HeaderIsThatOfTheFormat) {
   EXPECT_EQ(header, file_of(json + std::string(padded - json.size(), ' '), ""));
 }
 
-/// Written by hand in an order of its own.
+/// The file is built without stepcast's writer, and has a different order.
 TEST(Safetensors, ReadsFilesOfOthers) {
   const ScratchFolder folder;
   const Safetensors file(folder.write(

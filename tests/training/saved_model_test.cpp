@@ -1,4 +1,4 @@
-// A training that is saved and goes on under another plan has the losses of one that never stopped.
+// A run that is saved and resumed under another plan has the losses of an uninterrupted run.
 #include "kernels/runtime/training/saved_model.h"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ Scenario scenario_of(const TinyTraining& tiny) {
   return scenario;
 }
 
-/// Trains for so many steps, from `from` on and into `to`, where they are named.
+/// Trains for `steps` steps. Resumes from `from` and saves to `to`, unless these are empty.
 std::vector<double> losses(const TinyTraining& tiny, std::int64_t steps, const std::string& from,
                            const std::string& to, std::optional<double> rate = {}) {
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
@@ -56,7 +56,7 @@ std::vector<double> losses(const TinyTraining& tiny, std::int64_t steps, const s
   return outcome.losses(job);
 }
 
-/// Each saves in the middle, and the next goes on.
+/// Each case saves a checkpoint halfway, from which the next case resumes.
 void expect_as_if_never_stopped(const TinyTraining& base, const std::vector<Case>& cases) {
   const ScratchFolder folder;
   const std::string saved = folder.path("half.safetensors");
@@ -140,7 +140,7 @@ TEST(SavedModel, IsTheReferenceOfDpoUnlessItHasOne) {
   EXPECT_NE(whole.back(), whole.front());
 }
 
-/// The same plan again has the same bits: nothing that steps hand on is left out.
+/// Resuming under the same plan is bit-identical, so the checkpoint has all of the training state.
 TEST(SavedModel, TheSamePlanRepeatsToTheBit) {
   const ScratchFolder folder;
   for (const auto& [precision, optimizer] :
@@ -157,8 +157,7 @@ TEST(SavedModel, TheSamePlanRepeatsToTheBit) {
   }
 }
 
-/// Of weights that no step has changed the file has the initial values, at the places of the whole
-/// tensor.
+/// Weights that no step has changed are saved with their initial values, in the unsharded layout.
 TEST(SavedModel, HoldsTheWholeModelWithoutPadding) {
   const ScratchFolder folder;
   TinyTraining tiny;
@@ -204,8 +203,8 @@ void meet_every_two_steps(TinyTraining& tiny, std::int64_t fragments) {
   tiny.plan.between_sites.fragments = fragments;
 }
 
-/// With an inner rate of zero sites change nothing, so the outer optimizer only rolls on: velocity
-/// v becomes 0.9 v, and by Nesterov's rule weights lose 0.7 * 0.9 times that.
+/// With an inner learning rate of zero, only the outer momentum moves the weights: the velocity v
+/// becomes 0.9 v, and Nesterov's rule subtracts 0.7 * 0.9 times that from the weights.
 TEST(SavedModel, HasWhatSitesKeepBetweenTheirExchanges) {
   const ScratchFolder folder;
   for (const std::int64_t fragments : {1, 2}) {
@@ -226,7 +225,7 @@ TEST(SavedModel, HasWhatSitesKeepBetweenTheirExchanges) {
   }
 }
 
-/// The changes of the first sites are counted from the weights that they begin with.
+/// After a resume, the sites' first weight changes are relative to the loaded weights.
 TEST(SavedModel, MayGoOnInSitesThatMeetRarely) {
   const ScratchFolder folder;
   TinyTraining together;
@@ -243,7 +242,7 @@ TEST(SavedModel, MayGoOnInSitesThatMeetRarely) {
   }
 }
 
-/// Replicas that ask servers have the same weights behind every step.
+/// Replicas that use parameter servers have equal weights after every step.
 TEST(SavedModel, GoesOnWithServersThatNobodyWaitsFor) {
   const ScratchFolder folder;
   TinyTraining tiny;

@@ -1,5 +1,6 @@
-// Ways to exchange gradients against what their authors measured (tools/manual/accuracy.md). The
-// tests print the predictions, and hold the order of each pair.
+// Compares methods of gradient exchange with their authors' measurements
+// (tools/manual/accuracy.md). The tests print the predictions, and check which method of each pair
+// is faster.
 #include <gtest/gtest.h>
 
 #include <iostream>
@@ -21,7 +22,7 @@ struct Experiment {
   int images_of_gpu = 0;
 };
 
-/// `fields` are those of the plan beside its replicas.
+/// `fields` has the JSON members of the plan other than dp.
 Report predicted(const Experiment& at, const std::string& fields) {
   const int gpus = at.nodes * at.gpus_of_node;
   const std::vector<std::string> changes = {
@@ -80,7 +81,7 @@ Report compressed(const std::string& fields) {
   return predicted(small_images(), R"("gradient_compression": {)" + fields + "}");
 }
 
-// Its GPUs have no profile here, so the time saved on the network is compared, not the ratio.
+// The paper's GPUs have no profile, so the test compares the saved communication time, not a ratio.
 TEST(PublishedExchanges, PowerSgdSavesWhatWasMeasured) {
   const auto of_rank = [](int rank) {
     return compressed(R"("method": "power_sgd", "rank": )" + std::to_string(rank)).step_time;

@@ -13,7 +13,7 @@ RankedRun run(double measured, double predicted) {
 }
 
 TEST(Ranking, FollowingPredictionsCostsWhatThePickedRunTakesLonger) {
-  // The first pick takes 12 for 10; the best one comes third.
+  // The run that is predicted fastest takes 12, and the best takes 10. The best is ranked third.
   const RankingSummary ranking =
       rank({{"question", {run(20, 9), run(12, 5), run(10, 8), run(15, 6)}}});
   EXPECT_EQ(ranking.groups, 1);
@@ -22,7 +22,7 @@ TEST(Ranking, FollowingPredictionsCostsWhatThePickedRunTakesLonger) {
 }
 
 TEST(Ranking, TiesAreThoseThatMayWellBeBetter) {
-  // 2 % behind it can't be told, 50 % behind it can.
+  // A run that is predicted 2 % slower than the first is tied with it. One 50 % slower is not.
   const std::vector<RankedRun> held = {run(11, 1), run(10, 1.02), run(13, 1.5)};
   const std::vector<RankedRun> missed = {run(11, 1), run(12, 1.02), run(10, 1.5)};
   const RankingSummary ranking = rank({{"held", held}, {"missed", missed}});

@@ -78,7 +78,7 @@ TEST(StepScenario, AFrameworkOfAnotherYearIsThatOfTheNearest) {
   EXPECT_NE(reason(row), "");
 }
 
-// DistributedDataParallel counts its buckets in 16-bit weights; what travels is in fp32.
+// DistributedDataParallel sizes its buckets by the 16-bit weights, but gradients are sent in fp32.
 TEST(StepScenario, GradientBucketsCountInTheTypeOfTheWeights) {
   StepRow row = plain_row();
   EXPECT_FALSE(expressed(row).scenario.plan.overlap_grad_reduce);

@@ -11,7 +11,7 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 
-/// BERT-large on eight GPUs: 256 sequences of each at once, 32 times over.
+/// Returns BERT-large on eight GPUs, with microbatches of 256 sequences and 32 accumulation steps.
 ThroughputRow pretraining() {
   ThroughputRow row;
   row.id = "T-1";
@@ -96,8 +96,8 @@ TEST(ThroughputScenario, SaysWhatARowLacks) {
   EXPECT_NE(reason(row).find("recurrent layers"), std::string::npos);
 }
 
-// Twice the GPUs give 1.8 times as much, and 1.9 times was predicted: 5.6 % too much. That all
-// predictions are a tenth too high says nothing of scaling.
+// Doubling the GPUs gives a speedup of 1.8, and the predicted 1.9 is 5.6 % too high. A bias of 10 %
+// in all predictions does not affect the scaling error.
 TEST(Scaling, ComparesWithTheRunOnTheFewestGpus) {
   const ErrorSummary error =
       scaling_error({{"a",

@@ -1,11 +1,11 @@
-// Attention over tensors without gaps, token by token, as the graphs of cuDNN are told of them.
+// Describes contiguous, token-major attention tensors for cuDNN's graphs.
 #pragma once
 
 #include "kernels/cuda/ops/libraries/attention_graph_cudnn.h"
 
 namespace stepcast::bench {
 
-/// All in place but for their addresses.
+/// Returns the layouts of all tensors. The caller sets their addresses.
 inline cuda::AttentionTensors dense_tensors(const AttentionShape& s) {
   const auto of = [&](std::int64_t tokens, std::int64_t heads, std::int64_t width) {
     return HeadsView<const void>{nullptr, tokens * heads * width, heads * width, width};

@@ -1,4 +1,4 @@
-// Experts: their choice, and tokens as rows of 64 experts, eight for each, there and back.
+// Benchmarks MoE routing, dispatch and combine, with 64 experts and top-8 routing.
 #include "kernels/cuda/ops/routing.h"
 
 #include <memory>
@@ -11,12 +11,12 @@ namespace {
 constexpr std::int64_t kExperts = 64, kChosen = 8;
 constexpr RouteShape kRoute{
     .tokens = kTokens, .experts = kExperts, .chosen = kChosen, .capacity = kTokens};
-/// As many rows as a tensor has.
+/// The token count is divided by top-k, so that the dispatched tensor has kTokens rows.
 constexpr DispatchShape kDispatch{
     .tokens = kTokens / kChosen, .width = kHidden, .chosen = kChosen, .rows = kTokens};
 constexpr double kTokensOfRows = kBf16Tensor / kChosen, kSlots = 4.0 * kTokens;
 
-/// Tokens go to the experts in turn, and fill them.
+/// Returns slots that assign tokens to the experts round-robin, and fill all rows.
 std::shared_ptr<DeviceArray<std::int32_t>> even_slots() {
   std::vector<std::int32_t> slots;
   for (std::int32_t i = 0; i < kTokens; ++i)

@@ -14,7 +14,7 @@ namespace stepcast::emulation {
 /// An operation of an enqueued kernel.
 struct NcclCommunicator::Progress {
   NcclOperation operation;
-  std::string file;  ///< of the message, or the common beginning of the members' contributions
+  std::string file;  ///< the message's file name, or the prefix of a collective's files
   bool posted = false, done = false;
 };
 

@@ -42,7 +42,7 @@ struct NcclOperation {
   std::size_t count = 0;
   Element element{};
   ReduceOp reduce = ReduceOp::kSum;
-  int peer = 0;  ///< or the root
+  int peer = 0;  ///< the peer of a send or receive, or the root of a collective
   StreamHandle stream = nullptr;
 };
 

@@ -56,11 +56,11 @@ struct Instruction {
   Semantics semantics;
   /// The operands from left to right. A vector gives several, and `[a+8]` gives the register a.
   std::vector<RegisterId> operands = {};
-  std::array<std::int64_t, 2> offsets = {};      ///< of the first and the second address
+  std::array<std::int64_t, 2> offsets = {};      ///< byte offsets of the two address operands
   std::optional<RegisterId> second_result = {};  ///< the p of `d|p`
   std::optional<RegisterId> guard = {};          ///< the p of `@p` or `@!p`
   bool guard_is_negated = false;
-  std::size_t target = 0;  ///< of a branch, as an index into the code
+  std::size_t target = 0;  ///< a branch's destination, as an index into the code
   std::string text = {};   ///< for messages
 };
 
@@ -80,7 +80,7 @@ struct Kernel {
   std::vector<Parameter> parameters;
   std::size_t parameter_bytes = 0;
   std::size_t static_shared_bytes = 0;  ///< Dynamic shared memory begins at this address.
-  std::size_t local_bytes = 0;          ///< of each thread
+  std::size_t local_bytes = 0;          ///< local memory per thread
   std::optional<std::uint64_t> launch_bound;
 };
 

@@ -88,7 +88,7 @@ void Warp::follow(Path path) {
       return move(enabled, instruction.target);
     } else if (flow == Flow::kExit) {
       alive_ &= ~enabled;
-      // Parked lanes may have waited only for these.
+      // Parked lanes may have waited only for the exiting lanes, so wake them.
       parked_ = 0;
       return move(path.lanes, path.position + 1);
     } else if ((required_lanes(instruction, enabled) & ~enabled) != 0) {
