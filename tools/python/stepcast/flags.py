@@ -6,9 +6,9 @@ import os
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-# The program may run in the scenario's folder, but these paths begin in the caller's.
+# These flags take paths relative to the caller's directory, although the program may run in the scenario's folder.
 PATHS = ("offers", "measured", "tokenizer", "report", "csv", "output", "trace", "freeze", "tensorboard")
-# The values of these flags may contain commas.
+# These flags are repeated for each value, since their values may contain commas.
 REPEATED = ("set", "measured", "slow")
 
 

@@ -112,7 +112,7 @@ class Worker:
         with self._turn:
             for stream in (self._process.stdin, self._process.stdout):
                 if stream is not None:
-                    # Closing sends a question that a dead process never took, and the stream is closed all the same.
+                    # close() flushes any unsent query, which fails if the process has died. The stream is still closed.
                     with contextlib.suppress(BrokenPipeError):
                         stream.close()
             self._process.wait()
@@ -217,7 +217,7 @@ class Worker:
     def _shipped_file(self, name: str) -> str:
         files = json.loads(self.ask(["list", "--json", "scenarios"]))["files"]
         if f"scenarios/{name}" not in files:
-            self.ask(["predict", name])  # refuses it, and says what is near
+            self.ask(["predict", name])  # This raises the program's error, which suggests similar names.
             raise StepcastError(f"{name}: no scenario of this name, and no file")
         return str(files[f"scenarios/{name}"])
 
