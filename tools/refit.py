@@ -10,17 +10,21 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILT = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
 
 
-def refit(program: str, write: bool, *arguments: str | pathlib.Path) -> Any:
-    """Runs `stepcast fit` on the files of this checkout, prints the fitted constants, and returns the JSON result."""
-    command = [program, "fit", "--json", *arguments, *["--write"] * write]
+def run_stepcast(program: str, *arguments: str | pathlib.Path) -> str:
+    """Runs stepcast on the files of this checkout, and returns its output. Exits if it fails."""
     try:
         environment = {**os.environ, "STEPCAST_HOME": str(ROOT)}
-        done = subprocess.run(command, stdout=subprocess.PIPE, check=False, env=environment)
+        done = subprocess.run([program, *arguments], stdout=subprocess.PIPE, text=True, check=False, env=environment)
     except OSError as error:
         sys.exit(f"{program}: {error.strerror}; build stepcast first")
     if done.returncode:
         sys.exit(1)
-    result = json.loads(done.stdout)
+    return done.stdout
+
+
+def refit(program: str, write: bool, *arguments: str | pathlib.Path) -> Any:
+    """Runs `stepcast fit` on the files of this checkout, prints the fitted constants, and returns the JSON result."""
+    result = json.loads(run_stepcast(program, "fit", "--json", *arguments, *["--write"] * write))
     for note in result.get("notes", []):
         print(note)
     return result
