@@ -50,7 +50,8 @@ std::optional<std::size_t> first_shown(const DesignResult& result, Suits suits) 
   return std::nullopt;
 }
 
-/// Returns a sentence that says `what` of the best row whose design `suits`, if there is one.
+/// Returns a sentence with the predicate `what` about the best row whose design passes `suits`, if
+/// any.
 template <typename Suits>
 std::string row_that(const DesignResult& result, Suits suits, const std::string& what) {
   const auto index = first_shown(result, [&](const SimulatedDesign& row) {
@@ -295,7 +296,7 @@ Table jobs_table(const DesignResult& result) {
   return table;
 }
 
-/// Shows why a family of designs is missing from the rows.
+/// Returns a table of all design families, which shows why some have no row in the comparison.
 Table families_table(const DesignResult& result) {
   const Dollars best = chosen_of(result.shown).owned_cost;
   Table table{.columns = {text_column("family"), "designs", "simulated", "least price"}};

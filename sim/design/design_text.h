@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Returns the recommendation, its alternatives and what it gives up. Its figure is "networks".
+/// Returns a document with the recommended network, its alternatives and its drawbacks. The
+/// document's chart has the name "networks".
 Document design_document(const DesignResult& result, Detail detail);
 
 /// Returns the members of fabric_json() for the shown rows, and the member "design".

@@ -42,7 +42,8 @@ void check_fields(const std::vector<TunedField>& fields) {
   }
 }
 
-/// Keeps the error of the first combination, which is thrown where none can be predicted.
+/// Predicts one combination of values. Stores the first error in `first`, for the caller to throw
+/// if no combination can be predicted.
 void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& library,
                  std::optional<Error>& first, FabricCandidate& network) {
   try {
@@ -107,7 +108,8 @@ void add_owned_clusters(Tuning& tuning, FabricComparison clusters) {
   if (clusters.cheapest_tokens) tuning.fabrics = std::move(clusters);
 }
 
-/// What the other side of the bargain is: bytes between sites, age of what servers hand out.
+/// Describes what a combination trades for its speed: memory, traffic between sites, or the
+/// staleness and load imbalance of parameter servers.
 std::string remark(const Report& report, bool shows_memory) {
   std::string text;
   if (shows_memory)
@@ -125,14 +127,15 @@ std::string remark(const Report& report, bool shows_memory) {
   return text;
 }
 
-/// The figures that percentages compare have four digits.
+/// Significant digits of the values that the table also compares as percentages.
 constexpr int kTunedDigits = 4;
 
 /// The rows are in the user's order of preference.
 Table tuning_table(const Tuning& tuning) {
   const Report& chosen = *tuning.predictions[*tuning.chosen].report;
   const bool counts_tokens = chosen.facts->counts_tokens();
-  const double share = counts_tokens ? 1 : 1e-3;  // of 10^12
+  // Costs are shown per 10^12 tokens, or per 10^9 samples.
+  const double share = counts_tokens ? 1 : 1e-3;
   const Goal goal = tuning.options.goal;
   const bool owns_all = goal == Goal::kTime && !tuning.compares_clusters &&
                         tuning.predictions[*tuning.chosen].owned_cost > Dollars(0);

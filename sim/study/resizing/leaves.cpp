@@ -58,8 +58,9 @@ bool connects_at(const FabricSwitches& switches, BytesPerSec speed) {
   return ports_at(switches.leaf, speed) > 0 && ports_at(switches.spine, speed) > 0;
 }
 
-/// Turns a stated number of uplinks into their speed, which holds for a leaf of any size. Returns
-/// false if the number does not follow.
+/// Derives the uplink speed from a stated number of uplinks, since the speed stays valid when the
+/// leaf is resized. Returns false, without a change, if the fabric does not define its uplinks by
+/// number or the user has fixed that number.
 bool size_uplinks_by_speed(const NetworkEdit& edit, SizedFabric& before, SizedFabric& after) {
   const auto counts_uplinks = [](const FabricSpec& fabric) {
     return fabric.uplinks > 0 && fabric.uplink_bandwidth == BytesPerSec{};
@@ -80,10 +81,11 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
                  std::int64_t nodes) {
   if (edit.is_given("fabric.nodes_per_leaf") || edit.is_given("fabric.nics_per_leaf")) return;
   const std::int64_t max_before = before.max_leaf_size(), most = after.max_leaf_size();
-  // A leaf that never fitted is the user's to correct, and the parts list warns about it.
+  // If the original leaf already exceeded its switch's ports, leave it: the parts list warns about
+  // it.
   if (before.leaf_size() > max_before || most == 0) return;
-  // Larger leaves have more uplinks, which is a waste unless there are fewer of them. Faults name
-  // leaves by numbers that fewer leaves may not have.
+  // Grow a full leaf only if that saves leaves, since larger ones need more uplinks. Do not grow it
+  // if there are faults, whose leaf indices might no longer exist.
   const std::int64_t per_node = after.leaf_map().nics_per_rail(), on_rail = nodes * per_node;
   const bool grows = before.leaf_size() == max_before && before.fabric.faults.empty() &&
                      divided_up(on_rail, most) < divided_up(on_rail, after.leaf_size());
@@ -100,8 +102,8 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
   after.fabric.nics_per_leaf = size;
 }
 
-/// A pod whose spines were full stays full if that saves pods. Any other keeps its NICs, as far as
-/// its spines allow.
+/// Sets the leaves per pod. A pod that used all spine ports grows to do so again, if that saves
+/// pods. Any other pod keeps its number of NICs, as far as its spines allow.
 void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric& after,
                 std::int64_t nodes) {
   const bool has_groups = after.fabric.kind == FabricKind::kDragonflyPlus;
@@ -161,7 +163,8 @@ void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics) {
   const bool has_routers = fabric.kind == FabricKind::kDragonfly;
   const char* const in_nodes = has_routers ? "fabric.nodes_per_router" : "fabric.nodes_per_leaf";
   if (edit.is_varied(in_nodes)) return;
-  // An override hides the other field in a file, but not on the same command line.
+  // Clear the size in nodes. A size in NICs replaces one from a file, but not one from another
+  // override.
   if ((has_routers ? fabric.nodes_per_router : fabric.nodes_per_leaf) > 0)
     edit.set(in_nodes, "null");
   edit.set(has_routers ? "fabric.nics_per_router" : "fabric.nics_per_leaf", nics);
@@ -171,7 +174,8 @@ void follow_leaves(NetworkEdit& edit, std::int64_t nodes) {
   const Topology topology = edit.current();
   if (!has_leaves_and_spines(edit.base().fabric) || !has_leaves_and_spines(topology.fabric)) return;
   SizedFabric before = sized_fabric(edit.base()), after = sized_fabric(topology);
-  // Leaves of the catalog's switch shrink to a smaller one, instead of getting a generic one.
+  // With the default switch, shrink the leaves to fit a smaller catalog switch, instead of falling
+  // back to a generic one.
   if (before.switches.is_usual) after.switches = switches_for_any_leaf(topology);
   const bool counts_uplinks = size_uplinks_by_speed(edit, before, after);
   resize_leaf(edit, before, after, nodes);

@@ -23,8 +23,8 @@ BytesPerSec nic_port_speed(const Topology& topology) {
   return nics_of(topology).bandwidth / static_cast<double>(fabrics_of(topology).front()->planes);
 }
 
-/// Removes the fields that name or describe the leaves' switch, so that the catalog's usual one is
-/// taken, and returns whether it did. A switch that the user gives any field of stays as it is.
+/// Removes the fields that specify the leaf switch, so that the catalog's default applies, and
+/// returns whether it did. Changes nothing if the user has set or varied any of these fields.
 bool use_usual_switch(NetworkEdit& edit, const NetworkHardware& hardware) {
   const std::pair<const char*, bool> fields[] = {
       {"switch", !hardware.leaf_switch.empty()},
@@ -72,7 +72,7 @@ void split_ports(NetworkEdit& edit, const NetworkHardware& hardware, double fact
   const std::int64_t radix = hardware.switch_ports > 0 ? hardware.switch_ports : kDefaultRadix;
   const auto ports = static_cast<std::int64_t>(static_cast<double>(radix) * factor + 1e-6);
   if (!edit.set(hardware_path("switch_ports"), ports)) return;
-  // An override of switch_ports hides the file's spine switch.
+  // Overriding switch_ports discards the file's spine_switch, so set that again.
   if (!hardware.spine_switch.empty())
     edit.set(hardware_path("spine_switch"), hardware.spine_switch);
   edit.note("switch_ports",
@@ -81,8 +81,8 @@ void split_ports(NetworkEdit& edit, const NetworkHardware& hardware, double fact
             {{"ports", std::to_string(ports)}});
 }
 
-/// Multiplies the figures for every switch by `of_switch`, and those for every cable and its ends
-/// by `of_cable`.
+/// Scales the figures that the topology quotes per switch by `of_switch`, and those per cable and
+/// transceiver by `of_cable`.
 void scale_quotes(NetworkEdit& edit, const NetworkHardware& hardware, double of_switch,
                   double of_cable) {
   bool is_scaled = false;
@@ -111,7 +111,8 @@ void scale_quotes(NetworkEdit& edit, const NetworkHardware& hardware, double of_
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
   const Topology& base = edit.base();
   const NetworkHardware hardware = edit.current().hardware;
-  // EFA and TCP only borrow the prices of another kind's switches.
+  // The catalog has no switches for EFA and TCP, which are priced with those of another kind of
+  // network.
   const bool changes_family =
       has_catalog_switches(base.network_profile) != has_catalog_switches(std::string(kind.profile));
   const auto is_foreign = [&](const std::string& name) {
@@ -119,7 +120,8 @@ void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
                                                             : find_part(hardware, name)->network);
   };
   bool is_dropped = false;
-  // The hourly prices of the parts add up to one charge, so none of them is dropped.
+  // Keep an unnamed switch with an hourly price: it is one term of the network's total hourly
+  // charge.
   if (is_foreign(hardware.leaf_switch) &&
       (!hardware.leaf_switch.empty() || hardware.price_per_switch_hour == DollarsPerHour{}))
     is_dropped = use_usual_switch(edit, hardware);
