@@ -227,8 +227,8 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
                     std::to_string(trial) + " -o probes writes the runs to time.");
   else
     lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);
-  if (!report.evidence.unknowns.empty())
-    lines.push_back("Least certain: " + evidence_lines(report).back().second + ".");
+  if (const std::string text = least_certain_text(report); !text.empty())
+    lines.push_back("Least certain: " + text + ".");
   const Seconds setup = first.bill.run.setup;
   if (first.meets_limits() && comparison.limits.deadline && !comparison.limits.is_assumed)
     lines.push_back("The deadline holds if a step takes at most " +

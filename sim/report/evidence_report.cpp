@@ -172,17 +172,21 @@ LabeledLines evidence_lines(const Report& report) {
   if (const std::string limit = close_limit_text(report); !limit.empty())
     lines.emplace_back("near a limit", limit);
   add_loader_line(report, lines);
+  if (const std::string text = least_certain_text(report); !text.empty())
+    lines.emplace_back("least certain", text);
+  return lines;
+}
+
+std::string least_certain_text(const Report& report) {
+  const Evidence& evidence = report.evidence;
   // Suggest no measurement if the data loader determines the step time, or if the kernels are
   // measured already: it would not narrow the interval.
   if (evidence.unknowns.empty() || report.step_time_high == report.loader_time ||
       report.facts->stack_sigma == 0)
-    return lines;
+    return "";
   const UnknownPart& widest = evidence.unknowns.front();
-  lines.emplace_back(
-      "least certain",
-      printed("%s, +-%.0f %%; time %s, and add --measured", words_of(widest.unknown).subject,
-              100 * kSigmasOf90Percent * widest.sigma, next_run_text(widest.unknown, evidence)));
-  return lines;
+  return printed("%s, +-%.0f %%; time %s, and add --measured", words_of(widest.unknown).subject,
+                 100 * kSigmasOf90Percent * widest.sigma, next_run_text(widest.unknown, evidence));
 }
 
 LabeledLines own_run_lines(const Scenario& scenario) {

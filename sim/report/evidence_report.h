@@ -15,6 +15,9 @@ std::string nearest_run_text(const Report& report);
 /// Returns a clause about the limit that the step is close to, or "" if there is none.
 std::string close_limit_text(const Report& report);
 
+/// Names the largest uncertainty and the run that would reduce it. Returns "" if no run would.
+std::string least_certain_text(const Report& report);
+
 /// Returns labeled lines: the user's runs, the most similar measured run, a nearby bottleneck, and
 /// the largest source of uncertainty.
 LabeledLines evidence_lines(const Report& report);
