@@ -41,17 +41,31 @@ function(stepcast_test_executable target folder)
   stepcast_developed(${target} ${folder})
 endfunction()
 
-# Registers the tests of a folder with CTest, under the folder's name as their label.
+# The label of a first-tier test is the name of its folder, and that of any other test is "<folder>.rest".
+include(tiers.cmake)
+add_custom_target(first_tier DEPENDS stepcast)
+
+# Registers the tests of a folder that match a GoogleTest filter. The remaining arguments are further CTest properties.
+function(stepcast_discover_tests folder filter label)
+  # Names have the values of parameters (support/parameter_names.h); what CMake would add is bytes.
+  gtest_discover_tests(test_${folder} DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES TEST_FILTER "${filter}"
+                       PROPERTIES LABELS ${label} TIMEOUT ${time_limit} ${ARGN})
+endfunction()
+
+# Builds the tests of a folder, and registers each of them with CTest once.
 function(stepcast_tests folder)
   stepcast_test_executable(test_${folder} ${folder} ${ARGN})
-  # Names have the values of parameters (support/parameter_names.h); what CMake would add is bytes.
-  set(discover DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES)
   set(alone ${alone_${folder}})
-  gtest_discover_tests(test_${folder} ${discover} TEST_FILTER "-${alone}"
-                       PROPERTIES LABELS ${folder} TIMEOUT ${time_limit})
+  list(JOIN rest_of_${folder} ":" rest)
+  if(NOT rest STREQUAL "*")
+    add_dependencies(first_tier test_${folder})
+    stepcast_discover_tests(${folder} "-${alone}:${rest}" ${folder})
+  endif()
+  if(rest)
+    stepcast_discover_tests(${folder} "${rest}-${alone}" ${folder}.rest)
+  endif()
   if(alone)
-    gtest_discover_tests(test_${folder} ${discover} TEST_FILTER "${alone}"
-                         PROPERTIES LABELS ${folder} TIMEOUT ${time_limit} RUN_SERIAL TRUE)
+    stepcast_discover_tests(${folder} "${alone}" ${folder}.rest RUN_SERIAL TRUE)
   endif()
 endfunction()
 
@@ -133,15 +147,20 @@ set(partly_skipped "OK \\(skipped=")
 set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|gpu_(check.*|plans)|isolation|live_.*|manual"
                            "pages_in_browser|pytorch_step|refitting|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
+list(JOIN rest_of_scripts "|" rest_of_scripts)
 if(Python3_FOUND)
   # Scripts of tools/: tests/tools/<script>_test.py. Their COST starts them first, so that no core idles at the end.
   file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/tools/*_test.py)
   foreach(file ${scripts})
     string(REGEX REPLACE ".*/(.*)_test\\.py" "\\1" script ${file})
     if(TARGET stepcast_live OR NOT script MATCHES "${scripts_of_whole_suite}")
+      set(label tools)
+      if(script MATCHES "^(${rest_of_scripts})$")
+        set(label tools.rest)
+      endif()
       add_test(NAME Tools.${script} COMMAND Python3::Interpreter -B ${file} --verbose)
       set_tests_properties(
-        Tools.${script} PROPERTIES LABELS tools SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
+        Tools.${script} PROPERTIES LABELS ${label} SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
                                    TIMEOUT 1500 COST 100 ENVIRONMENT STEPCAST_BINARY=$<TARGET_FILE:stepcast>)
     endif()
   endforeach()
@@ -279,7 +298,7 @@ if(Python3_FOUND)
   add_test(NAME Package.Installed
            COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/package/installed_test.py)
   set_tests_properties(
-    Package.Installed PROPERTIES LABELS package SKIP_REGULAR_EXPRESSION "${partly_skipped}" TIMEOUT 600 ENVIRONMENT
+    Package.Installed PROPERTIES LABELS package.rest SKIP_REGULAR_EXPRESSION "${partly_skipped}" TIMEOUT 600 ENVIRONMENT
     "STEPCAST_BUILD=${PROJECT_BINARY_DIR};$<$<BOOL:${CMAKE_CXX_COMPILER_LAUNCHER}>:STEPCAST_COMPILED_BY_CACHE=1>")
   if(STEPCAST_SANITIZE)
     set_property(TEST Package.Installed APPEND PROPERTY ENVIRONMENT LDFLAGS=-fsanitize=${sanitizers})

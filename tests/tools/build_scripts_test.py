@@ -43,6 +43,9 @@ class Skips(WithFolder):
         self.assertEqual(checked.returncode, 1)
         self.assertEqual(checked.stderr.splitlines()[1:], ["Gpu.OpsOfAnotherKind"])
 
+    def test_the_transformers_oracles_are_required(self) -> None:
+        self.assertEqual(self.check("Tools.transformers_oracle").returncode, 1)
+
 
 class SkipReasons(WithFolder):
     def test_skipped_tests_are_listed_under_their_reasons(self) -> None:
