@@ -9,7 +9,7 @@
 namespace stepcast {
 
 struct EmbeddedFile {
-  std::string_view name;  ///< without folder and extension
+  std::string_view name;  ///< the file's name without folder and extension
   std::string_view text;
 
   /// Parses a JSON file.

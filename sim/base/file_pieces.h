@@ -54,7 +54,7 @@ class ReplacingFile {
   void commit();
 
  private:
-  std::string path_;       ///< as the caller gave it, for messages
+  std::string path_;       ///< the path as the caller gave it, for messages
   std::string target_;     ///< the file that commit() replaces; empty if it is written in place
   std::string temporary_;  ///< empty if there is no temporary file
   Descriptor file_;

@@ -8,8 +8,8 @@
 namespace stepcast {
 
 struct MessageField {
-  std::string name;   ///< in snake_case: "num_gpus"
-  std::string value;  ///< as a user would type it: "64"
+  std::string name;   ///< the field's name in snake_case: "num_gpus"
+  std::string value;  ///< the value as a user would type it: "64"
 
   bool operator==(const MessageField&) const = default;
 };

@@ -27,8 +27,8 @@ struct Note {
     kWarning,     ///< a reason to distrust the result
   };
   Kind kind = Kind::kWarning;
-  std::string code = {};  ///< in snake_case; stable between releases
-  std::string text = {};  ///< without a final line break
+  std::string code = {};  ///< identifies the note; in snake_case, and stable between releases
+  std::string text = {};  ///< the message, without a final line break
   MessageFields fields = {};
   std::string option = {};   ///< the flag that replaces an assumption, such as "--gpus"; or empty
   bool is_omission = false;  ///< The warning is about an input that was left out.

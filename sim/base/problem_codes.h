@@ -15,7 +15,8 @@ inline constexpr std::string_view kIncompatible = "incompatible";
 /// The layers do not divide evenly among the pipeline stages. The field "rule" has the message
 /// without its fix.
 inline constexpr std::string_view kUnevenStages = "uneven_stages";
-/// This advice follows the problems of a plan that cannot run.
+/// Marks the advice, such as the nearest feasible plan, that follows the errors of a plan that
+/// cannot run.
 inline constexpr std::string_view kNearestPlan = "nearest_plan";
 inline constexpr std::string_view kOutOfMemory = "out_of_memory";
 inline constexpr std::string_view kOutOfHostMemory = "out_of_host_memory";

@@ -39,7 +39,9 @@ enum class CudaKernel : std::uint8_t {
   kUnalignedGemm,  ///< a GEMM whose rows are aligned to only 4 or 8 bytes
   kOddGemm,        ///< a GEMM whose rows have an odd number of 16-bit elements
   kEfficientAttention,
-  kMaskedAttention,  ///< the memory-efficient forward pass with a mask, and both passes of cuDNN's
+  /// Attention with a mask: the forward pass of SDPA's memory-efficient kernel, and both passes of
+  /// cuDNN's kernel.
+  kMaskedAttention,
   kEfficientAttentionBackward,
   kImplicitGemm,        ///< a convolution on tensor cores
   kTf32Wgrad,           ///< a convolution's TF32 weight gradient, which transposes its operands

@@ -23,8 +23,9 @@ std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device
                                       Dtype dtype) {
   if (dtype == Dtype::kTf32) return tf32_from_16_bits(profile.gemm);
   if (dtype != Dtype::kFp32) return std::nullopt;
-  // These are the medians of the FP32 fits of P100, V100, A100 and H100, except for the efficiency.
-  // That is below their 0.80 to 0.93, since most other GPUs have less power for each FP32 unit.
+  // The parameters are the medians of the FP32 fits of P100, V100, A100 and H100. Only the
+  // efficiency is set below their 0.80 to 0.93, since most other GPUs have a smaller power budget
+  // per FP32 unit.
   GemmModel model{.efficiency = 0.7,
                   .memory_efficiency = 0.8,
                   .k0 = 70,
@@ -37,7 +38,8 @@ std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device
 }
 
 std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile, Dtype dtype) {
-  if (dtype == Dtype::kFp32)  // The V100's fit, slowed as much as the assumed GEMM is.
+  // The FP32 parameters are the V100's fit, with efficiencies reduced as in assumed_gemm().
+  if (dtype == Dtype::kFp32)
     return ConvolutionModel{.forward_efficiency = 0.68,
                             .dgrad_efficiency = 0.57,
                             .wgrad_efficiency = 0.59,
@@ -56,7 +58,8 @@ std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile
 std::optional<AttentionModel> assumed_attention(const DeviceProfile& profile, const Device& device,
                                                 Dtype dtype) {
   if (size_of(dtype) != 4 || device.peak(dtype).value() <= 0) return std::nullopt;
-  // The kernel is written for Ampere, like FlashAttention-2, and loses as much on later GPUs.
+  // The memory-efficient kernel is written for Ampere, like FlashAttention-2, and loses as much
+  // efficiency on later GPUs. FlashAttention-2's efficiency is therefore an upper limit.
   double efficiency = 0.45;
   if (const AttentionModel* flash = find_attention(profile, Dtype::kBf16, "FA2"))
     efficiency = std::min(efficiency, flash->efficiency.front());

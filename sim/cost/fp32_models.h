@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-// Each function returns nothing for another dtype, or if the model cannot be derived.
+// These functions return an assumed timing model of FP32 or TF32 kernels. Each returns nothing for
+// any other dtype, or if the model cannot be derived.
 
 std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device& device,
                                       Dtype dtype);

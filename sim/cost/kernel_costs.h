@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// `efficiency` is the stack's GEMM throughput relative to the profile's.
+/// Returns the time of a GEMM. `efficiency` is the software stack's GEMM throughput relative to the
+/// device profile's.
 Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                double efficiency, Condition condition);
 

@@ -17,7 +17,7 @@ constexpr EmbeddedFile kMixerKernelsJson[] = {
 #include "mixer_kernels.inc"
 };
 
-/// The further uncertainty of figures that are scaled from another GPU.
+/// The additional relative uncertainty of a kernel time whose model is scaled from another GPU.
 constexpr double kScaledMixerSigma = 0.35;
 /// The share of a core's fp32 peak that the plain loops of CPU ranks reach, and its uncertainty.
 constexpr double kPlainLoopEfficiency = 0.03, kPlainLoopSigma = 1;
@@ -120,8 +120,9 @@ MixerModel scaled_mixer_model(MixerModel model, const MixerGpu& from, const Devi
   return model;
 }
 
-/// Returns the work in the unit of `model.rate`. FLOPs were measured in 16 bits, and the indexer's
-/// forward pass in 8; those of wider elements count accordingly more.
+/// Returns the kernel's work in the unit of `model.rate`: bytes or FLOPs. The FLOP rates were
+/// measured with 16-bit elements (8-bit for the indexer's forward pass), so FLOPs on wider elements
+/// are scaled up by the ratio of the element sizes.
 double rated_work(Kernel kernel, const MixerModel& model) {
   using enum KernelKind;
   if (kernel.kind == kCausalConvForward || kernel.kind == kCausalConvBackward ||

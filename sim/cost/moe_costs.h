@@ -23,7 +23,8 @@ Seconds moe_issue_time(const Kernel& kernel, const StackProfile& stack);
 /// kernels that do not permute tokens.
 double moe_traffic_factor(const Kernel& kernel, const StackProfile& stack);
 
-/// Returns `network` with the all-to-all of a dispatcher that sends from its own kernels.
+/// Returns `network` with its all-to-all efficiency and latencies replaced by those of the
+/// "by_node" MoE dispatcher (DeepEP), which communicates from its own kernels.
 NetworkProfile for_by_node(NetworkProfile network, const StackProfile& stack);
 
 }  // namespace stepcast

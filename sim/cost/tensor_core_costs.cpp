@@ -13,7 +13,7 @@
 namespace stepcast {
 namespace {
 
-/// (a^4 + b^4)^(1/4) without pow: the same bits on every machine.
+/// Returns (a^4 + b^4)^(1/4). It avoids pow(), so the result is bit-identical on every machine.
 double smooth_max(double a, double b) {
   const double a2 = a * a, b2 = b * b;
   return std::sqrt(std::sqrt(a2 * a2 + b2 * b2));
@@ -92,8 +92,9 @@ Cost standing_in(Cost cost) {
   return cost;
 }
 
-/// A small head has half the GEMM work for the same softmax. FlashAttention-3 and cuDNN on H100
-/// reach 0.73 and 0.68 of their rate at 128 (topologies/calibrations/h100.json).
+/// Attention with head_dim 64 has half the GEMM work of head_dim 128 for the same softmax. On H100,
+/// FlashAttention-3 and cuDNN then reach 0.73 and 0.68 of their FLOP/s at head_dim 128
+/// (topologies/calibrations/h100.json).
 constexpr std::int64_t kSmallHeadDim = 64, kUsualHeadDim = 128;
 constexpr double kSmallHeadRate = 0.7;
 

@@ -18,8 +18,10 @@ struct KernelStretch {
   std::uint32_t num_ops = 0;         ///< 0: no stretch begins at this op
   Stream stream = Stream::kCompute;  ///< the stream of the transfers, if there are any
   Channel last_channel{};            ///< the channel of the last transfer
-  double lead = 0;                   ///< seconds by which the CPU must be ahead at its start
-  double issue = 0, duration = 0;    ///< seconds of the CPU and of the compute stream
+  /// The seconds by which the CPU's launches must be ahead of the GPU when the stretch starts.
+  double lead = 0;
+  /// The stretch's launch time on the CPU and its duration on the compute stream, in seconds.
+  double issue = 0, duration = 0;
   /// The start and end of the last transfer, in seconds after the stretch's start.
   double last_begin = 0, last_end = 0;
 };
@@ -41,7 +43,8 @@ struct AccountOp {
   std::uint32_t first_wait = 0, num_waits = 0;
   std::uint32_t signal = kNone;  ///< index among the block's event signals, or kNone
   std::uint32_t ordinal = 0;     ///< index among the block's kMeeting ops
-  std::uint8_t place = 0;        ///< BlockIndex::place of the channel
+  /// The index of the op's channel among those that its block uses (BlockIndex::place).
+  std::uint8_t place = 0;
   Kind kind{};
   Stream stream{};
   Channel channel{};

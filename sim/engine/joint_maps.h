@@ -22,7 +22,9 @@
 
 namespace stepcast {
 
-/// Collects the inputs of the members' joint maps, one map at a time in each lane.
+/// Computes the elementwise maximum of the start times that the members of a group pass to a joint
+/// map (see above). Each lane, a set of streams that are evaluated in issue order, collects the
+/// times for one map at a time.
 class JointInputs {
  public:
   /// `complete` is called whenever the last of the `members` has posted.
@@ -61,7 +63,7 @@ class JointInputs {
 
   std::size_t members_;
   std::function<void()> complete_;
-  std::array<Round, kMaxStreams> rounds_;  // by lane
+  std::array<Round, kMaxStreams> rounds_;  // indexed by lane
 };
 
 }  // namespace stepcast

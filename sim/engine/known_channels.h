@@ -22,7 +22,8 @@ class KnownChannels {
 
   const Fabric& fabric() const { return fabric_; }
 
-  /// Returns what find_channels() does. Only results for fabric() itself are cached.
+  /// Returns the job's channels, from the cache or else from find_channels(). Only results for
+  /// fabric() itself are cached.
   std::shared_ptr<const JobChannels> find(const Job& job, const std::vector<ProgramIndex>& programs,
                                           const JobOps& ops, const Fabric& fabric,
                                           const SimulateOptions& options);

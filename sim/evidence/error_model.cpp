@@ -40,12 +40,14 @@ struct Exception {
   /// `sign` is 1 for a slower run and -1 for a faster one. `weight` is the prior weight.
   double sign, largest_factor, weight;
 };
-/// The weights and the distance are chosen on the shipped runs, each source predicted from its
-/// smallest run.
+/// The kinds of outlier: a run up to 4 times as slow, or up to twice as fast. Their weights and
+/// kExceptionDistance were tuned on the shipped runs, by predicting each source's runs from its
+/// smallest one.
 constexpr Exception kExceptions[] = {{1, 4, 0.3}, {-1, 2, 0.15}};
 constexpr double kExceptionDistance = 0.75;
-/// Different runs that agree are rarely all exceptions. Each further run that an exception covers
-/// multiplies its prior weight by this assumed chance.
+/// Several runs that agree with each other are rarely all outliers. The prior weight of an outlier
+/// hypothesis (Exception) is multiplied by this assumed probability for each additional run that it
+/// covers.
 constexpr double kSharedExceptionChance = 0.02;
 constexpr int kExceptionFactors = 12;
 
@@ -61,7 +63,8 @@ double odds_of(double log_odds) {
   return exponential(std::clamp(log_odds, -kMaxLogOdds, kMaxLogOdds));
 }
 
-/// Returns the share of an exception at `from` that a run at `to` has too.
+/// Returns the fraction of the error of an outlier run at `from` that also applies to a run at
+/// `to`. It decays as a Gaussian of their distance.
 double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {
   constexpr double kFarthest = 6;  ///< exp(-6^2) is about the rounding error of a double.
   const double distance = from.distance_to(to) / kExceptionDistance;
@@ -112,11 +115,12 @@ struct ErrorModel::Run {
   const Regime* regime;
   RegimePoint point;
   Vector weights = {};  ///< each term's weight times its sigma; 0 for the terms in `shared`
-  /// The columns and weights of the constants that published runs inform.
+  /// The run's row of X (error_model.h) as (column, weight) pairs: its weights for the constants
+  /// that all teams share, which are learned from published runs.
   std::vector<std::pair<std::size_t, double>> shared = {};
 };
 
-/// The user's runs, ready to condition other runs on.
+/// Conditions the Gaussian process on the user's runs (step 3 in error_model.h).
 class ErrorModel::OwnRuns {
  public:
   /// A run with its weights in the whitened space of the shared constants.
@@ -347,7 +351,7 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
 /// K) / 2 to the log likelihood.
 [[gnu::flatten]] void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
   Triangle covariance(runs.size());
-  std::map<std::size_t, Vector> weights;  // by column
+  std::map<std::size_t, Vector> weights;  // the runs' weights for each column of X
   for (std::size_t i = 0; i < runs.size(); ++i) {
     covariance[i].resize(i + 1);
     for (std::size_t j = 0; j <= i; ++j) covariance[i][j] = team_covariance(runs[i], runs[j]);

@@ -50,7 +50,8 @@ struct ErrorEstimate {
 struct ErrorForecast {
   ErrorEstimate all;
   double sigma_without_own_runs = 0;
-  /// The parts that are specific to the user's team, by Unknown.
+  /// The components of the error (kernels, network, CPU, ...) that are specific to the user's team,
+  /// indexed by Unknown.
   std::array<ErrorEstimate, std::size(kUnknownNames)> parts;
 };
 
@@ -70,7 +71,8 @@ class ErrorModel {
   /// `planned`.
   ErrorForecast forecast(const Regime& regime, std::span<const Observation> own,
                          std::span<const Regime> planned = {}) const;
-  /// Returns the standard deviation of the difference between the errors of two such runs.
+  /// Returns the standard deviation of the difference between the errors of two runs, in the
+  /// regimes `a` and `b`, by the team that measured `own`.
   double sigma_between(const Regime& a, const Regime& b, std::span<const Observation> own) const;
 
  private:

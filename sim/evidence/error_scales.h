@@ -20,7 +20,7 @@ using Percentiles = std::array<double, 4>;
 inline constexpr Percentiles kNormalPercentiles = {-1.645, -0.674, 0.674, 1.645};
 
 struct ErrorScales {
-  std::vector<double> time_sigmas, memory_sigmas;  ///< by term
+  std::vector<double> time_sigmas, memory_sigmas;  ///< the standard deviation of each ErrorTerm
   /// The percentiles of errors in units of the sigma that the model gives each run.
   Percentiles time_percentiles, memory_percentiles;
 };

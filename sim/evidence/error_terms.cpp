@@ -14,8 +14,8 @@ double weight_of(const Regime& regime) {
   return regime.*figure;
 }
 
-/// A link whose traffic is hidden still matters once it is busy: a little less bandwidth exposes
-/// it.
+/// Returns the sensitivity of the step time to the inter-node network. A busy link counts even if
+/// its traffic is overlapped, because slightly less bandwidth would expose that traffic.
 double network_weight(const Regime& regime) {
   return std::max(regime.network_wait, regime.network_load);
 }
@@ -28,7 +28,8 @@ double scale_weight(const Regime& regime) {
          natural_log(kFullWeightGpus / kTwoNodeGpus);
 }
 
-/// The CPU matters little until it nearly limits the step.
+/// Returns the sensitivity of the step time to the CPU's speed. The load is squared, because the
+/// CPU matters little until it is nearly the bottleneck.
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
 /// Returns the weight of a framework's overhead when it trains on CPUs. The stacks' launch times
@@ -78,7 +79,8 @@ double with_longer(const Regime& regime, double factor) {
   return 1 + (factor - 1) * (regime.*share);
 }
 
-/// Work that is overlapped limits the step once it takes longer than the step.
+/// Returns the factor on the step time if inter-node transfers take `factor` times as long. Even
+/// overlapped transfers limit the step once they take longer than the step.
 double with_slower_network(const Regime& regime, double factor) {
   return std::max(with_longer<&Regime::network_wait>(regime, factor), factor * regime.network_load);
 }

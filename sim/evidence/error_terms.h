@@ -14,7 +14,8 @@
 
 namespace stepcast {
 
-/// The runs that have the same value of a term's constant. The first three reach across teams.
+/// The set of runs that share one value of an error term's unknown constant. The first three scopes
+/// include runs of different teams.
 enum class ErrorScope : std::uint8_t {
   kAll,
   kFramework,
@@ -23,11 +24,14 @@ enum class ErrorScope : std::uint8_t {
   kSetup,    ///< one team, framework and GPU
   kCluster,  ///< one team and cluster
   kNearby,   ///< One team's runs have similar values, the more so the closer their regimes are.
-  kLayer,    ///< Like kNearby, but by RegimePoint::layer_distance_to().
-  kRun,      ///< Only runs with almost the same regime have the same value.
+  /// Like kNearby, but compares only the layers as one GPU runs them, whatever the size of the job
+  /// (RegimePoint::layer_distance_to()).
+  kLayer,
+  kRun,  ///< Only runs with almost the same regime have the same value.
 };
 
-/// What a user can measure to learn a term's constant.
+/// The source of an error term: the component whose real speed is unknown until the user measures
+/// it.
 enum class Unknown : std::uint8_t { kKernels, kNode, kNetwork, kCpu, kExperts };
 inline constexpr std::string_view kUnknownNames[] = {"kernels", "node", "network", "cpu",
                                                      "experts"};

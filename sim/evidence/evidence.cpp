@@ -77,7 +77,7 @@ const std::vector<RegimePoint>& shipped_points() {
 void find_nearest(const Regime& regime, std::span<const Observation> own, Evidence& evidence) {
   const RegimePoint point(regime);
   const Observation* nearest = nullptr;
-  // A near run on the same GPU says more than a nearer one on another.
+  // Prefer a run on the same GPU model within kNearRunDistance to a closer run on another model.
   const auto rank_of = [&](const Observation& run, double distance) {
     return std::pair(distance > kNearRunDistance || run.regime.gpu != regime.gpu, distance);
   };

@@ -19,7 +19,7 @@ inline constexpr double kNearRunDistance = 1.5;
 /// being the bottleneck. Both thresholds are tuning choices.
 inline constexpr double kCloseNetworkLoad = 0.5, kCloseCpuLoad = 0.8;
 
-/// The distribution of measured over simulated, for a time or a memory size.
+/// The distribution of the ratio measured / simulated, for a step time or a memory size.
 struct Correction {
   double factor = 1;  ///< the median
   double sigma = 0;   ///< the standard deviation of the ratio's logarithm
@@ -41,7 +41,8 @@ struct Evidence {
   Correction time;
   std::vector<UnknownPart> unknowns;  ///< sorted by sigma, the largest first
   std::int64_t own_runs = 0;          ///< the user's runs that have a step time
-  /// The nearest timed run, published or the user's. A calibrated regime has only the user's.
+  /// The most similar run with a measured step time, published or the user's. With
+  /// Regime::is_calibrated, only the user's runs are considered.
   std::optional<Observation> nearest;
   double distance = 0;
   bool nearest_is_own = false;
@@ -66,7 +67,8 @@ Correction memory_correction(const Regime& regime, std::span<const Observation> 
 /// network's bandwidths, after the runs that gave `evidence`.
 double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evidence);
 
-/// Returns the limit that `regime` is close to, which is kNetwork or kCpu.
+/// Returns kNetwork or kCpu if that resource is close to being the bottleneck in `regime`, and
+/// otherwise nothing.
 std::optional<Unknown> close_limit(const Regime& regime);
 
 /// A plan ties with the best one if it has at least this probability of really being better.

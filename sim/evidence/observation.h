@@ -29,8 +29,9 @@ struct Regime {
   double gemm = 0, attention = 0, memory_bound = 0, node_wait = 0, network_wait = 0;
   double network_load = 0;  ///< the utilization of the busiest link between nodes
   double cpu_load = 0;      ///< the share of the step in which the CPU launches work
-  /// This is `cpu_load` if a framework runs its kernels on the launching core, and 0 otherwise. The
-  /// simulation overlaps that work with the kernels, as on a GPU.
+  /// The share of the step in which a framework that trains on CPUs dispatches operators. It equals
+  /// `cpu_load` if the kernels run on the launching core, and is 0 otherwise. It is a source of
+  /// error, because the simulation overlaps that work with the kernels, as on a GPU.
   double dispatch = 0;
   double input_sigma = 0;  ///< the relative uncertainty of the inputs (Report::input_sigma)
   /// The share of the reserved memory that is not resident between the passes.
@@ -43,10 +44,12 @@ struct Regime {
 struct Observation {
   std::string name;  ///< Among the shipped runs, its first word names the team.
   Regime regime;
-  double tokens_per_gpu_s = 0;  ///< as measured; samples for a model that has no tokens
+  /// The measured throughput. It counts samples for a model that has no tokens.
+  double tokens_per_gpu_s = 0;
   /// Measured over simulated step time and peak memory; 0 where nothing was measured.
   double time_ratio = 0, memory_ratio = 0;
-  /// The measured step time over its first prediction, and the commit that made it; 0: unknown.
+  /// The measured step time divided by the run's first prediction, made before the model was
+  /// adapted to the run; 0 if unknown. `first_commit` is the commit that made that prediction.
   double first_ratio = 0;
   std::string first_commit = {};
 };
@@ -73,7 +76,7 @@ class RegimePoint {
   std::array<double, 5> layer_workload_;
   std::array<double, 4> job_plan_;
   std::array<double, 6> layer_plan_;
-  std::size_t framework_, gpu_;  // hashes
+  std::size_t framework_, gpu_;  // hashes of the names of the framework and the GPU
 
   double squared_names_distance(const RegimePoint& other) const;
 };
@@ -84,7 +87,8 @@ inline constexpr std::size_t kMostOwnRuns = 200;
 /// Writes and reads the `measured_runs` of a stack.
 void write_observations(JsonWriter& json, std::span<const Observation> runs);
 std::vector<Observation> read_observations(const JsonValue& list, Problems& problems);
-/// The same list as a JSON document. Parsing throws Error(kInput).
+/// These functions convert measured runs to and from a JSON document, in the format of a stack's
+/// `measured_runs`. Parsing throws Error(kInput).
 std::string to_json(const std::vector<Observation>& runs);
 std::vector<Observation> parse_observations(std::string text);
 

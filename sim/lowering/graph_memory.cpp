@@ -337,7 +337,7 @@ class MemoryPlacer {
   std::vector<Bundle> bundles_;  // the bundles of all passes, in execution order
   std::uint32_t now_ = 0;
   std::vector<Touch> step_touches_;  // the accesses of all steps, in execution order
-  /// By pass and step: the index of the step's first entry in `step_touches_`.
+  /// The index of each step's first entry in `step_touches_`, indexed by pass and step.
   std::array<std::vector<std::size_t>, kNumPasses> first_touch_;
   // For each slot, the bundles that access it, and whether each begins with a read.
   std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;

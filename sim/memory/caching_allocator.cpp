@@ -216,8 +216,8 @@ class AllocatorReplay {
 
   const AllocationLog& log_;
   std::int64_t capacity_;
-  std::vector<TakenBlock> blocks_;                             // by allocation
-  std::map<std::pair<std::uint32_t, bool>, BlockPool> pools_;  // by stream and size class
+  std::vector<TakenBlock> blocks_;                             // indexed by allocation
+  std::map<std::pair<std::uint32_t, bool>, BlockPool> pools_;  // keyed by stream and size class
   // The delayed frees: the value of `count_` at each free, and its allocation.
   std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed_;
   std::uint32_t count_ = 0;

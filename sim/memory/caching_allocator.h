@@ -37,7 +37,8 @@ struct AllocationLog {
   std::vector<Allocation> allocations;
   std::vector<AllocatorCall> calls;
   std::vector<std::string> texts = {""};
-  std::size_t step_begin = 0, step_end = 0;  ///< the calls of the predicted step
+  /// The range of `calls` that belongs to the predicted training step.
+  std::size_t step_begin = 0, step_end = 0;
   bool has_expandable_segments = false;
 };
 

@@ -42,7 +42,8 @@ double integer_power(double base, std::int64_t exponent) {
   return power;
 }
 
-/// From `time` on, all cables of one load are done with this probability.
+/// One step of a CDF: the probability that all cables with the load number `load` have finished by
+/// `time`.
 struct CdfStep {
   double time = 0;
   std::size_t load = 0;

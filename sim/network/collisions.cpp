@@ -59,7 +59,8 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
     default:
       break;
   }
-  // A schedule sends to one peer at a time. The switches' own trees (SHARP) are not hashed.
+  // The algorithms with an explicit schedule send to one peer at a time. In-network reduction
+  // (SHARP) follows the switches' own trees, so it has no ECMP collisions.
   const ScheduleLoads& loads = group.schedules()[pattern - kFirstSchedule];
   if (loads.way.algorithm == Algorithm::kSharp) return {};
   return {&loads.links, 1, kRingChannelsPerNic};

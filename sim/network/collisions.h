@@ -40,14 +40,16 @@ class Collisions {
   struct OfPattern {
     ByHashOutcome alone = {1, 1, 1}, together = {1, 1, 1};
   };
-  /// By traffic pattern (ring, tree, all-to-all, ...); empty if no flows are hashed.
+  /// The slowdowns of each traffic pattern (ring, tree, all-to-all, ...); empty if no flows are
+  /// hashed.
   std::vector<OfPattern> patterns;
 
  private:
   HashSlowdown at(std::size_t pattern, HashOutcome outcome) const;
 };
 
-/// Finds the collisions of populations on one fabric, and remembers the distributions.
+/// Computes the slowdowns from ECMP hash collisions for populations (sets of concurrent transfers)
+/// on one fabric. It caches the distributions of cable loads.
 class CollisionModel {
  public:
   /// Keeps a reference to the fabric.
@@ -58,10 +60,11 @@ class CollisionModel {
   /// Returns the collisions of each of the messages, which are sent together.
   std::vector<Collisions> of_messages(std::span<const PairGeometry> pairs);
 
-  /// Raise each link's entry in `peaks` to the demand of a population: the rate that its transfers
-  /// would send over the link at the speed of the fastest NIC, divided by the capacity. With hashed
-  /// cables, it is the mean demand on the busiest one. `links` is a list of the first group's
-  /// geometry, and selects the traffic pattern.
+  /// These two functions raise each link's entry in `peaks` to the demand of a set of concurrent
+  /// transfers: the bandwidth that they would use on the link at the speed of the fastest NIC,
+  /// divided by the link's capacity. With ECMP hashing, it is the mean demand on the link's busiest
+  /// cable. `links` selects the traffic pattern, and must be one of the first group's lists of link
+  /// loads.
   void add_demand(std::span<const GroupGeometry* const> groups, const LinkWeights& links,
                   std::vector<double>& peaks);
   void add_demand(std::span<const PairGeometry> pairs, std::vector<double>& peaks);
@@ -72,7 +75,7 @@ class CollisionModel {
     double bytes = 0, nic_pairs = 0;
     int channels = 1;
   };
-  /// The traffic of one member of a population.
+  /// The traffic of one communicator or message in a population (a set of concurrent transfers).
   struct Traffic {
     const LinkWeights* links = nullptr;
     double peers = 1;  ///< the NICs to which one NIC sends at the same time
@@ -82,7 +85,8 @@ class CollisionModel {
   };
 
  private:
-  /// The loads of a population, as times for one byte through a member's busiest NIC.
+  /// The link loads of a set of concurrent transfers. Each is a transfer time per byte that passes
+  /// through a member's busiest NIC.
   struct Loads {
     double sprayed = 0;                        ///< the time without any collision
     double least = 0;                          ///< the time with the luckiest hash

@@ -43,7 +43,7 @@ class FlowClock final : public FlowSolver {
 
   /// A transfer in flight.
   struct Flow {
-    std::uint64_t done = 0;  ///< the ticket of its callback
+    std::uint64_t done = 0;  ///< the ticket (Entry::ticket) of its completion callback
     double left = 0;         ///< bytes that remained at time `since`
     double since = 0;        ///< time of the last rate change
     double rate = 0;
@@ -120,7 +120,7 @@ class FlowClock final : public FlowSolver {
   void call_due();
 
   FlowShares shares_;
-  std::vector<Flow> flows_;          ///< by FlowId
+  std::vector<Flow> flows_;          ///< indexed by FlowId
   std::vector<Callback> callbacks_;  ///< The first entries are placeholders, one for each timer.
   std::vector<Timer> timers_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;

@@ -44,7 +44,8 @@ class MaxminBackEnd {
   virtual void reset(std::span<const double> capacities) = 0;
   /// Sets the rate of every member. No other transfer in flight uses a link of theirs.
   virtual void solve(std::span<Member> component) = 0;
-  /// Drops what the back end keeps of a transfer, which solve() may never have seen.
+  /// Discards the back end's state of a finished transfer. That transfer may never have been passed
+  /// to solve().
   virtual void end(FlowId flow) = 0;
 };
 
@@ -90,16 +91,17 @@ class FlowShares {
   std::unique_ptr<MaxminBackEnd> back_end_;
   std::vector<std::unique_ptr<FlowRoute>> routes_;
   HashIndex routes_by_hash_;
-  std::vector<Flow> flows_;  ///< by FlowId
+  std::vector<Flow> flows_;  ///< indexed by FlowId
   std::vector<LinkState> links_;
   std::vector<FlowId> started_;             ///< the transfers started since the last update()
   std::vector<std::uint32_t> freed_links_;  ///< links of ended transfers that others still use
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;
   std::vector<CachedComponent> cache_;
-  HashIndex cache_by_hash_;  ///< by a hash of the routes
+  HashIndex cache_by_hash_;  ///< finds a cached component by a hash of its routes
   std::vector<CachedRate> cached_rates_;
-  std::vector<double> rates_alone_;     ///< by route, for a component of one transfer; 0 if unknown
+  /// For each route, the cached rate of a transfer that shares no link; 0 if unknown.
+  std::vector<double> rates_alone_;
   std::vector<std::uint32_t> weights_;  ///< scratch counts by link; zero between calls
 };
 

@@ -39,7 +39,7 @@ class FilledLinks final : public MaxminBackEnd {
 
   struct Link {
     double capacity = 0;
-    double left = 0;  ///< capacity that the transfers with a final rate leave
+    double left = 0;  ///< the capacity not used by transfers whose rate is final
     double load = 0;  ///< summed weights of the other transfers; zero between calls of solve()
     bool is_full = false;
   };

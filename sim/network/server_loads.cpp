@@ -95,7 +95,7 @@ FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile
   FlowPlan plan;
   plan.algorithm = Algorithm::kPairwise;
   plan.protocol = Protocol::kSimple;
-  // No profile was measured with servers.
+  // Cap the confidence grade, because no network profile was measured with parameter servers.
   plan.grade = worst(profile.grade, Grade::kTransferred);
   if (!loads.waits) {
     plan.latency = plan.uncontended = loads.taken;

@@ -44,7 +44,8 @@ struct DrawnMicrobatches {
 /// The cached results. A search requests the same few entries for thousands of plans.
 struct LengthCache::Entries {
   std::mutex mutex;
-  std::map<std::int64_t, std::shared_ptr<const LengthDistribution>> distributions;  ///< by seq_len
+  /// Keyed by seq_len.
+  std::map<std::int64_t, std::shared_ptr<const LengthDistribution>> distributions;
   /// The sampled microbatches, by seq_len and microbatch size.
   std::map<std::pair<std::int64_t, std::int64_t>, DrawnMicrobatches> microbatches;
 };

@@ -26,8 +26,8 @@ std::vector<Problem> check_lengths(const Plan& plan, const Training& training);
 
 /// The average content of one sequence of a batch.
 struct SequenceContent {
-  double samples = 1;   ///< read from the data set, dropped ones included
-  double tokens = 0;    ///< without padding
+  double samples = 1;   ///< samples read from the data set, including dropped ones
+  double tokens = 0;    ///< the number of tokens, without padding
   double attended = 0;  ///< the length of the sample or sequence within which a real token attends
 };
 SequenceContent sequence_content(const Training& training);
@@ -53,7 +53,7 @@ struct MicrobatchMix {
   std::vector<MicrobatchShape> shapes;  ///< in ascending order of their FLOPs
   std::vector<double> shares;           ///< the mean weight of each shape; they add up to 1
   std::vector<Drawn> drawn;
-  double mean_seq_len = 0;  ///< with padding
+  double mean_seq_len = 0;  ///< the mean sequence length, including padding
 };
 /// Samples microbatches from training.lengths, which must be set, using its seed. Returns their
 /// representative shapes and interpolation weights.

@@ -19,7 +19,7 @@ enum class DpoReference : std::uint8_t {
 
 struct Objective {
   ObjectiveKind kind = ObjectiveKind::kNextToken;
-  std::optional<DpoReference> reference = {};  ///< empty: see dpo_reference()
+  std::optional<DpoReference> reference = {};  ///< if unset, dpo_reference() gives the default
   double beta = 0.1;                           ///< DPO's weight of the log-probability ratios
 };
 

@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// The times of several seeds.
+/// The simulated step times for several ECMP hash seeds, with their median and percentiles.
 struct Draws {
   std::vector<std::pair<Seconds, int>> sorted;  ///< each time with its seed
   explicit Draws(std::vector<std::pair<Seconds, int>> values) : sorted(std::move(values)) {

@@ -17,8 +17,10 @@ struct LevelLoad {
 };
 
 struct NetworkLoad {
-  std::vector<double> peak_of_link;  ///< by link of build_fabric(); see find_peak_demand()
-  std::vector<LevelLoad> levels;     ///< the tiers that carry traffic, from the GPUs outward
+  /// The peak demand on each link of build_fabric(), as a multiple of its capacity
+  /// (find_peak_demand()).
+  std::vector<double> peak_of_link;
+  std::vector<LevelLoad> levels;  ///< the tiers that carry traffic, from the GPUs outward
 };
 
 /// Simulates the step once more for each level. `report` is the prediction of `job`, and `options`

@@ -241,7 +241,8 @@ double least_memory_correction(const Scenario& scenario, const Plan& plan, doubl
   const std::vector<Observation>& runs = scenario.software.measured_runs;
   if (std::ranges::none_of(runs, [](const Observation& run) { return run.memory_ratio > 0; }))
     return 1;
-  // The logarithm of the factor is linear in the transient share, which is not known exactly.
+  // The real transient share is not known exactly. The factor is monotonic in it (its logarithm is
+  // linear), so take the smaller of the factors for a low and a high estimate.
   Regime regime = workload_regime(scenario, plan);
   const auto factor_at = [&](double share) {
     regime.transient_memory = share;

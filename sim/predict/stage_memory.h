@@ -26,7 +26,7 @@ constexpr std::string_view name_of(Fit fit) {
 
 /// Memory of the ranks that run one program (a pipeline stage).
 struct StageMemory {
-  std::string name;  ///< Program::name
+  std::string name;  ///< the name of the stage's program
   PeakMemory peak;
   /// What the allocator and the CUDA context hold at the peak. It includes the cached blocks of
   /// FSDP2's streams only if the GPU has space for them. The user's measured runs correct it.

@@ -107,7 +107,8 @@ Seconds StepMix::step_time() const {
 
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job) {
-  // The trace of a prediction shows the memory of the usual shape.
+  // The programs of the most common microbatch shape keep their allocations, because a prediction's
+  // trace shows their memory. A caller with its own `simulate_job` needs only times.
   const ProgramUse use_of_usual =
       simulate_job ? ProgramUse::kTimeOnly : ProgramUse::kUnverifiedTiming;
   if (!simulate_job) simulate_job = std::bind_front(simulate_kinds, std::cref(scenario));

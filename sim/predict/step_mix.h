@@ -19,10 +19,11 @@ struct ServersReport {
   double updates_per_s = 0, staleness = 0;
 };
 
-/// A kind of step, as it was simulated.
+/// The simulation of one variant of the training step, such as a step with a given microbatch
+/// shape, or one in which sites synchronize.
 struct SimulatedStep {
-  /// The job as this step runs it, if that is not the job of all steps. Jobs that differ only in
-  /// their microbatch shape are not kept, except that of the shown step.
+  /// The programs of this step, if they differ from the job that all steps share. Jobs that differ
+  /// only in their microbatch shape are not stored, except for the step that traces show.
   std::optional<Job> job;
   Simulation simulation;
   std::int64_t times = 1;  ///< occurrences of this step in a period
@@ -52,7 +53,8 @@ using SimulateJob = std::function<std::vector<SimulatedStep>(const Job&, const S
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job = {});
 
-/// Returns Report::busy_time of `job`, which was built from `scenario`, without a report.
+/// Simulates `job`, which was built from `scenario`, and returns its step time without the wait for
+/// the data loader (Report::busy_time). Builds no report.
 Seconds simulate_busy_time(const Scenario& scenario, const Job& job);
 
 /// Throws the errors that simulating `job` would throw, without simulating it.

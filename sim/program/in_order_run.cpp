@@ -86,7 +86,9 @@ class InOrderRank {
       for (const Op& op : block.ops) {
         for (const EventId event : op.waits_for) step.awaited |= signalling[event];
         step.issued = channel_bit(op);
-        // Other ops delay only their own stream. Transfers of one channel finish in order.
+        // Only a transfer, a signal or a host wait must wait for the transfers on its stream; any
+        // other op delays nothing but that stream. The op's own channel is exempt, because its
+        // transfers finish in order.
         if (step.issued != 0 || op.signals != kNone || std::holds_alternative<HostWait>(op.what))
           step.awaited |= on_stream[static_cast<std::size_t>(op.stream)] & ~step.issued;
         if (step.issued != 0) steps.push_back(std::exchange(step, {}));
@@ -112,7 +114,7 @@ class InOrderRank {
   // For each channel, pointers to the other participants' counters in `issued_`.
   std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;
   ChannelBits unfinished_ = 0;
-  std::vector<std::vector<Step>> steps_;  // by block
+  std::vector<std::vector<Step>> steps_;  // indexed by block
   std::vector<Call>::const_iterator call_ = program_.calls.begin();
   std::ptrdiff_t step_ = 0;
 };

@@ -338,7 +338,7 @@ class IssueOrder {
     std::size_t merge = 0;  ///< index into Effect::merges
     OwnOps own;
   };
-  /// What a call of a block does to the clocks.
+  /// The precomputed updates of the vector clocks that one execution of a block causes.
   struct Effect {
     const BlockOrder<kStreams>* block = nullptr;
     std::vector<Place> awaited = {};              ///< the clocks of BlockOrder::awaited
@@ -375,7 +375,7 @@ class IssueOrder {
     return clocks_[effect_->place_of(source).at(microbatch_)];
   }
 
-  std::vector<Effect> effects_;  // by block
+  std::vector<Effect> effects_;  // indexed by block
   /// The vector clocks at the start of the current call: one for each stream, one for the CPU, and
   /// one for each instance of an event.
   std::vector<Clock> clocks_;

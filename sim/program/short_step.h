@@ -25,8 +25,8 @@ struct ShortStep {
   std::vector<std::uint8_t> is_called;  ///< whether the step calls each block
 };
 
-/// Returns the short step of `program`, which has all calls if there is no long steady state. The
-/// blocks and microbatches of the calls must be in range.
+/// Returns the calls of `program` with most repetitions of the steady state omitted, or all calls
+/// if there is no long steady state. The blocks and microbatches of the calls must be in range.
 ShortStep short_step(const Program& program);
 
 }  // namespace stepcast

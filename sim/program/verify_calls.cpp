@@ -18,7 +18,7 @@ namespace {
 struct Touch {
   enum class Kind : std::uint8_t { kAlloc, kFree, kRead, kWrite };
   Kind kind{};
-  Layout::Columns columns = {};  ///< read or written; Columns{} is the whole buffer
+  Layout::Columns columns = {};  ///< the accessed columns; Columns{} is the whole buffer
   std::uint32_t op = 0;
   BufferId buffer = kNone;
 };
@@ -203,7 +203,7 @@ class Lives {
 
   std::vector<Life> states_;
   std::vector<LifeSteps> lists_;
-  std::vector<std::vector<State>> next_;  // by list, then by state
+  std::vector<std::vector<State>> next_;  // cached transitions, indexed by access list and state
 };
 
 // ---- Data races on buffers that several streams access ----
@@ -424,7 +424,8 @@ class CallsCheck {
     const InstanceIndex instances(classes_, microbatches);
     std::vector<Lives::State> states(instances.size(), Lives::kDead);
     std::vector<Users> users(instances.size());
-    // Only the entries of Users::readers are read, so most of this table is never touched.
+    // The table is left uninitialized: only the entries of the streams in Users::readers are read,
+    // so most of it is never touched.
     const auto last_reads =
         std::make_unique_for_overwrite<std::uint32_t[]>(kStreams * users.size());
     const auto for_each_resident = [&](auto act) {
@@ -488,7 +489,7 @@ class CallsCheck {
   std::vector<std::vector<BufferUse>> uses_of_;  // by buffer, in the order of blocks
   std::vector<Order> orders_;
   std::vector<BufferClass> classes_;
-  std::vector<std::vector<ClassUse>> uses_;  // by block
+  std::vector<std::vector<ClassUse>> uses_;  // indexed by block
   // Scratch space of look_at().
   std::vector<std::uint32_t> next_touch_;  // by buffer; zero between calls
   std::vector<Touch> touches_, by_buffer_;

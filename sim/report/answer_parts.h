@@ -9,13 +9,14 @@
 
 namespace stepcast {
 
-/// Returns "38.0 s per step (90 %: 32.1 to 48.1 s)".
+/// Formats the expected step time and its interval: "38.0 s per step (90 %: 32.1 to 48.1 s)".
 std::string expected_step_text(const Report& report);
 
-/// Returns "and it fits", or another verdict, to end a headline.
+/// Returns the memory verdict as a clause that ends a headline, such as "and it fits".
 std::string fit_clause(Fit fit);
 
-/// Returns "batch 1024 x 8192 tokens, bf16, megatron-core", with the workload's remark.
+/// Summarizes the batch, precision and software, after the workload's remark if it has one: "batch
+/// 1024 x 8192 tokens, bf16, megatron-core".
 std::string job_summary(const Scenario& scenario, const WorkloadFacts& facts);
 
 /// Returns "70.8 of 79.6 GiB per GPU (90 %: 64.4 to 87.3 GiB)" for the most loaded stage.

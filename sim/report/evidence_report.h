@@ -12,7 +12,8 @@ namespace stepcast {
 /// differs, or says that none is near.
 std::string nearest_run_text(const Report& report);
 
-/// Returns a clause about the limit that the step is close to, or "" if there is none.
+/// Returns a clause that gives the utilization of the CPU or of the inter-node network if one of
+/// them is close to being the bottleneck, and otherwise "".
 std::string close_limit_text(const Report& report);
 
 /// Names the largest uncertainty and the run that would reduce it. Returns "" if no run would.

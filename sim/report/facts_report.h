@@ -29,8 +29,9 @@ std::string memory_assumptions_text(const WorkloadFacts& facts);
 /// Writes the memory assumptions as the member "assumptions", an object by topic, if there are any.
 void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts);
 
-/// Writes "warnings" and "coded_notes" for a Report or a Scenario. These hold the texts separately,
-/// and a user of the C++ API may have added some.
+/// Writes the JSON members "warnings" and "coded_notes" for a Report or a Scenario. Both types
+/// store the texts separately from the coded notes, and a user of the C++ API may have added texts
+/// without a note.
 void write_warnings(JsonWriter& json, std::span<const std::string> warnings,
                     std::span<const Note> notes);
 

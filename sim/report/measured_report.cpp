@@ -44,7 +44,7 @@ std::string time_comparison(const Published& measured, const Report& report) {
               : "");
 }
 
-/// Returns "90, P10 2.1 s, P90 2.2 s".
+/// Formats the number of measured steps and their percentiles: "90, P10 2.1 s, P90 2.2 s".
 std::string measured_steps_text(const Published& measured) {
   if (measured.step_time_p90 == Seconds(0)) return std::to_string(measured.steps);
   return std::to_string(measured.steps) + ", P10 " + to_text(measured.step_time_p10) + ", P90 " +

@@ -97,7 +97,7 @@ std::string quotation(const std::string& name_or_path, const Library& library,
   json.end_object();
   std::string quote;
   for (const char c : json.text()) quote += c == '\n' ? "\n  " : std::string(1, c);
-  quote.resize(quote.size() - 3);  // the last line break
+  quote.resize(quote.size() - 3);  // Remove the last line break and its indentation.
   // Insert the snapshot's member before the closing brace of the scenario.
   std::string text = written.text.substr(0, written.text.rfind('}'));
   while (text.back() == '\n') text.pop_back();

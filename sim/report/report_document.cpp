@@ -42,7 +42,7 @@ void add_shares(Document& document, const std::string& title,
 }
 
 void add_stages(Document& document, const Report& report) {
-  // Two decimals of a GiB would show nothing of a tiny model.
+  // Use MiB for a tiny model, whose sizes would round to zero in GiB with two decimals.
   constexpr Bytes kGibibyte(std::int64_t{1} << 30);
   const bool is_tiny = std::ranges::all_of(
       report.memory, [&](const StageMemory& stage) { return stage.peak.total < kGibibyte / 2; });

@@ -22,7 +22,7 @@ Document memory_document(const Scenario& scenario, const Report& report, Detail 
 /// Adds the largest tensors at the peak of the most loaded stage.
 void add_peak(Document& document, const Report& report);
 
-/// Returns "2.1 s   (90 %: 1.7 s to 2.8 s, fitted)".
+/// Formats the step time with its interval and grade: "2.1 s (90 %: 1.7 s to 2.8 s, fitted)".
 std::string step_time_text(const Report& report);
 
 /// Returns the shares of the step that a report shows, those of kernels or those of waits, each

@@ -8,7 +8,7 @@
 namespace stepcast {
 
 struct TrainingCost {
-  std::string amount;  ///< "2 T tokens"
+  std::string amount;  ///< the amount of training that is priced: "2 T tokens"
   bool ends = true;    ///< false if failures keep the run from finishing; the figures are then 0
   Seconds time{};
   Dollars rent{};

@@ -24,15 +24,15 @@ struct WeakGround {
   std::string text;  ///< a clause in lower case without a final period, like a report's warnings
 };
 
-/// Returns the code as JSON has it.
+/// Returns the name of `code` in JSON output.
 constexpr std::string_view name_of(WeakGround::Code code) {
   constexpr std::string_view kNames[] = {"unfitted_gpu", "exposed_gradients", "few_steps",
                                          "partial_amd_node", "escapes_cpu_limit"};
   return kNames[static_cast<std::size_t>(code)];
 }
 
-/// Returns the weak grounds of `report`, which is a timed step on the GPUs of `scenario`. The
-/// scenario's plan is not read, so it may be the question of a search.
+/// Returns the reasons why `report`, a timed step on the GPUs of `scenario`, is a weak basis for a
+/// decision. The scenario's plan is not read, so a search may pass a scenario that has none yet.
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report);
 
 /// Returns `warnings` followed by the texts of `grounds`.

@@ -31,7 +31,8 @@ struct WorkComparison {
   std::vector<Note> warnings;  ///< the signs that the two are not the same run
 };
 
-/// Throws what build_programs() throws.
+/// Compares the memory, FLOPs, kernels and communication of the steps of two scenarios. Throws the
+/// errors of build_programs().
 WorkComparison compare_work(const Scenario& a, const Scenario& b);
 
 std::string work_comparison_table(const WorkComparison& comparison);

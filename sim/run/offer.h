@@ -46,7 +46,7 @@ RunData run_data(const KeptData& kept, double checkpoint_bytes);
 struct Offer {
   std::string
       file;      ///< the user's file or flag that defines the offer; empty for a topology's price
-  int line = 0;  ///< in `file`; 0: unknown
+  int line = 0;  ///< the offer's line number in `file`; 0 if unknown
   std::string name;
   std::string topology;  ///< a shipped name, or a path relative to the working directory
   std::string provider, region, instance;

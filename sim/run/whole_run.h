@@ -23,7 +23,7 @@ struct RunStep {
 
 struct WholeRun {
   double steps = 0;
-  double tokens = 0;  ///< without padding
+  double tokens = 0;  ///< the tokens trained on, without padding
   Seconds time;       ///< total: setup, training, saving, repeated work, restarts and planned stops
   Seconds training;   ///< time in training steps and evaluation
   Seconds setup, saving, repeated, restarts, planned_stops;

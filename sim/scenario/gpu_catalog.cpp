@@ -48,7 +48,8 @@ GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
     } catch (const Error&) {
       continue;
     }
-    // An edited copy of a shipped file may still name the original's cluster, whose GPU is another.
+    // Ignore a device whose usual cluster belongs to a different shipped device. That happens if a
+    // user copies a shipped file and leaves its cluster unchanged.
     const bool has_foreign_cluster = std::ranges::any_of(shipped, [&](const DeviceNaming& other) {
       return other.usual_cluster == naming.usual_cluster && other.device != naming.device;
     });

@@ -70,7 +70,7 @@ void mark_as_guessed(Published& figures, const std::string& options) {
 }
 
 void mark_memory_as_partial(Published& figures, PartialMemory reason) {
-  // If both reasons apply, the first step is the one that is reported.
+  // If both reasons apply, PartialMemory::kFirstStep takes precedence.
   if (figures.partial_memory != PartialMemory::kFirstStep) figures.partial_memory = reason;
   if (reason == PartialMemory::kFirstStep) figures.source += kFirstStepMemoryMark;
   if (reason == PartialMemory::kUnknownLongestSample) figures.source += kUnknownLongestMark;

@@ -13,7 +13,9 @@ inline constexpr std::string_view kTypedSourceMark = "the scenario";
 
 /// Appends a remark for people to the `source` of figures from a log: "run.log (remark)".
 void add_source_remark(Published& figures, std::string_view remark);
-/// These set a member of `figures`, and append the mark that stores it to their `source`.
+/// These two functions record that the measured run's options were guessed, or that its memory
+/// measurement is incomplete. Each sets a member of `figures`, and appends a marker to its
+/// `source`, which is how a scenario file stores the fact.
 void mark_as_guessed(Published& figures, const std::string& options);
 void mark_memory_as_partial(Published& figures, PartialMemory reason);
 

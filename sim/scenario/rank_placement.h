@@ -26,11 +26,11 @@ std::string placement_text(const Scenario& scenario);
 
 /// The tensor-parallel or the expert-parallel groups of a plan that have ranks on several nodes.
 struct CrossingGroups {
-  std::string field;  ///< "tp" or "ep"
-  std::string name;   ///< "tensor-parallel group"
+  std::string field;  ///< the plan's field: "tp" or "ep"
+  std::string name;   ///< the name in messages: "tensor-parallel group"
   std::int64_t degree = 1;
   std::int64_t crossing = 0, all = 0;          ///< groups that span nodes, and all groups
-  std::int64_t first_rank = 0, last_rank = 0;  ///< of the first group that spans nodes
+  std::int64_t first_rank = 0, last_rank = 0;  ///< the ranks of the first group that spans nodes
   bool fits_a_node = false;                    ///< another placement could avoid the crossing
 };
 

@@ -68,7 +68,7 @@ constexpr std::string_view name_of(Framework framework) {
 
 /// Name, version year and provenance of the training software, as shown in reports and lists.
 struct Software {
-  std::string name;       ///< "Megatron-LM"; empty: unspecified
+  std::string name;       ///< such as "Megatron-LM"; empty if unspecified
   std::int64_t year = 0;  ///< year of the version; 0: unspecified
   std::string use;        ///< when to choose this software description
   std::string fitted_to;  ///< the measured training runs that its costs were fitted to

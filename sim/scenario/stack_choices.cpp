@@ -90,7 +90,8 @@ void set_compile(Stack& stack, bool compiled) {
   if (compiled == stack.traits.fused_norm) return;
   fuse_model(stack, compiled);
   stack.traits.fused_adapters = compiled;
-  // The norm that applies its weight in fp32 is torch.nn.RMSNorm, one kernel since PyTorch 2.9.
+  // A stack with fp32_norm uses torch.nn.RMSNorm. That is one fused kernel since PyTorch 2.9, so it
+  // has no extra memory traffic even without torch.compile.
   if (stack.traits.fp32_norm) stack.profile.rms_norm_traffic = 1;
 }
 

@@ -15,9 +15,10 @@ namespace stepcast {
 /// How users name one device. Devices that share an alias are variants of one GPU model, and differ
 /// in form factor or memory.
 struct DeviceNaming {
-  std::string device = {};                ///< the name of the device's file, without ".json"
-  std::vector<std::string> aliases = {};  ///< in the spelling of plain_gpu_words()
-  std::string usual_cluster = {};         ///< the topology that an alias stands for
+  std::string device = {};  ///< the name of the device's file, without ".json"
+  /// Other names of the GPU, normalized to lower-case words by plain_gpu_words().
+  std::vector<std::string> aliases = {};
+  std::string usual_cluster = {};  ///< the topology that an alias stands for
   std::string desktop = {};  ///< for a consumer card: the topology with one card; otherwise empty
   std::vector<std::string> form_factors = {};  ///< "sxm", "pcie" or "nvl"; empty: any matches
   std::int64_t gigabytes = 0;                  ///< the advertised memory

@@ -189,8 +189,8 @@ void read_faults(const JsonValue& list, std::span<const NodeGroup> groups, Probl
     const Fault fault = read_fault(fields);
     if (faultless) faults.emplace_back(element, fault);
   }
-  // The search for a disconnected part covers the whole fabric. It is repeated after each fault
-  // only to name the one that is wrong.
+  // The connectivity check scans the whole fabric, so run it once with all faults applied. Only on
+  // an error, add the faults one by one to find the one that causes it.
   const std::size_t before = fabric.faults.size();
   for (const auto& [element, fault] : faults)
     if (missing_part(fault, groups, fabric).empty()) fabric.faults.push_back(fault);

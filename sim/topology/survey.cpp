@@ -55,8 +55,8 @@ std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
     SwitchLevel& level = levels[i].graph;
     const SwitchLevel listed = std::exchange(level, simulated[i]);
     if (i + 1 < shared) continue;
-    // Above the last level that both share, the graph differs from the hardware, so use the parts
-    // list.
+    // Above the highest level that the simulated graph and the parts list have in common, the graph
+    // differs from the hardware, so take the uplink figures from the parts list.
     level.to_above = listed.to_above;
     level.oversubscription = listed.oversubscription;
     if (real < simulated.size()) level.to_peers = listed.to_peers;

@@ -11,7 +11,7 @@ namespace stepcast {
 
 /// One level of the switches that are bought.
 struct PhysicalLevel {
-  std::string name;  ///< "leaf", "spine", "core", "router", "level 4"
+  std::string name;  ///< the level's label, such as "leaf", "spine", "core", "router" or "level 4"
   std::int64_t switches = 0;
   /// The level's bandwidths, from the simulated graph if it has these links, and otherwise from the
   /// cables of the parts list. `graph.switches` is 0 if the graph merges this level into a
@@ -27,7 +27,8 @@ struct NetworkSurvey {
   /// Throws Error(kInfeasible) if the topology has fewer GPUs.
   NetworkSurvey(Topology surveyed, std::int64_t num_gpus);
 
-  /// Returns the arcs that have links on the route between two GPUs, in order and without detours.
+  /// Returns the edges of the network graph on the route between two GPUs, in order and without the
+  /// detours of adaptive routing. Edges that have no simulated link are omitted.
   std::vector<GraphArc> direct_route(std::int64_t from, std::int64_t to) const;
 
   Topology topology;

@@ -14,11 +14,12 @@ struct RecordOrigin {
   std::string file;
   /// The number of captured ranks; the predicted job may have more or fewer.
   std::int64_t ranks = 0;
-  bool is_sharded = false;  ///< The number of replicas changes the memory of a rank.
+  /// Whether training state is sharded, so that a rank's memory depends on the number of replicas.
+  bool is_sharded = false;
 };
 
 struct RecordedStep {
-  Job job;  ///< It has passed verify().
+  Job job;  ///< the recorded programs, which have passed verify()
   StepFacts facts;
   /// The recorded allocations of each program. If this is empty, memory is computed from the
   /// programs' buffers.

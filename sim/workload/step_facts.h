@@ -56,7 +56,7 @@ struct MemoryAssumption {
 struct WorkloadFacts {
   std::string model;            ///< the model's name
   std::string unit = "tokens";  ///< what throughput counts: "tokens", "images", ...
-  std::string batch;            ///< "512 x 8192 tokens"
+  std::string batch;            ///< the global batch as text: "512 x 8192 tokens"
   std::int64_t global_batch_size = 0, seq_len = 0;
   double tokens = 0;   ///< per step, in `unit`
   double samples = 0;  ///< read from the data set per step
@@ -64,7 +64,7 @@ struct WorkloadFacts {
   /// The model FLOPs of a step, with and without the scores that a causal mask hides.
   Flops model_flops, causal_flops;
   Dtype precision = Dtype::kBf16;  ///< selects the peak rate for utilization
-  std::string precision_name;      ///< "bf16", "mxfp8"
+  std::string precision_name;      ///< the precision in reports, such as "bf16" or "mxfp8"
   double checkpoint_bytes = 0;
   std::vector<MemoryAssumption> memory_assumptions;
   /// Details that the model's name may omit: "MoE with 3.35 B active parameters, LoRA of rank 16".

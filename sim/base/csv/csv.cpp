@@ -229,7 +229,7 @@ std::optional<char> take_separator_line(std::string_view& text) {
   return separator;
 }
 
-/// "Step Time (s)" -> "step_time_s".
+/// Normalizes a header cell to a column name: "Step Time (s)" becomes "step_time_s".
 std::string column_name(std::string_view text) {
   std::string name;
   for (const char c : lower_case(text)) {

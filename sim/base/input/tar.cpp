@@ -84,7 +84,7 @@ class TarReader {
   }
 
   ByteStream archive_;
-  std::uint64_t left_ = 0, padding_ = 0;  ///< bytes of the current entry
+  std::uint64_t left_ = 0, padding_ = 0;  ///< the current entry's unread data and padding, in bytes
 };
 
 }  // namespace

@@ -16,7 +16,7 @@ double exponential(double x) {
   if (x > 709.7) return std::numeric_limits<double>::infinity();
   if (x < -744.5) return 0;
   const double halvings = std::floor(x / kLog2 + 0.5);
-  const double rest = x - halvings * kLog2;  // at most 0.35
+  const double rest = x - halvings * kLog2;  // |rest| <= ln(2) / 2, about 0.35
   double term = 1, sum = 1;
 #pragma GCC unroll 19
   for (int n = 1; n < 20; ++n) sum += term *= rest / n;
@@ -34,7 +34,8 @@ double natural_log(double x) {
     mantissa *= 2;
     --exponent;
   }
-  const double part = (mantissa - 1) / (mantissa + 1), square = part * part;  // at most 0.03
+  // `square` is at most 0.03, so the series below converges quickly.
+  const double part = (mantissa - 1) / (mantissa + 1), square = part * part;
   double term = part, sum = 0;
 #pragma GCC unroll 12
   for (int n = 1; n < 24; n += 2) {

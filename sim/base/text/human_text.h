@@ -15,6 +15,6 @@ std::string duration_text(Seconds time);
 /// billions or trillions: "512", "4.1 k", "102 M", "2 T".
 std::string count_text(double count);
 
-std::string money_text(Dollars money);  ///< "187 k USD"
+std::string money_text(Dollars money);  ///< Formats an amount of money, as in "187 k USD".
 
 }  // namespace stepcast

@@ -13,14 +13,20 @@ struct ShownUnit {
   double size;
   std::string name;
 
-  std::string number(double value, int digits = 3) const;  ///< "38.0"
-  std::string text(double value, int digits = 3) const;    ///< "38.0 s"
-  std::string range(double low, double high) const;        ///< "32.1 to 48.1 s"
+  /// Formats `value` in this unit, without the unit's name: "38.0".
+  std::string number(double value, int digits = 3) const;
+  /// Formats `value` in this unit, with the unit's name: "38.0 s".
+  std::string text(double value, int digits = 3) const;
+  /// Formats a range, with the unit's name once: "32.1 to 48.1 s".
+  std::string range(double low, double high) const;
 };
 
-ShownUnit unit_of_step(Seconds time);  ///< from microseconds to hours
-ShownUnit unit_of_run(Seconds time);   ///< from seconds to days
-ShownUnit unit_of_size(Bytes size);    ///< MiB or GiB
+/// Returns a suitable display unit for a step time, from microseconds to hours.
+ShownUnit unit_of_step(Seconds time);
+/// Returns a suitable display unit for a run's duration, from seconds to days.
+ShownUnit unit_of_run(Seconds time);
+/// Returns a suitable display unit for a memory size: MiB or GiB.
+ShownUnit unit_of_size(Bytes size);
 
 /// Returns `value` rounded to the digits that are printed, so that a percentage computed from such
 /// values agrees with the printed numbers.

@@ -19,7 +19,8 @@ struct Population {
 
 std::vector<Population> find_populations(const Job& job, const JobChannels& channels,
                                          const Fabric& fabric) {
-  // Programs are named after their stage. Where jobs share a cluster, the report key names the job.
+  // Maps (port, program name, report key) to a population's index. The program name identifies the
+  // pipeline stage and, where jobs share a cluster, the report key identifies the job.
   std::map<std::tuple<std::uint32_t, std::string_view, std::string_view>, std::size_t> known;
   std::vector<Population> populations;
   for (std::uint32_t id = 0; id < channels.channels.size(); ++id) {

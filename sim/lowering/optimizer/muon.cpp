@@ -302,8 +302,8 @@ class Muon {
   }
 
   void copy(const View& from, const View& to) {
-    // The source's layout is not the copy's size if it spans all ranks' slices, or is absent
-    // (zeros).
+    // Take the element count from the destination if the source's layout spans all ranks' slices,
+    // or if there is no source buffer (the copy then writes zeros).
     const bool sized_by_destination = from.own_part || from.buffer == kNone;
     const std::int64_t count = sized_by_destination ? to.layout.elements() : from.layout.elements();
     writer_.compute({.kernel = {.kind = KernelKind::kCopy, .dtype = stored_, .dims = {count}},

@@ -77,7 +77,8 @@ void OptimizerStep::compute_norm(bool of_experts) {
     if (piece.weights->counted_elsewhere) continue;
     View view = own_gradients(piece);
     if (piece.run->whole) view.first_only = Channel::kTensor;
-    // The norm of experts is reduced over all ranks, including those with the same shard.
+    // The experts' norm is all-reduced over all ranks, so only the first of the ranks that hold the
+    // same gradients may count them.
     if (of_experts && group.copies > group.data.size)
       view.first_only = groups_.find("shards").channel;
     else if (of_experts && group.copies > 1 && !group.shards_optimizer)

@@ -14,8 +14,9 @@ struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
   const GroupChannels& groups;
-  const OptimizerBuffers& state;  ///< no moments; may have fp32 master weights
-  View norm = {};                 ///< global gradient norm, if gradients are clipped
+  /// The optimizer's common buffers. They hold no moments, but may hold fp32 master weights.
+  const OptimizerBuffers& state;
+  View norm = {};  ///< global gradient norm, if gradients are clipped
   std::vector<UpdatedTensor> tensors;
   std::int64_t total = 0;  ///< elements in all tensors
 };

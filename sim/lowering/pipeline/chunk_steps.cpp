@@ -20,7 +20,8 @@ class StepsOfPass {
 
   std::vector<ChunkStep> run() && {
     const std::size_t ahead = step_.gathers_ahead();
-    // A resharded root unit is needed from the start of either pass to its end.
+    // FSDP's root unit holds the embedding and the head, so each pass needs it from start to end.
+    // If it is resharded after the forward pass, the backward pass must all-gather it first.
     const bool regathers_root = weights_.front().holds_head && step_.plan.replicas.reshard_root &&
                                 step_.reshards_after_forward() && !step_.keeps_weights_gathered();
     if (regathers_root && pass_ == Pass::kBackward) {
@@ -46,7 +47,8 @@ class StepsOfPass {
  private:
   void add(ChunkStep::Kind kind, std::size_t graph) { steps_.push_back({kind, graph}); }
 
-  /// FSDP2 prefetches the layer before each backward pass, even if that layer is frozen.
+  /// Returns whether the backward pass all-gathers the graph's weights. During a layer's backward
+  /// pass, FSDP2 prefetches the preceding layer, even if that one is frozen.
   bool is_gathered_backward(std::size_t graph) const {
     const bool prefetched = step_.uses_fsdp2() && graph > 0 && graph + 1 < weights_.size() &&
                             weights_[graph + 1].read_backward;
@@ -85,7 +87,8 @@ class StepsOfPass {
     const Pass last = step_.schedule.splits_backward ? Pass::kWeights : Pass::kBackward;
     if (!step_.splits_gradients() || pass_ != last) return;
     if (step_.defers_grad_sync() && !role_.last) return;
-    // Passes with gradients go from the last graph to the first.
+    // Add this graph to the bucket. Backward passes visit the graphs in reverse order, so it
+    // becomes the bucket's first graph.
     bucket_ = {kReduceGradients, graph, bucket_ ? bucket_->count + 1 : 1};
     in_bucket_ += weights_[graph].trained;
     if (in_bucket_ >= step_.plan.replicas.bucket_elements) reduce_bucket();

@@ -124,7 +124,7 @@ void PipelineStage::write_blocks() {
   gather_ = first_gather_.write_block();
   for (task_ = 0; task_ < buffers_.tasks(); ++task_) {
     loss_done_.clear();
-    // From the last chunk to the first, as the backward passes go.
+    // Emit the virtual stages from last to first, which is the order of their backward passes.
     for (std::uint32_t chunk = at_.chunks; chunk-- > 0;) write_chunk(chunk);
   }
   update_ = data_parallel_.write_update_blocks();
@@ -324,7 +324,8 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
   writer_.begin_block(std::move(name), std::move(waits));
   gather_arrival(backward.messages, buffers.output_gradient);
   write_graphs(Pass::kBackward, buffers, role);
-  // One send serves all versions of the pass, which may end differently: it waits for each.
+  // The versions of this pass (first, last and other microbatches) share one send but may end with
+  // different events, so the send waits for the final events of all of them.
   add_new(writer_.end_block(), backward.messages.sent_after);
 }
 

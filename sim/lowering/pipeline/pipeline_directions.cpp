@@ -36,7 +36,7 @@ PipelineDirection declare_reverse_direction(ProgramBuilder& program) {
 }
 
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next) {
-  // In the order in which declare_reverse_direction() declares them.
+  // The peers are listed in the order in which declare_reverse_direction() declares their channels.
   const std::array<Rank, 4> others = {previous, next, previous, next};
   for (std::size_t i = 0; i < others.size(); ++i) place.channels[first + i] = others[i];
 }

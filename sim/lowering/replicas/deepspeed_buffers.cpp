@@ -91,7 +91,8 @@ void DeepspeedBuffers::before_backward(const ChunkBuffers& chunk, std::size_t gr
 
 void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t graph) {
   if (!step_.runs_under_deepspeed() || buffers_.parameters() == 0 || step_.takes_turns()) return;
-  // The first gradient's hook allocates these, when the loss has freed its temporaries.
+  // DeepSpeed allocates these buffers in the hook of the first gradient, after the loss has freed
+  // its temporaries.
   if (graph + 1 == chunk.graphs.size() && !keeps_bucket_) {
     hold("deepspeed.bucket", bucket_bytes(), BufferCategory::kCommunication);
     // Each later microbatch reduces into a second shard, and adds it to the first at its end.

@@ -15,7 +15,8 @@ class DeepspeedBuffers {
   /// nothing unless the step runs under DeepSpeed.
   DeepspeedBuffers(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// Call these around the kernels of each graph in a backward pass through `chunk`.
+  /// These two functions allocate and free DeepSpeed's temporary buffers. Call them before and
+  /// after the kernels of each graph in a backward pass through `chunk`.
   void before_backward(const ChunkBuffers& chunk, std::size_t graph);
   void after_backward(const ChunkBuffers& chunk, std::size_t graph);
 

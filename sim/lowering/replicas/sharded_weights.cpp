@@ -134,7 +134,7 @@ CollectiveOp ShardedWeights::gather_of(Pass pass, const std::vector<const Weight
   const bool rounds = step_.plan.replicas.quantized_weights;
   std::vector<CollectivePart> parts;
   Bytes size{0};
-  // The second copy was made in the forward pass.
+  // An all-gather from ZeRO++'s secondary copy must wait for the forward kernels that wrote it.
   EventId ready = from_neighbours ? writer_.computed() : kNone;
   for (const WeightBuffers* weights : all) {
     const BufferId output = weights->staged == kNone ? weights->gathered : weights->staged;

@@ -85,7 +85,8 @@ class AdapterBuilder {
     result.add = true;
     std::vector<KernelCall> after;
     if (!is_fused()) {
-      // The GEMMs apply the scale, and copies stand for the kernels that do so in eager PyTorch.
+      // Eager PyTorch multiplies by alpha / rank in separate kernels. Here the GEMMs apply that
+      // factor, so copy kernels are added to model the cost of those multiplications.
       const OperandRef product = value(inner(op, ".product", all.elements()), all);
       const OperandRef scaled = value(inner(op, ".scaled", all.elements()), all);
       after = {elementwise(KernelKind::kCopy, all.elements(), {product, scaled}),
@@ -198,7 +199,7 @@ class AdapterBuilder {
     return {.kernel = {.kind = kind, .dtype = in_fp32 ? Dtype::kFp32 : dtype_, .dims = {elements}},
             .operands = std::move(operands)};
   }
-  /// Returns all of a tensor that has the shape of the input.
+  /// Returns an operand for the entire tensor `id`, which has the shape of the adapter's input.
   OperandRef like_input(TensorId id) const {
     return value(id, Layout::dense(batch() * input_rows(), matrix_.shape.columns));
   }

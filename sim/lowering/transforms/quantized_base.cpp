@@ -86,8 +86,8 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
                                                            : KernelKind::kDequantizeWeights;
   const OperandRef scratch = value(buffer, all);
   const std::int64_t inputs = graph.tensors[op.inputs.front()].elements;
-  // A module of bitsandbytes returns the dtype of its input. Only attention's output has 16 bits if
-  // the residual stream is in fp32.
+  // A bitsandbytes module returns the dtype of its input, so an fp32 residual stream needs casts.
+  // The exception is the attention output projection, whose input is already in 16 bits.
   const bool casts = step.shape.fp32_residual && format != BaseWeights::kGptqInt4 &&
                      op.projection.kind != Projection::Kind::kAttentionOutput;
   std::vector<KernelCall> forward, backward;

@@ -80,7 +80,7 @@ class SimgridLinks final : public MaxminBackEnd {
   std::vector<PoolLink> limiters_;
   std::vector<std::int32_t> free_limiters_;
   SimgridPlatform::Route route_;
-  std::vector<Transfer> transfers_;    // by FlowId; empty where SimGrid has none
+  std::vector<Transfer> transfers_;    // indexed by FlowId; empty if unknown to SimGrid
   std::vector<SharedTransfer> ended_;  // finished transfers not yet removed from SimGrid
 };
 

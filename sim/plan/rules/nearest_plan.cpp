@@ -36,7 +36,7 @@ Distance distance(const Plan& from, const Plan& to) {
   };
   number(from.tp, to.tp);
   number(from.pp, to.pp);
-  // A far larger tp sends its traffic between nodes, which counts as a second change.
+  // More than doubling tp counts as a second change, because its traffic may then cross nodes.
   if (to.tp > 2 * from.tp) ++changed;
   // A change of dp counts only if the requested tp * pp * cp divides the number of GPUs. Otherwise
   // no dp was valid, and the requested one is not worth preserving.
@@ -204,8 +204,8 @@ bool wrong_without_plan(const Model& model, const Training& training, const Topo
   return training.global_batch_size < 1;
 }
 
-/// Resets each switch of `plan` that a problem names, if that leaves fewer problems. Returns
-/// whether there was one.
+/// Resets to its default each boolean or enumerated field of `plan` that a problem names, if that
+/// leaves fewer problems. Returns whether any field was reset.
 template <typename ProblemsOf>
 bool reset_rejected_switches(Plan& plan, const ProblemsOf& problems_of) {
   bool has_changed = false;

@@ -19,7 +19,8 @@ struct AssumedSetting {
 
 AssumedSetting assumed_weights(const Scenario& scenario) {
   const Training& training = scenario.training;
-  // DeepSpeed casts the model, however it was loaded.
+  // The dtype at loading matters neither in fp32 training nor under DeepSpeed, which casts the
+  // model.
   if (size_of(training.precision) == 4 || !scenario.traits.fsdp2) return {};
   if (training.adapters) {
     const bool is_quantized = training.adapters->base_weights != BaseWeights::kUnquantized;
@@ -49,7 +50,8 @@ AssumedSetting assumed_loss(const Scenario& scenario) {
                                               : "SFTTrainer's: training.loss=chunked_nll"};
 }
 
-/// SDPA has no attention sinks, so such a model is eager unless a package gives it a kernel.
+/// Returns the assumption about the attention kernel. SDPA does not support attention sinks, so a
+/// model with sinks uses eager attention unless an optional package provides a fused kernel.
 AssumedSetting assumed_attention(const Scenario& scenario) {
   const Traits& traits = scenario.traits;
   if (!traits.flash_attention && !traits.efficient_attention)

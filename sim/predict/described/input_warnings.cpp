@@ -231,7 +231,7 @@ std::vector<Problem> input_warnings(const Model& model) {
   };
   std::vector<Problem> all = model.warnings;
   if (suits_name(total)) return all;
-  // Some names also count the vision tower.
+  // The size in a model's name may include the parameters of its vision tower.
   if (Problems ignored;
       model.vision && suits_name(count_parameters(with_vision_tower(model, ignored)).total))
     return all;

@@ -34,7 +34,8 @@ bool is_captured_scenario(const std::string& name_or_path, const Library& librar
 /// with check_plan(). A nonzero `num_gpus` replaces the scenario's.
 OpenScenario load_open_scenario(const std::string& name_or_path, const Library& library,
                                 std::int64_t num_gpus = 0);
-/// Loads an open scenario from a parsed document. The topology of `placement` replaces its own.
+/// Loads an open scenario (one whose plan may be missing or infeasible) from a parsed document. The
+/// topology of `placement` replaces the scenario's.
 OpenScenario read_open_scenario(const JsonValue& root, const Library& library,
                                 std::int64_t num_gpus = 0,
                                 const std::optional<Placement>& placement = std::nullopt);

@@ -17,7 +17,8 @@ double& kernel_share_in(Regime& regime, const Share& share) {
   return row->family == KernelFamily::kMemoryBound ? regime.memory_bound : regime.gemm;
 }
 
-/// The exposed communication is divided in proportion to the utilization of the busiest links.
+/// Sets the regime's network load, and splits the exposed communication into intra-node and
+/// inter-node waits, in proportion to the utilization of the busiest link of each kind.
 void add_link_loads(const Report& report, Regime& regime) {
   double node_load = 0;
   for (const HotLink& link : report.hot_links) {

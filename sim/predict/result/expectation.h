@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Sets the regime and the evidence. The simulated figures of `report` must be complete, except for
-/// the wait for the data loader.
+/// Sets the report's regime (the features by which similar runs are found) and its evidence (the
+/// correction that those runs imply). The simulated figures of `report` must be complete, except
+/// for the wait for the data loader.
 void add_evidence(const Scenario& scenario, Report& report);
 /// Sets the expected step time and its intervals from the evidence and from the lower bounds
 /// Report::loader_time and Report::least_busy_time.

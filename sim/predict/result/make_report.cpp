@@ -79,7 +79,8 @@ std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
     return mean_over_ranks(simulation, [&](const RankReport& rank) { return rank.time.*member; });
   };
   shares.push_back({"waiting for the CPU", mean(&TimeByCause::wait_host)});
-  // The tail is a difference of two sums, which rounding keeps from being exactly zero.
+  // The wait for the last rank is a difference of two sums, so ignore a value that is only rounding
+  // error.
   if (const Seconds tail = mean(&TimeByCause::tail); tail > simulation.step_time * 1e-9)
     shares.push_back({"waiting for the last rank", tail});
   sort_shares(shares);

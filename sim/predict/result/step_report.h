@@ -39,7 +39,7 @@ inline constexpr double kSigmasOf90Percent = 1.645;
 /// The cost of synchronizing several sites (groups of replicas). If the steps differ periodically
 /// (program/step_kinds.h), the other figures of a Report are means over a period.
 struct SitesReport {
-  std::int64_t period = 1;  ///< in steps
+  std::int64_t period = 1;  ///< the number of steps after which the pattern repeats
   Seconds usual_step;       ///< the time of the most frequent kind of step
   Seconds slowest_step;     ///< the time of the slowest kind of step
   Bytes sent;               ///< bytes from one site to the others in a period
@@ -90,18 +90,22 @@ struct Report {
   std::string warning;              ///< `limits` as one text
   std::int64_t num_nodes = 1;
   double tokens_per_s = 0;
-  double model_flops_utilization = 0;     ///< mfu: 3 x forward of the model / (time x peak)
+  double model_flops_utilization = 0;     ///< MFU: model FLOPs / (step time x peak FLOP/s)
   double hardware_flops_utilization = 0;  ///< hfu: GEMM and attention flops as executed
   FlopsPerSec achieved_per_gpu;           ///< model FLOP/s per GPU
-  std::vector<Share> compute;             ///< by kernel class, largest first
-  std::vector<Share> idle;                ///< exposed communication by group, bubble, host, tail
-  std::vector<HotLink> hot_links;         ///< the busiest link of each tier, busiest first
-  std::vector<StageMemory> memory;        ///< by program
-  std::size_t fullest_stage = 0;          ///< the index in `memory` of the most loaded stage
-  Bytes memory_capacity;                  ///< the GPU memory available to the most loaded stage
-  std::vector<DeviceUse> devices;         ///< indexed by Program::device
+  std::vector<Share> compute;             ///< kernel time by class, largest first
+  /// Idle time by cause: exposed communication of each process group, the pipeline bubble, and
+  /// waits for the CPU and for the last rank.
+  std::vector<Share> idle;
+  std::vector<HotLink> hot_links;   ///< the busiest link of each tier, busiest first
+  std::vector<StageMemory> memory;  ///< one entry per program (pipeline stage)
+  std::size_t fullest_stage = 0;    ///< the index in `memory` of the most loaded stage
+  Bytes memory_capacity;            ///< the GPU memory available to the most loaded stage
+  std::vector<DeviceUse> devices;   ///< indexed by Program::device
   Fit fit = Fit::kFits;
-  std::vector<std::string> memory_savings;  ///< unmodelled_savings(), if `fit` is kMayFit
+  /// If `fit` is kMayFit: the unmodeled memory optimizations with which the job may fit
+  /// (unmodelled_savings()).
+  std::vector<std::string> memory_savings;
   Joules energy_per_step;
   Watts average_power;           ///< the whole job's power at the wall
   Dollars rent_per_step;         ///< the price of the step's GPU hours
@@ -127,8 +131,8 @@ struct Report {
     coded_warnings.push_back(note);
   }
 
-  /// Returns the step time that a real run stays below with the probability normal_below(score).
-  /// All ranges and chances come from this distribution.
+  /// Returns a percentile of the real step time: the one with the standard score (z-score) `score`.
+  /// All reported intervals and probabilities come from this distribution.
   Seconds step_time_at(double score) const;
   /// Returns the expected time of a variant of this step, such as one with a faster network, whose
   /// simulation takes `busy` without its wait for the data loader.

@@ -34,10 +34,11 @@ NetworkHardware read_hardware(const JsonValue& value, Problems& problems);
 const NetworkPart* read_part_name(Fields& fields, std::string_view key,
                                   const NetworkHardware& hardware, PartType type);
 
-std::string_view name_of(PartType type);       ///< "switch"
-std::string_view name_of(Medium medium);       ///< "single_mode"
-std::string_view name_of(PriceOrigin origin);  ///< "public"
-std::string_view name_of(CableRun run);        ///< "nic"
+/// These functions return an enumerator's name in JSON, such as "switch" for a PartType.
+std::string_view name_of(PartType type);
+std::string_view name_of(Medium medium);       ///< such as "single_mode"
+std::string_view name_of(PriceOrigin origin);  ///< such as "public"
+std::string_view name_of(CableRun run);        ///< such as "nic"
 
 /// Returns a link's speed as vendors write it: "400 Gb/s".
 std::string link_speed_text(BytesPerSec speed);

@@ -169,7 +169,7 @@ class FabricParts {
   void add_top_spines(std::int64_t leaves, std::int64_t networks, CableBundle uplinks,
                       std::size_t tier) {
     const TierEnds ends{tier, leaves * uplinks.count};
-    // A pod that is partly built has its share of the stated spines.
+    // A pod with only some of its leaves gets a proportional share of the specified spines.
     const std::int64_t stated = fabric_.leaves_per_pod > 0
                                     ? divided_up(fabric_.spines * leaves, fabric_.leaves_per_pod)
                                     : fabric_.spines;
@@ -211,7 +211,8 @@ class FabricParts {
     if (const std::int64_t count = counter_.spines_for(switches_.spine, pod.ends(), most);
         count <= most)
       return counter_.add_switches(place(2, pods), count, pod.ends());
-    // Even with one cable from each leaf, a spine lacks ports.
+    // One physical switch has too few ports even for one cable from each leaf, so build each spine
+    // from several switches.
     std::int64_t built = 0;
     const std::int64_t with_more = pod.uplinks.count % most;
     for (const std::int64_t more : {0, 1})
@@ -388,8 +389,8 @@ class FabricParts {
       if (one.nic_links + one.other_links == 0) continue;
       const SwitchPlace at = place(std::max(one.level, 1));
       const std::vector<TierEnds> ends = {{nic_tier_, one.nic_links}, {tier, one.other_links}};
-      // If every neighbor has a cable for each, build the logical switch from several parallel
-      // ones.
+      // Build the logical switch from `count` parallel switches if every neighbor has enough cables
+      // to connect to all of them.
       if (const std::int64_t count = counter_.spines_for(*at.part, ends, 1);
           count <= one.least_links) {
         counter_.add_switches(at, count, ends);

@@ -29,7 +29,7 @@ struct PortMode {
 };
 
 struct NetworkPart {
-  std::string name;  ///< "qm9700"
+  std::string name;  ///< the part's name in the catalog, such as "qm9700"
   PartType type = PartType::kSwitch;
   std::string description{};
 
@@ -77,7 +77,7 @@ struct NetworkHardware {
   BytesPerSec port_bandwidth{};
   bool copper_to_nics = false;  ///< makes copper the default for NICs and inside dragonfly groups
   bool twin_port_nics = false;  ///< two NICs of a server share one transceiver, as in a DGX H100
-  std::array<CableChoice, kCableRuns> cables{};  ///< by CableRun
+  std::array<CableChoice, kCableRuns> cables{};  ///< indexed by CableRun
   /// The user's own parts, and shipped parts with the user's prices. They hide shipped ones.
   std::vector<NetworkPart> parts{};
   /// The switches that the network designer may choose; empty for all.
@@ -86,7 +86,7 @@ struct NetworkHardware {
   // These figures hold for every switch, every cable and each end of every optical cable.
   DollarsPerHour price_per_switch_hour{}, price_per_cable_hour{}, price_per_transceiver_hour{};
   std::optional<Dollars> switch_price{}, cable_price{}, transceiver_price{};
-  Watts switch_power{};  ///< without transceivers
+  Watts switch_power{};  ///< the power of one switch, without its transceivers
   Watts transceiver_power{};
 
   /// Returns whether jobs pay for the network in addition to their rent.

@@ -14,7 +14,7 @@ namespace stepcast {
 /// The switches of one part on one level, in all planes.
 struct SwitchTier {
   int level = 1;     ///< 1 for the switches that NICs are plugged into
-  std::string name;  ///< "leaf", "spine", "core", "router", "inside leaf"
+  std::string name;  ///< the tier's label, such as "leaf", "spine", "core", "router", "inside leaf"
   NetworkPart part;
   std::int64_t count = 0;
   std::int64_t links = 0;     ///< the cables that end at these switches
@@ -33,8 +33,8 @@ struct CableEnds {
 /// The cables of one speed between two levels, in all planes.
 struct CableTier {
   CableRun run = CableRun::kNic;
-  std::string name;   ///< "NIC to leaf"
-  BytesPerSec speed;  ///< of one cable
+  std::string name;   ///< the tier's label, such as "NIC to leaf"
+  BytesPerSec speed;  ///< the bandwidth of one cable
   NetworkPart cable;
   double length_m = 0;  ///< 0 if it is not stated
   /// Whether the simulated graph has these links. The others are inside a non-blocking switch of
@@ -44,7 +44,7 @@ struct CableTier {
   std::vector<CableEnds> ends{};
 };
 
-/// One line of a quote.
+/// One line item of the parts list, as in a vendor's price quote.
 struct PartsLine {
   std::string level;  ///< the name of a SwitchTier or a CableTier, or "node"
   NetworkPart part;
@@ -67,7 +67,7 @@ struct PartsList {
   std::vector<Note> warnings;
   bool lacks_ports = false;  ///< whether a warning is about a switch with too few ports
   std::vector<std::string>
-      notes;  ///< about a list that can be built, but may not be what was meant
+      notes;  ///< remarks on a network that can be built, but may not be what the user meant
 
   std::int64_t count(PartType type) const;  ///< Returns the number of such parts in `lines`.
   Dollars price() const;

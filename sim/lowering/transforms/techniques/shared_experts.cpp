@@ -18,7 +18,8 @@ class MoeBlock {
     return nullptr;
   }
 
-  /// Moves the steps of the operators `beside` in front of the wait for the collective.
+  /// Overlaps the operators with the role `beside` with the collective, by moving their steps to
+  /// just before the wait for it.
   void put_beside(StepList& list, OperatorRole collective, OperatorRole beside) const {
     const auto is_moved = [&](const GraphStep& step) { return has_role(step, beside); };
     StepList moved;
@@ -42,8 +43,8 @@ class MoeBlock {
 
 }  // namespace
 
-// The gate moves with the first GEMM, whose reduce-scatter must be the first to write the gradient
-// of their common input.
+// The shared expert's gate is reordered together with its first GEMM, because that GEMM's
+// reduce-scatter must be the first op to write the gradient of their common input.
 void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps) {
   using enum OperatorRole;
   StepList &forward = steps.of(Pass::kForward), &backward = steps.of(Pass::kBackward);
