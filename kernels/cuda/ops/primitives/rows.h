@@ -84,7 +84,7 @@ class Row {
 
  private:
   const T* row_;
-  Pack<T, N> packs_[kHeld > 0 ? kHeld : 1];
+  Pack<T, N> packs_[kHeld + (kHeld == 0)];  // An array needs at least one element.
 };
 
 }  // namespace stepcast::cuda
