@@ -14,6 +14,7 @@
 #include "sim/base/text_encoding.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
@@ -133,10 +134,11 @@ void warn_if_outdated(const Scenario& scenario) {
   const std::string& file = scenario.recorded->origin.file;
   const auto recipe = read_recipe(recipe_files(file).of_this_file);
   if (const auto changed = recipe && recipe->inputs ? changed_input(*recipe->inputs) : std::nullopt)
-    std::fprintf(stderr,
-                 "warning: %s has changed since %s was captured; capture the script again to "
-                 "predict it as it is now\n",
-                 changed->c_str(), file.c_str());
+    print_note(
+        warning_note("outdated_capture",
+                     *changed + " has changed since " + file +
+                         " was captured; capture the script again to predict it as it is now",
+                     {{"file", *changed}, {"record", file}}));
 }
 
 }  // namespace stepcast::cli
