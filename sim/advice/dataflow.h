@@ -19,7 +19,8 @@ class Dataflow {
   std::vector<Position> readers(Position at, const RecordedTensor& tensor) const;
 
  private:
-  std::vector<std::vector<Position>> reads_, writes_;  // by allocation, in rising order
+  // The positions of the operators that read and write each allocation, in ascending order.
+  std::vector<std::vector<Position>> reads_, writes_;
 };
 
 }  // namespace stepcast::advice

@@ -1,4 +1,4 @@
-// A change to a training script, in words.
+// Describes one suggested change to a training script, for the user to read.
 #pragma once
 
 #include <cstdint>

@@ -99,7 +99,7 @@ class EditableStep {
 
   RankRecord rank_;
   Bytes excess_;
-  std::vector<Storage> storages_;    // by allocation
+  std::vector<Storage> storages_;    // indexed by allocation
   std::vector<OperatorKind> kinds_;  // indexed like the record's string table
   std::map<std::string, std::uint32_t> new_names_;
   std::vector<Position> operators_;

@@ -16,7 +16,8 @@ class EditedScript {
   EditedScript(const Scenario& scenario, const std::string& file);
 
   const EditableStep& first_rank() const { return ranks_.front(); }
-  /// Returns the finding of the first rank that has one. `report` predicts this script.
+  /// Runs `rule` on each rank's step, and returns its first finding. `report` is the prediction of
+  /// this script.
   std::optional<Finding> find(const Rule& rule, const Report& report) const;
   /// Rewrites every rank in which `rule` finds something, and returns false if there is none.
   bool apply(const Rule& rule, const Report& report);

@@ -79,7 +79,7 @@ std::vector<SourceLocation> optimizer_sources(const EditableStep& step);
 /// Returns the lines that have allocated many weights, by moving a model or by wrapping it.
 std::vector<SourceLocation> placement_sources(const EditableStep& step);
 
-/// Returns the share of the forward pass's FLOPs in the operators that `counts` accepts.
+/// Returns the fraction of the forward pass's FLOPs in the operators for which `counts` is true.
 double share_of_flops(const EditableStep& step,
                       const std::function<bool(const RecordedOperator&)>& counts);
 

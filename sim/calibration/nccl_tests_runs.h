@@ -42,7 +42,7 @@ struct FoundRun {
   struct Rank {
     std::string host;
     std::int64_t group = 0;
-    std::string gpu = {};  ///< "NVIDIA H100 80GB HBM3"
+    std::string gpu = {};  ///< the GPU's name, such as "NVIDIA H100 80GB HBM3"
     /// The rank and GPU index in the text log; 0 for JSON, which lists all ranks.
     std::int64_t number = 0, device = 0;
   };

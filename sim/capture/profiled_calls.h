@@ -18,7 +18,7 @@ namespace stepcast {
 
 /// All calls of one operator in a record that have the same arguments.
 struct DistinctCall {
-  std::string name;             ///< such as "aten.mm"
+  std::string name;             ///< the operator's name, such as "aten.mm"
   std::vector<Kernel> kernels;  ///< the call's work as device-independent kernels
   /// The kernels that it launches, whose cost models give its time.
   std::vector<Kernel> launched = {};
@@ -31,7 +31,8 @@ std::map<std::string, DistinctCall> distinct_calls(const Record& record, const D
 
 /// A setting of PyTorch that selects other kernels for the same call.
 struct KernelSetting {
-  std::string_view key;  ///< in the header of a record, and in the provenance of a profile
+  /// The setting's name in a record's header and in a device profile's provenance.
+  std::string_view key;
   bool RankHeader::*is_on;
   bool (*affects)(const DistinctCall&);
 
@@ -45,7 +46,8 @@ const std::array<KernelSetting, 3>& kernel_settings();
 /// Returns an entry of the profile's provenance, or "" if it has none.
 std::string provenance_of(const DeviceProfile& profile, std::string_view key);
 
-/// Returns whether a replay with this TimedOperator::replay_ratio agrees with the real step.
+/// Returns whether operators that were timed in isolation (replayed) agree with a real step.
+/// `ratio` is their replayed time over their time in that step.
 bool replay_agrees(double ratio, const Device& device);
 
 /// Returns a text such as "the replayed kernels take 1.31 times as long as ...".

@@ -20,7 +20,8 @@ class RecordedChannels {
   const std::vector<ChannelRow>& rows() const { return rows_; }
   /// Returns the channel of a transfer of the captured rank `program`.
   Channel of(std::size_t program, const RecordedTransfer& transfer) const;
-  /// Gives `job` its ranks and groups. Throws Error(kUnsupported) if the pattern does not repeat.
+  /// Fills in the ranks and process groups of `job`. Throws Error(kUnsupported) if the captured
+  /// ranks' groups and peers cannot be repeated across all ranks.
   void place_ranks(Job& job) const;
 
  private:
@@ -37,7 +38,7 @@ class RecordedChannels {
   /// For each channel: the offsets of a group's ranks from its first rank, or the offset of the
   /// peer.
   std::vector<std::vector<std::int64_t>> distances_;
-  std::vector<std::map<Use, Channel>> channels_;  // by program
+  std::vector<std::map<Use, Channel>> channels_;  // indexed by program
 };
 
 }  // namespace stepcast

@@ -46,7 +46,7 @@ struct DesignQuestion {
 struct SimulatedDesign {
   std::optional<NetworkDesign> design;  ///< nothing for the topology's own fabric
   std::string topology;                 ///< the JSON text of the topology with this network
-  std::vector<JobStep> steps;           ///< by job
+  std::vector<JobStep> steps;           ///< each job's step on this network
   /// Set for the topology's own fabric if a design has the same shape, price and step time. That
   /// design is then not listed separately.
   std::optional<NetworkDesign> same_design = {};
@@ -83,15 +83,17 @@ struct DesignResult {
   FabricComparison simulated;            ///< all simulated networks
   DesignCounts counts;
   std::vector<DesignFamily> families;  ///< the cheapest first
-  /// The most that the designs in DesignCounts::left may save, as a fraction.
+  /// The largest fraction of the cost that the designs skipped for lack of budget might save.
   double left_saving = 0;
-  bool has_left_plans = false;         ///< as JobTimer::has_left_plans(), for any job
+  /// Whether any job's plan search skipped plans that its lower bounds did not rule out.
+  bool has_left_plans = false;
   std::int64_t searched_networks = 0;  ///< the number of networks on which plans were searched
   std::vector<std::string> notes;      ///< sentences about the offers and the nodes
 };
 
-/// Throws Error(kUsage) if the GPUs fit in one node, Error(kInfeasible) if a job has no plan or no
-/// design can be built, and the errors of DesignSite and switch_offers().
+/// Searches for the best network for the jobs of `question`. Throws Error(kUsage) if the GPUs fit
+/// in one node, Error(kInfeasible) if a job has no plan or no design can be built, and the errors
+/// of DesignSite and switch_offers().
 DesignResult design_network(const DesignQuestion& question, const Library& library);
 
 }  // namespace stepcast

@@ -19,7 +19,7 @@ struct DesignTrial {
   /// The cost of ownership at an ideal network's step time; 0 without a server price.
   Dollars ideal_cost{};
   Dollars cost{};                          ///< the cost of ownership at the simulated step time
-  std::vector<JobStep> steps{};            ///< by job; empty until it is simulated
+  std::vector<JobStep> steps{};            ///< each job's step; empty until simulated
   std::vector<std::size_t> tried_plans{};  ///< by job: how many of its plans have been tried
   /// The fraction by which the mean step is longer than on an ideal network. It is an estimate
   /// until the trial is simulated.

@@ -13,7 +13,7 @@ struct SwitchOffer {
   const NetworkKind* kind = nullptr;
   /// The switch's name in the parts catalog; empty for a custom switch that the topology specifies.
   std::string part;
-  std::string label;    ///< "Ethernet"
+  std::string label;    ///< the display name, such as "Ethernet"
   std::string profile;  ///< the network profile; empty for the topology's
   /// Whether this is the topology's own switch. Fields such as `switch_price` apply only to that
   /// one.

@@ -11,8 +11,8 @@
 namespace stepcast {
 
 struct Cause {
-  std::string key;    ///< for programs: "slow_rank"
-  std::string title;  ///< for people: "slow rank"
+  std::string key;    ///< a machine-readable name, such as "slow_rank"
+  std::string title;  ///< the display name, such as "slow rank"
   std::string advice;
   Seconds cost = {};  ///< what a step gains if only this cause is removed
   /// The cost is an upper bound, because what would be normal is unknown.
@@ -30,7 +30,7 @@ inline constexpr std::size_t kMaxEvidence = 3;
 /// The time per step, by the name of a kernel or of an event on the CPU.
 using TimeByName = std::map<std::string_view, Micros>;
 Micros total_of(const TimeByName& times);
-/// Returns 0 for a name that `table` lacks.
+/// Returns the time of `name` in `table`, or 0 if it has no entry.
 double entry_of(const TimeByName& table, std::string_view name);
 /// Returns the name of the event that covers `span`, or a description if there is none.
 std::string_view name_of(const RankTimeline& trace, const HostSpan& span);

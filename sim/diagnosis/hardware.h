@@ -28,7 +28,7 @@ class Hardware {
   /// Returns whether the cluster has one type of device, on which the trace may have been recorded.
   bool has_device_of(const RankTimeline& trace) const;
 
-  /// Returns nothing for a kernel that the device profile cannot time.
+  /// Returns the expected time of `kernel`, or nothing if the device profile cannot time it.
   std::optional<Seconds> kernel_time(const Kernel& kernel) const;
   /// Returns the time of a collective among `ranks`, while the other groups of its nodes run the
   /// same. Returns nothing if its operation, size or ranks are unknown or not on this cluster.
@@ -41,7 +41,7 @@ class Hardware {
  private:
   struct Benchmark {
     ConcurrentBench groups;
-    std::map<std::int64_t, Seconds> times = {};  ///< by message size in bytes
+    std::map<std::int64_t, Seconds> times = {};  ///< keyed by message size in bytes
   };
   std::vector<std::vector<std::uint32_t>> with_neighbors(
       const std::vector<std::uint32_t>& ranks) const;

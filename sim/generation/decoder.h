@@ -81,7 +81,8 @@ class Decoder {
   /// Returns the time with the host's launches, scheduling and sampling.
   Seconds time(const Iteration& work, const EngineCosts& costs) const;
 
-  /// Returns the dense GEMMs whose times it interpolates, for `stepcast profile`.
+  /// Returns the dense GEMMs between whose times the decoder interpolates, so that `stepcast
+  /// profile` can measure them.
   const std::vector<Kernel>& kernels() const { return kernels_; }
 
  private:

@@ -35,7 +35,8 @@ std::string ranking_text(const OfferComparison& comparison);
 /// final period.
 std::string rental_text(const OfferComparison& comparison, const std::string& remark = "");
 
-/// Names the GPUs of which larger clusters might win if they were rented out, or returns "".
+/// Returns a sentence that names the GPUs that might win if providers rented out larger clusters of
+/// them, or "".
 std::string left_out_text(const OfferComparison& comparison);
 
 /// Returns the short remarks on a row, such as "ROCm; pays 30 days".

@@ -20,10 +20,10 @@ class ClusterPlans {
     bool lacks_memory = false;     ///< The search found plans, but none that fits.
     std::size_t num_screened = 0;  ///< the number of winners_ that screen() has tried here
   };
-  using Visits = std::map<std::int64_t, Visit>;  ///< by GPU count
+  using Visits = std::map<std::int64_t, Visit>;  ///< keyed by GPU count
 
-  /// Quick searches have the least_effort(), and leave it to the caller to verify a plan's
-  /// programs.
+  /// How thoroughly plans are searched. A quick search uses a reduced work budget (least_effort.h),
+  /// and leaves it to the caller to verify the winner's programs.
   enum class Depth : std::uint8_t { kFull, kQuick };
 
   /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null.
@@ -33,7 +33,8 @@ class ClusterPlans {
                SharedPasses* shared = nullptr)
       : question_(question), library_(library), answers_(answers), depth_(depth), shared_(shared) {}
 
-  /// Returns the index of the answer, which has its scenario but may not have been searched.
+  /// Loads the scenario for `gpus` GPUs of `topology` without searching its plans, and returns the
+  /// index of its ClusterAnswer.
   std::size_t load(const std::string& topology, std::int64_t gpus) {
     return visit(topology, gpus).answer;
   }
@@ -41,16 +42,17 @@ class ClusterPlans {
   /// `gpus` is 0, the scenario's count is used. Errors in the user's input are thrown, whereas
   /// those specific to this cluster are stored in the answer.
   std::size_t search(const std::string& topology, std::int64_t gpus);
-  /// Simulates only the winners of earlier searches, which is many times as fast. The answer keeps
-  /// the best plan of all calls.
+  /// Like search(), but simulates only the plans that won earlier searches, which is many times as
+  /// fast. The ClusterAnswer keeps the best plan of all calls.
   std::size_t screen(const std::string& topology, std::int64_t gpus);
   /// Tries the plan of `known` on `gpus` GPUs with the overrides `changes`, and searches if it
   /// cannot run. The answer is not stored.
   ClusterAnswer changed(const ClusterAnswer& known, std::int64_t gpus,
                         std::vector<std::string> changes);
 
-  /// Returns the plan_floor() of the job on `gpus` GPUs of `topology`, or its kernel_floor()
-  /// without `gpus`. Returns 0 if the job cannot be loaded there.
+  /// Returns a lower bound on the job's step time on `gpus` GPUs of `topology` (plan_floor()) or,
+  /// without `gpus`, on its GPU-seconds per step (kernel_floor()). Returns 0 if the job cannot be
+  /// loaded there.
   Seconds floor(const std::string& topology, std::optional<std::int64_t> gpus) const;
 
   const Visits& visits(const std::string& topology) { return visits_[topology]; }

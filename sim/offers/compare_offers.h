@@ -41,16 +41,17 @@ struct RunLimits {
 struct ClusterAnswer {
   std::string topology;  ///< the cluster's name or path in the offers
   std::int64_t num_gpus = 0;
-  std::optional<Scenario> scenario{};       ///< the workload on this cluster, without a plan
-  std::optional<FoundPlan> best{};          ///< the fastest plan, with its report
-  std::string refused{};                    ///< why there is no plan
-  std::vector<std::string> economies = {};  ///< the settings that `best` adds to `scenario`
-  std::vector<std::string> settings = {};   ///< further overrides that belong to the plan
+  std::optional<Scenario> scenario{};  ///< the workload on this cluster, without a plan
+  std::optional<FoundPlan> best{};     ///< the fastest plan, with its report
+  std::string refused{};               ///< why there is no plan
+  /// The memory-saving settings that `best` needs in addition to `scenario`.
+  std::vector<std::string> economies = {};
+  std::vector<std::string> settings = {};  ///< further overrides that belong to the plan
   /// The source of a plan that stepcast did not choose, such as a captured script's. If this is
   /// set, the JSON output has the plan as text.
   std::vector<Fact> origin = {};
-  /// PricedFabric::owned_cost and the warnings about the network, if the user has named topologies
-  /// with different GPUs. The cost is 0 otherwise, or without a server price.
+  /// The cost of ownership per 10^12 tokens, and the warnings about the network, if the user has
+  /// named topologies with different GPUs. The cost is 0 otherwise, or without a server price.
   Dollars owned_cost = {};
   std::vector<Note> network_warnings = {};
 };
@@ -64,8 +65,8 @@ struct LargerBatch {
 
 /// A change to the question that would make the first choice cheaper.
 struct Saving {
-  std::string what;       ///< such as "FP8"
-  std::string flags;      ///< the flags that ask the changed question
+  std::string what;       ///< the change's name, such as "FP8"
+  std::string flags;      ///< the command-line flags that apply the change
   std::string condition;  ///< what the user has to check; may be empty
   Bill bill;
   std::string choice = {};    ///< such as "4 x RTX 4090", if the change is another cluster
@@ -75,7 +76,7 @@ struct Saving {
 struct PricedPlan {
   std::size_t offer = 0;                  ///< index into OfferComparison::offers
   std::size_t answer = 0;                 ///< index into OfferComparison::answers
-  Bill bill{};                            ///< for the expected step time
+  Bill bill{};                            ///< the run's duration and cost at the expected step time
   Bill low{}, high{};                     ///< the ends of the range (RunLimits)
   double chance = 1;                      ///< the probability of meeting the limits
   double lateness = 0, overspending = 0;  ///< the ratios of time and money to their limits
@@ -199,7 +200,8 @@ struct OfferQuestion {
 /// `refused` field instead.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
 
-/// Returns the comparison of `question` without any choice. `run` is the scenario's.
+/// Returns a comparison for `question` in which no offer has been priced yet. `run` has the
+/// scenario's run settings.
 OfferComparison empty_comparison(const OfferQuestion& question, const RunSettings& run);
 
 /// Returns the scenario's run settings, with `question.tokens` if that is set. Throws Error(kInput)

@@ -38,8 +38,8 @@ using StepFloor = std::function<Seconds(const OfferQuestion& question, const std
 void add_choices(const OfferQuestion& question, OfferComparison& comparison,
                  const ChoiceFinder& find, const StepFloor& floor = {});
 
-/// Returns `question` without a catalog, for `offers` alone and with the scenario for their GPUs,
-/// of which all or none must have bf16.
+/// Returns a copy of `question` that has only `offers` and no catalog. Its scenario suits their
+/// GPUs, so either all or none of those GPUs must support bf16.
 OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question);
 
 /// Returns the best-ranked choice of `comparison`. Its choices may be unsorted, but not empty.

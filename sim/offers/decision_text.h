@@ -54,11 +54,17 @@ std::string choice_name(const OfferComparison& comparison, const PricedPlan& pla
 /// Returns by how many percent `value` exceeds `base` as both are printed: "12 %".
 std::string difference_text(double value, double base);
 
-std::string bill_text(const Bill& bill);              ///< "38.2 days and 187 k USD"
-std::string time_range_text(const PricedPlan& plan);  ///< "38.2 days (33 to 51)"
-std::string cost_range_text(const PricedPlan& plan);  ///< "187 k (160 k to 250 k)"
-std::string price_text(DollarsPerHour price);         ///< "2.50"
-/// Returns "93 %". Measured runs do not determine the tails, which read "<5 %" and ">95 %".
+/// Formats a run's duration and cost: "38.2 days and 187 k USD".
+std::string bill_text(const Bill& bill);
+/// Formats the expected duration with its range: "38.2 days (33 to 51)".
+std::string time_range_text(const PricedPlan& plan);
+/// Formats the expected cost with its range: "187 k (160 k to 250 k)".
+std::string cost_range_text(const PricedPlan& plan);
+/// Formats an hourly price without its unit: "2.50".
+std::string price_text(DollarsPerHour price);
+/// Formats the probability of meeting the limits: "93 %". Measured runs do not determine extreme
+/// probabilities, so those read "<5 %" and ">95 %", with the requested confidence in place of 95 %
+/// if it is higher.
 std::string chance_text(const RunLimits& limits, double chance);
 
 }  // namespace stepcast

@@ -20,7 +20,8 @@ struct Scenario;
 
 /// One network, and the step that was predicted on it.
 struct FabricCandidate {
-  std::string name;          ///< "oversubscription=2, routing=hashed"
+  /// The network's identifier, such as its varied settings: "oversubscription=2, routing=hashed".
+  std::string name;
   std::string label;         ///< the name for display: "2:1, ECMP"
   std::string refused = {};  ///< why there is no report; the members below are then not set
   Topology topology = {};

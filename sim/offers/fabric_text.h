@@ -34,7 +34,7 @@ std::string fabric_csv(const FabricComparison& comparison);
 
 /// Writes the member "networks" of the current JSON object.
 void write_fabrics(JsonWriter& json, const FabricComparison& comparison);
-/// Returns a JSON document with that member and the warnings about the inputs.
+/// Returns a JSON document with the member "networks" and the warnings about the inputs.
 std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings);
 
 }  // namespace stepcast

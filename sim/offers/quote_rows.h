@@ -59,7 +59,8 @@ struct QuotedSize {
   QuotedCount least = {};          ///< the minimum, if the row also has a maximum in `count`
 };
 
-/// Throws Error(kInput) for a size that cannot be read.
+/// Reads how many GPUs or nodes the row offers. Throws Error(kInput) for a size that cannot be
+/// read.
 QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu);
 
 struct RowTerm {

@@ -27,7 +27,7 @@ struct RankingKey {
   /// 1 if the budget is met. Otherwise it is the cost, with that of waiting, over the budget.
   double overspending = 1;
   bool lacks_utilization = false;  ///< The offer is a purchase without a stated utilization.
-  double objective = 0;            ///< cautious_objective()
+  double objective = 0;            ///< the value to minimize, from cautious_objective()
   double seconds = 0;  ///< decides among choices that a commitment makes equally expensive
   auto operator<=>(const RankingKey&) const = default;
 };
@@ -41,17 +41,18 @@ inline constexpr double kValuePerDayShare = 0.001;
 
 /// Returns `money` plus the cost of waiting: the run's days times the value of a day.
 Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill);
-/// Returns the money for which with_days() gives `score`.
+/// Removes the cost of waiting from `score`. This is the inverse of with_days().
 Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
 
-/// Returns the expected cost raised by PricedPlan::speed_uncertainty.
+/// Returns the expected cost plus a safety margin for the uncertainty of the predicted speed.
 Dollars budget_for(const PricedPlan& plan);
 
-/// Returns the expected cost in USD with_days(), or multiplied by the duration in seconds if
-/// RunLimits::ranks_by_time().
+/// Returns the value to minimize: the expected cost in USD plus the cost of waiting. With a budget
+/// but no stated deadline, it is the expected cost times the duration in seconds.
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Like expected_objective(), but with budget_for() as the cost. This value ranks the choices.
+/// Like expected_objective(), but the cost includes the safety margin of budget_for(). This value
+/// ranks the choices.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the number of measured runs on the GPU of `report`, if they are too few to vouch for it.
@@ -68,7 +69,8 @@ OfferComparison without_limits(OfferComparison comparison);
 Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
                       const ClusterAnswer& answer);
 
-/// Prices the answer number `answer` of `comparison` under its offer number `offer`.
+/// Returns the duration and cost of the run with the plan of `comparison.answers[answer]`, on the
+/// terms of `comparison.offers[offer]`.
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
 
 /// Prices a run like that of `answer`, which must have a plan, but on `gpus` GPUs and with the step
@@ -83,7 +85,8 @@ struct Purchase {
   DollarsPerHour price;   ///< per GPU, if it is always in use
   double pays_above = 0;  ///< the utilization above which it is cheaper than the rent
 };
-/// Returns nothing if `plan` is a purchase itself, or if its topology has no purchase price.
+/// Prices buying the nodes that `plan` would rent. Returns nothing if `plan` is a purchase itself,
+/// or if its topology has no purchase price.
 std::optional<Purchase> purchase_instead_of(const OfferComparison& comparison,
                                             const PricedPlan& plan);
 

@@ -1,5 +1,5 @@
-// Finds the best GPU count of every offer. A cluster's search knows nothing of the others, and no
-// result depends on the number of cores.
+// Finds the best GPU count of every offer. Each cluster is searched independently, so no result
+// depends on how many CPU cores run the searches.
 #pragma once
 
 #include <cstdint>

@@ -31,7 +31,8 @@ struct SizeFindings {
   std::int64_t max_gpus = 0;  ///< the largest count that the offer allows
 };
 
-/// Searches the offer number `offer`. `clusters` must store its answers in `comparison`.
+/// Finds the best GPU count for `comparison.offers[offer]`. `clusters` must store its results in
+/// `comparison`.
 SizeFindings search_sizes(const OfferComparison& comparison, std::size_t offer,
                           ClusterPlans& clusters);
 

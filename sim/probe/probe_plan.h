@@ -25,8 +25,8 @@ struct Probe {
 /// How far probes on a given number of GPUs would narrow the interval of the target's prediction.
 struct ProbeReach {
   std::int64_t gpus = 0;
-  /// The evidence to expect after the best probes. Only its spread differs from the current
-  /// evidence.
+  /// The evidence that the prediction is expected to have once the best probes are measured. It
+  /// differs from the current evidence only in the width of the interval.
   Evidence evidence;
 };
 

@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// `folder` is where the files of the plan are.
+/// Formats the planned probes as text. `folder` is the directory that holds their files.
 std::string probe_plan_table(const ProbePlan& plan, const std::string& folder);
 std::string probe_plan_json(const ProbePlan& plan);
 

@@ -15,8 +15,8 @@ using Changes = std::vector<std::string>;
 
 /// Returns the value of the last change of `path`.
 std::optional<std::string> value_set(const Changes& changes, const std::string& path);
-/// Returns `otherwise` unless `path` is set to a positive number; the scenario's reader reports
-/// other values.
+/// Returns the positive number to which `changes` set `path`, or else `otherwise`. The scenario
+/// parser reports invalid values.
 std::int64_t number_set(const Changes& changes, const std::string& path, std::int64_t otherwise);
 
 /// A question whose GPU count is to be found, so that its batch cannot depend on that count.

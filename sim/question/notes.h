@@ -18,7 +18,7 @@ class Notes {
     notes_.push_back(std::move(note));
     if (listener_) listener_(notes_.back());
   }
-  /// `option` is the flag that replaces the assumption, if there is one.
+  /// Records an assumption. `option` is the flag that overrides it, if there is one.
   void assume(std::string_view code, std::string text, MessageFields fields = {},
               std::string option = {}) {
     add(assumption_note(code, std::move(text), std::move(fields), std::move(option)));

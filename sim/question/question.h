@@ -45,7 +45,8 @@ struct Question {
   std::function<void(const std::string& work)> on_work = {};  ///< called before long work
   std::shared_ptr<DataSetCache> data_sets = {};
   double tokens = 0;  ///< the value of --tokens, which the default batch follows; 0: not given
-  /// Without a scenario or a change of the plan, choose_default_plan() may replace the usual one.
+  /// Whether a plan search may replace the framework's default plan (choose_default_plan()). It
+  /// applies only if the user gives neither a scenario nor a plan setting.
   bool fits_plan = false;
   /// A step time in the user's own scenario counts as if --measured named that file.
   bool learns_from_scenario = false;

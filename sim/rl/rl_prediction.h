@@ -37,7 +37,8 @@ struct RlPrediction {
 /// Returns the prediction without `other_lengths`. `work` must be that of `scenario`.
 RlPrediction finish_prediction(const RlScenario& scenario, const RlWork& work);
 
-/// Throws the errors of rl_work(). Running out of memory is not an error: see RlMemory::fit.
+/// Predicts one RL step. Throws the errors of rl_work(). Running out of memory is not an error: see
+/// RlMemory::fit.
 RlPrediction predict_rl(const RlScenario& scenario);
 
 /// Returns the trainer's scenario with the number of all GPUs, for the functions that bill them.

@@ -21,7 +21,8 @@ Document rl_memory_document(const RlScenario& scenario, const RlPrediction& pred
 /// Returns the verdict on memory and its reason: "fits: update needs 61.2 GiB of 79.6 GiB".
 std::string rl_memory_text(const RlMemory& memory);
 
-/// tools/manual/json-output.md lists the keys. `settings` are the overrides that a search chose.
+/// Formats the prediction as JSON, with the keys in tools/manual/json-output.md. `settings` are the
+/// overrides that a search chose.
 std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
                     const std::vector<std::string>& settings = {});
 

@@ -54,7 +54,8 @@ struct RlSettings {
 
 FieldTable<RlSettings> rl_fields();
 
-/// Errors go to `problems`, and the result is valid only if there are none.
+/// Parses a scenario's object `rl`. Errors go to `problems`, and the result is valid only if there
+/// are none.
 RlSettings read_rl_settings(const JsonValue& value, Problems& problems);
 
 /// Returns the value of the field `rl.observations`.

@@ -29,7 +29,8 @@ struct RlWork {
 
 Rollout rollout_of(const RlScenario& scenario, std::span<const std::int64_t> responses);
 
-/// Throws the errors of require_runnable() and of build_programs().
+/// Simulates the generation and the trainer's passes of one step. Throws the errors of
+/// require_runnable() and of build_programs().
 RlWork rl_work(const RlScenario& scenario);
 
 /// Returns the time of each phase, which is 0 for a phase that the step does not have.

@@ -26,7 +26,7 @@ struct TrainerTimes {
   double update_microbatches = 0, forward_microbatches = 0;  ///< per replica and RL step
 };
 
-/// Throws the errors of build_programs().
+/// Simulates the trainer's passes of one RL step. Throws the errors of build_programs().
 TrainerTimes trainer_times(const RlScenario& scenario, const SequenceMoments& lengths);
 
 /// The memory of the trainer's most loaded GPU.
@@ -42,7 +42,7 @@ struct TrainerMemory {
   Bytes on_host, offloaded, host_capacity;
 };
 
-/// Throws the errors of build_programs().
+/// Predicts the trainer's GPU and host memory. Throws the errors of build_programs().
 TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& lengths);
 
 }  // namespace stepcast

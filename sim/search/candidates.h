@@ -15,7 +15,7 @@ struct Candidate {
   Plan plan;
   PlanBound bound;
   double least = 0;   ///< the lower bound on the goal: time, cost or energy per step
-  double likely = 0;  ///< the same bound plus the effect of PlanBound::likely_delay
+  double likely = 0;  ///< the same bound plus an estimate of the delays that it omits
   bool is_sharp = false;
   std::size_t order = 0;  ///< position among the plans as they were visited
 };

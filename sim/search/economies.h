@@ -28,10 +28,11 @@ std::span<const Economy> economies();
 /// them.
 std::vector<std::string> settings_between(const Scenario& before, const Scenario& after);
 
-/// Returns `scenario` with the economies that `settings`, a result of settings_between(), describe.
+/// Returns `scenario` with the memory-saving settings that `settings` list. `settings` must come
+/// from settings_between().
 Scenario with_economies(Scenario scenario, const std::vector<std::string>& settings);
 
-/// Returns " --set A --set B".
+/// Formats `settings` as command-line options: " --set A --set B".
 std::string set_options(const std::vector<std::string>& settings);
 
 /// Writes `settings` as the member "settings", unless there are none.

@@ -1,5 +1,5 @@
-// Chooses the families of plans that a search bounds. Bounding a family lowers a small model, which
-// is too slow for all families of a large space.
+// Chooses the families of plans for which a search computes lower bounds. Each family requires
+// lowering a small model, which is too slow to do for all families of a large space.
 #pragma once
 
 #include <functional>

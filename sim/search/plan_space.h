@@ -111,7 +111,8 @@ class PlanSpace {
   std::array<std::vector<std::int64_t>, kNumLayerAxes> values_;
   std::vector<RecomputeChoice> recomputes_;  ///< The values of kRecomputeAxis index this.
   std::int64_t head_in_layers_ = 0;
-  mutable std::map<std::int64_t, std::shared_ptr<const StagePlan>> layouts_;  ///< by virtual stages
+  /// A cache of balanced layer layouts, keyed by the number of virtual stages.
+  mutable std::map<std::int64_t, std::shared_ptr<const StagePlan>> layouts_;
   /// The results of pipelines(), which depend only on the numbers of stages and microbatches.
   mutable std::map<std::pair<std::int64_t, std::int64_t>, std::vector<Plan>> pipelines_;
 };

@@ -98,7 +98,7 @@ class QuestionSearch {
   const Deadline& deadline_;
   const double memory_limit_;
   const PlanSpace space_;
-  std::map<std::int64_t, std::unique_ptr<Placed>> placed_;  // by the GPUs used per node
+  std::map<std::int64_t, std::unique_ptr<Placed>> placed_;  // keyed by the GPUs used per node
   CandidateQueue queue_;
   SearchResult result_;
   std::set<std::string> tried_;

@@ -122,7 +122,8 @@ struct SearchResult {
   std::optional<OwnPlan> own;        ///< set if the scenario has a plan
   /// The best plan that measured runs support, if they do not support the winner (is_supported()).
   std::optional<FoundPlan> supported;
-  /// Simulated plans beyond `within`, each with a strategy that no plan before it has.
+  /// Simulated plans that are more than `within` worse than the best. Each uses a combination of
+  /// parallelisms and memory savings that no better plan uses.
   std::vector<FoundPlan> alternatives;
   bool complete = true;      ///< false if the time limit was reached
   double least_left = 0;     ///< if incomplete: lower bound of the remaining plans
@@ -140,7 +141,8 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
 /// Returns the field of `scenario` that keeps it from being searched, or null.
 const char* unsearchable_field(const Scenario& scenario);
 
-/// Returns `question` with those economies of `options` that are harmless and that it can use.
+/// Returns `question` with each applicable memory-saving setting of `options` that also saves time
+/// and leaves the loss unchanged (Economy::is_harmless).
 Scenario with_harmless_economies(Scenario question, const SearchOptions& options);
 
 /// A number of GPUs on which a workload fits in memory, and a plan with which it does.

@@ -26,7 +26,8 @@ std::string search_json(const SearchResult& result);
 /// Returns CSV with a row for every plan that was found, best first.
 std::string search_csv(const SearchResult& result);
 
-/// Returns " use --set ..." with its reason, to follow the subject "The plans".
+/// Returns the rest of a sentence that begins with "The plans": " use --set ...", with the
+/// memory-saving `settings` and the reason for them.
 std::string economies_text(const std::vector<std::string>& settings);
 
 }  // namespace stepcast

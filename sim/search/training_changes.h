@@ -10,8 +10,8 @@
 namespace stepcast {
 
 struct TrainingChange {
-  std::string what;       ///< such as "FP8"
-  std::string setting;    ///< as --set takes it
+  std::string what;       ///< the change's name, such as "FP8"
+  std::string setting;    ///< the override, as --set takes it
   std::string flags;      ///< the command-line flags that apply the change
   std::string condition;  ///< what the user has to check; empty if the change is harmless
 };

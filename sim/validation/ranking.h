@@ -22,7 +22,7 @@ struct RankedRun {
 /// share model, cluster and number of GPUs. `groups` is 0 if nothing could be ranked.
 struct RankingSummary {
   std::int64_t groups = 0;
-  double kendall_tau = 0;  ///< tau-b, median
+  double kendall_tau = 0;  ///< the median over the groups of Kendall's tau-b
   /// The mean slowdown from trusting the predictions, relative to the best measured run: when
   /// picking the run that is predicted to be fastest, and when picking the best of the three that
   /// are.

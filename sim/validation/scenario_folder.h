@@ -25,7 +25,7 @@ std::vector<PublishedRun> folder_runs(const std::string& folder, const Library& 
                                       const std::string& stack = "");
 
 struct ScenarioFile {
-  std::string name;  ///< "korthikanti-001.json"
+  std::string name;  ///< the file's name, such as "korthikanti-001.json"
   std::string text;
 };
 

@@ -10,7 +10,7 @@ namespace stepcast {
 
 struct RefittedModel {
   JsonValue figures;  ///< the fitted parameters, under their keys in the profile's file
-  /// Returns predicted / measured - 1 of each kernel.
+  /// Returns each kernel's relative error under the fitted model: predicted / measured - 1.
   std::function<std::vector<double>(const std::vector<TimedKernel>&)> errors;
 };
 

@@ -17,7 +17,7 @@ struct LinkMark {
 
 struct LinkMarks {
   std::map<std::pair<Vertex, Vertex>, LinkMark>
-      between;  ///< by the two endpoints, in ascending order
+      between;  ///< keyed by the link's two endpoints, in ascending order
   /// The NIC whose node the drawing should include: it is at or below a faulty NIC or leaf link, or
   /// else the most loaded one.
   Vertex featured;

@@ -32,7 +32,7 @@ const LossClass& loss_class_of(double lost_fraction);
 /// A level of links that carries a step's traffic.
 struct DrawnLevel {
   std::string place;  ///< the level's name, from place_of()
-  std::string label;  ///< "NICs: 12.3 ms lost (3.4 %)"
+  std::string label;  ///< the text to draw, such as "NICs: 12.3 ms lost (3.4 %)"
   double lost_fraction = 0;
 };
 

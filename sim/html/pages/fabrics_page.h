@@ -16,8 +16,8 @@ void add_price_plot(Page& page, const FabricComparison& comparison);
 /// Returns the page of a comparison. It simulates the chosen network's step several times, to find
 /// the time that each network level loses.
 std::string fabrics_page(const FabricComparison& comparison);
-/// Returns that page with the text `document`, which must begin with a title and have the figure
-/// "networks".
+/// Like the overload above, but takes the page's text from `document`, which must begin with a
+/// title and include the chart "networks".
 std::string fabrics_page(const FabricComparison& comparison, const Document& document);
 
 }  // namespace stepcast

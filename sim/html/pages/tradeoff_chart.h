@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// Both figures must be finite and positive.
+/// The duration and the cost of a training run. Both must be finite and positive.
 struct TimeAndCost {
   double seconds = 0, usd = 0;
 };

@@ -15,7 +15,8 @@ struct StageSpeeds {
   std::vector<double> likely;  ///< the geometric mean of by_flops and by_bandwidth
 };
 
-/// The vectors are empty if the cluster has one kind of GPU.
+/// Returns the relative speeds of the plan's stages. The vectors are empty if the cluster has one
+/// kind of GPU.
 StageSpeeds stage_speeds(const Topology& topology, const Plan& plan);
 
 }  // namespace stepcast

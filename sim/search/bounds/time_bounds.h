@@ -79,7 +79,8 @@ class TimeBounds {
   /// schedule splits backward passes.
   TimeBound of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
-  /// Returns the work of all calls of traced_step(), in lowered ops.
+  /// Returns the search effort spent in traced_step() so far. One unit is the cost of lowering one
+  /// op.
   std::int64_t work() const { return walked_; }
 
  private:

@@ -18,7 +18,8 @@ struct VariedNetwork {
   std::vector<Note> notes = {};  ///< see FabricCandidate::notes
 };
 
-/// The methods take paths inside the topology, such as "fabric.rails".
+/// A topology with a growing list of overrides. The methods take paths inside the topology, such as
+/// "fabric.rails".
 class NetworkEdit {
  public:
   /// `topology` is a name, a path or JSON text. `varied` has the overrides that define the variant,

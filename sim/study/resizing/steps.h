@@ -20,13 +20,14 @@ void follow_port_speed(NetworkEdit& edit);
 /// fabric also gets leaves with ECMP routing if a rail of `nodes` nodes does not fit on one switch.
 void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64_t nodes);
 
-/// Adds a note if a quote for the base's switch still applies to another one.
+/// Adds a note if the price quoted for the original topology's switch is still applied although the
+/// switch has changed.
 void note_kept_quote(NetworkEdit& edit);
 
 /// Scales the stated bandwidths between switches with that of the NICs.
 void follow_link_speeds(NetworkEdit& edit);
 
-/// Gives each leaf or router `nics` NICs, unless its size is varied.
+/// Gives each leaf or router `nics` NICs, unless the sweep varies that size itself.
 void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics);
 
 /// Resizes the leaves, and with them their uplinks, the pods and the spines. A leaf that was full

@@ -33,7 +33,8 @@ struct FinetuneRow {
 inline constexpr std::string_view kFinetuneColumns[] = {
     "id", "method", "framework", "gpu", "n_gpus", "model", "micro_batch_size", "step_time_s"};
 
-/// Throws Error(kInput) with line and column on a cell that can't be read.
+/// Parses one record of a table of fine-tuning runs. Throws Error(kInput) with line and column on a
+/// cell that can't be read.
 FinetuneRow read_finetune_row(const CsvTable& table, const CsvRecord& record);
 
 }  // namespace stepcast

@@ -16,8 +16,9 @@ class JsonWriter;
 
 struct RowScenario {
   std::string json;
-  Scenario scenario;                     ///< as parse_scenario() reads `json`
-  std::vector<std::string> assumptions;  ///< "micro_batch_size 1 (not published)"
+  Scenario scenario;  ///< as parse_scenario() reads `json`
+  /// The values assumed where the row has none, such as "micro_batch_size 1 (not published)".
+  std::vector<std::string> assumptions;
 };
 
 /// Why a row of a measurement table cannot be predicted, on one line.

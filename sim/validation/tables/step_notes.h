@@ -29,7 +29,7 @@ class PhraseWarnings {
     int first_line = 0;
     std::int64_t rows = 0;
   };
-  std::map<std::string, Use> uses_;  ///< by phrase
+  std::map<std::string, Use> uses_;  ///< keyed by phrase
 };
 
 }  // namespace stepcast

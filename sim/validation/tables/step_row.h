@@ -15,7 +15,8 @@ namespace stepcast {
 
 /// A cell that a phrase in `notes` has filled in (step_notes.h).
 struct NotedCell {
-  std::string phrase, column, value;  ///< "FlashAttention 2", "attention" and "flash2"
+  /// For example, the phrase "FlashAttention 2" gives the column "attention" the value "flash2".
+  std::string phrase, column, value;
   bool operator==(const NotedCell&) const = default;
 };
 
@@ -85,7 +86,8 @@ inline constexpr std::string_view kStepColumnsByModel[] = {
     "id", "framework", "cluster",           "n_gpus",     "model",
     "tp", "pp",        "global_batch_size", "step_time_s"};
 
-/// Throws Error(kInput) with line and column on a cell that can't be read.
+/// Parses one record of a table of step times. Throws Error(kInput) with line and column on a cell
+/// that can't be read.
 StepRow read_step_row(const CsvTable& table, const CsvRecord& record);
 
 }  // namespace stepcast
