@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::string_view kChangeTitle = "change (each row includes those above)";
 
-/// Returns "train.py:12, 16, model.py:3" for the most important lines.
+/// Formats the edit's most important source lines: "train.py:12, 16, model.py:3".
 std::string lines_text(const Edit& edit) {
   constexpr std::size_t kMaxLines = 6;
   std::set<std::tuple<std::string, std::size_t, std::string>> sorted;

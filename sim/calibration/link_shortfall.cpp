@@ -68,7 +68,8 @@ double delivered_share(const Samples& samples, const NetworkProfile& profile, bo
   return high;
 }
 
-/// Returns "4.2 times slower". Every finding has these words, since they mark the stored profile.
+/// Formats a slowdown: "4.2 times slower". Every finding must use this wording, by which a stored
+/// profile is recognized as that of a slow network.
 std::string marked_slowdown(double slowdown) {
   return printed("%.1f ", slowdown) + kSlowFabricMark;
 }

@@ -201,7 +201,7 @@ class TaskReader {
       if (words[i] == "Group") rank.group = number_of<std::int64_t>(words[i + 1]).value_or(0);
       if (words[i] != "on") continue;
       rank.host = words[i + 1];
-      // "device 0 [0000:10:00] NVIDIA H100 80GB HBM3"
+      // Parse the GPU's index and name from "device 0 [0000:10:00] NVIDIA H100 80GB HBM3".
       if (i + 3 < words.size()) rank.device = number_of<std::int64_t>(words[i + 3]).value_or(0);
       for (std::size_t name = i + 5; name < words.size(); ++name)
         rank.gpu += (rank.gpu.empty() ? "" : " ") + words[name];

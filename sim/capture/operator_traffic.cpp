@@ -107,7 +107,7 @@ std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const Traffic
   const std::int64_t stated = is_compiled ? op.argument("bytes", 0) : 0;
   const double bytes = stated > 0 ? static_cast<double>(stated) : bytes_moved(op, rule);
   if (bytes == 0) return {};
-  // Inductor and the kernels for lists of tensors vectorize whatever they get.
+  // Inductor's kernels and multi-tensor kernels are vectorized for any shapes and layouts.
   const bool streams = is_compiled || rule.report_class == "optimizer" || has_one_layout(op) ||
                        rule.reads == kNothing;
   return OperatorWork{.report_class = rule.report_class,

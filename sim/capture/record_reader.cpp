@@ -24,7 +24,7 @@ constexpr std::string_view kPhaseWords[] = {"forward", "backward", "recompute", 
 constexpr Phase kPhasesOfWords[] = {Phase::kForward, Phase::kBackward, Phase::kRecompute,
                                     Phase::kOptimizer, Phase::kOther};
 constexpr std::string_view kLayoutWords[] = {"", "c", "t", "s"};
-/// The first six are in the order of CollectiveKind.
+/// The names of transfers in a record. The first six are in the order of CollectiveKind.
 constexpr std::string_view kTransferWords[] = {"all_reduce", "all_gather", "reduce_scatter",
                                                "broadcast",  "reduce",     "all_to_all",
                                                "send",       "recv"};

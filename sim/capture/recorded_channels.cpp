@@ -117,7 +117,7 @@ void RecordedChannels::place_ranks(Job& job) const {
 
 void RecordedChannels::place_channel(Channel channel, Job& job) const {
   const ChannelRow& row = rows_[static_cast<std::size_t>(channel)];
-  std::vector<bool> is_used;  // by program
+  std::vector<bool> is_used;  // whether each program uses the channel
   for (const auto& channels : channels_)
     is_used.push_back(
         std::ranges::any_of(channels, [&](const auto& use) { return use.second == channel; }));

@@ -257,16 +257,19 @@ class RecordedProgramWriter {
   Program program_;
   std::vector<Op> ops_;
   Origin origin_;
-  std::vector<BufferId> buffers_;                 // by allocation, while it is alive
-  std::map<std::uint32_t, std::size_t> streams_;  // by recorded stream
+  std::vector<BufferId> buffers_;                 // the buffer of each live allocation
+  std::map<std::uint32_t, std::size_t> streams_;  // the program's stream for each recorded one
   std::size_t host_stream_ = 0;
   std::uint32_t collective_name_ = 0;
   double owed_launches_ = 0;
   /// By stream: what its next op must wait for, and what its last op has waited for.
   std::array<OpsToAwait, kMaxStreams> awaited_{}, reached_{};
-  std::map<std::uint32_t, OpsToAwait> events_, transfers_;  // by their numbers
-  std::set<std::uint32_t> joined_;                          // the transfers that a stream waits for
-  std::map<std::uint32_t, std::uint32_t> writers_;          // the other transfers, by allocation
+  // The ops that a wait for an event or a transfer depends on, keyed by its ID in the record.
+  std::map<std::uint32_t, OpsToAwait> events_, transfers_;
+  std::set<std::uint32_t> joined_;  // the transfers that a stream waits for
+  // Maps an allocation to the transfer that writes it, if no stream explicitly waits for that
+  // transfer.
+  std::map<std::uint32_t, std::uint32_t> writers_;
 };
 
 }  // namespace

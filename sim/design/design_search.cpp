@@ -182,7 +182,9 @@ class DesignSearch {
     return fastest;
   }
 
-  /// Returns the largest DesignTrial::delay at which compare_fabrics() may still choose a network.
+  /// Returns the largest acceptable slowdown of a step, as a fraction of its time on an ideal
+  /// network. A network may be at most `within` slower than the fastest simulated one. There is no
+  /// limit if networks are ranked by cost per token and the user has set none.
   double limit() const {
     if (by_tokens_ && !question_.within) return kNoLimit;
     return (1 + least_delay_) * (1 + question_.within.value_or(kSearchMargin)) - 1;

@@ -42,7 +42,7 @@ std::string less_or_more(double excess) {
   return printed(excess > 0 ? "%.1f %% more" : "%.1f %% less", 100 * std::abs(excess));
 }
 
-/// Returns the index of the best shown network that `suits`.
+/// Returns the index of the best shown network for which `suits` is true.
 template <typename Suits>
 std::optional<std::size_t> first_shown(const DesignResult& result, Suits suits) {
   for (const std::size_t index : result.shown.ranking)

@@ -27,7 +27,7 @@ class LatestMoment {
 
 /// The progress of the simulation on one rank. A negative shift means earlier than traced.
 struct RankState {
-  std::vector<Micros> end_shift;  ///< by op
+  std::vector<Micros> end_shift;  ///< how far each op's end has shifted
   Micros host_time = 0, host_shift = 0;
   /// The index of the next op; the three indices below also point to the next item.
   std::uint32_t op = 0;

@@ -15,14 +15,16 @@ BytesPerSec network_per_gpu(const Node& node) {
   return node.nic_bandwidth * (static_cast<double>(node.nics) / static_cast<double>(node.gpus));
 }
 
-/// Returns nothing if the topology `name` is no candidate. Throws the errors of its files.
+/// Returns the catalog entry of the topology `name`, or nothing if it does not belong in the
+/// catalog. Throws if its files are invalid.
 std::optional<Listing> listing_of(const std::string& name, const Library& library) {
   Listing listing{.topology = load_topology(name, library), .offer = {}};
   const Topology& topology = listing.topology;
   const std::optional<std::int64_t>& limit = topology.price_facts.rented_up_to;
   if (!topology.is_current && (!limit || topology.price_per_gpu_hour == DollarsPerHour{}))
     return std::nullopt;
-  // This checks its profiles, which a search would otherwise reject with the whole question.
+  // Load the cluster's profiles now, so that an invalid one excludes only this cluster instead of
+  // failing the whole search.
   if (listing.max_gpus() > 0) load_cluster(name, library);
   listing.offer = offer_of_topology(topology);
   listing.offer.topology = name;

@@ -33,7 +33,7 @@ bool is_beaten(const PricedPlan& plan, std::span<const PricedPlan> all) {
   });
 }
 
-/// Returns the least score of the other offers than `offer`, or infinity.
+/// Returns the lowest (best) score among all offers except `offer`, or infinity.
 Dollars least_of_others(const OfferComparison& comparison, std::span<const PricedPlan> plans,
                         std::size_t offer) {
   Dollars least(std::numeric_limits<double>::infinity());

@@ -14,12 +14,12 @@
 namespace stepcast {
 namespace {
 
-/// Floors bound the simulated step, which measured runs may correct downwards. The correction is
-/// assumed to be at least this factor.
+/// Lower bounds apply to the simulated step time, which measured runs may correct downwards. The
+/// correction is assumed to be at least this factor.
 constexpr double kMostFavorableCorrection = 0.9;
-/// A job's floors omit similar costs on every cluster, such as waits for long samples or DPO's
-/// reference model. They are therefore multiplied by the lowest ratio of step to floor seen so far.
-/// This cap on the ratio is a tuning choice.
+/// A job's lower bounds on the step time omit similar costs on every cluster, such as waits for
+/// long samples or DPO's reference model. They are therefore multiplied by the lowest ratio of step
+/// time to bound seen so far. This cap on the ratio is a tuning choice.
 constexpr double kMaxExcess = 1.6;
 /// The most GPUs that hope_if_larger() considers for a cluster that is rented only in small sizes.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
@@ -129,7 +129,7 @@ class CatalogSearch {
     return peak > FlopsPerSec{} ? facts.causal_flops / peak : Seconds(0);
   }
 
-  /// The best that a cluster could do, as far as its floors are known.
+  /// The best result that a cluster could reach, given the lower bounds computed so far.
   struct Hope {
     RankingKey key;
     std::int64_t gpus = 0;
@@ -270,8 +270,9 @@ class CatalogSearch {
     return !round.empty();
   }
 
-  /// Removes the choices on other than current clusters that have no plan, that miss the limits
-  /// while the winner meets them, or whose GPU has a better offer.
+  /// Removes a choice if it has no plan, if another offer of its GPU is better, or if its offer
+  /// misses the deadline or budget while the winner meets them. Clusters marked `current` are
+  /// always kept.
   void keep_useful_rows() {
     if (comparison_.plans.empty()) return;
     const std::vector<PricedPlan> all = comparison_.plans;

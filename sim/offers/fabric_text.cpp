@@ -76,7 +76,7 @@ std::vector<std::string> notes_of_row(const PricedFabric& fabric) {
 
 /// Texts that hold for the same rows.
 struct RowTexts {
-  std::string rows;  ///< "Rows 1 and 3"
+  std::string rows;  ///< the rows' label, such as "Rows 1 and 3"
   std::vector<std::string> texts;
 };
 
@@ -148,7 +148,8 @@ std::string compared_gpus_text(const FabricComparison& comparison) {
              : gpus_label(chosen.topology, chosen.num_gpus);
 }
 
-/// Returns "the network, 16 M USD of servers and their electricity".
+/// Lists what the cost of ownership covers: "the network, 16 M USD of servers and their
+/// electricity".
 std::string owned_parts_text(const FabricComparison& comparison) {
   const Dollars price = comparison.fabrics[comparison.chosen].server_price;
   return "the network, " + (shows_servers(comparison) ? "the" : money_text(price) + " of") +

@@ -75,7 +75,7 @@ std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
     else
       json.member(field, with_unit(name, cells));
   }
-  // Read_offer() requires a date. offers_of_table() removes this placeholder again.
+  // read_offer() requires a date. offers_of_table() removes this placeholder again.
   if (!has_dates(sheet)) json.member("valid_on", "2000-01-01");
   json.end_object();
   return json.text();
@@ -102,7 +102,7 @@ JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>
     text.append(static_cast<std::size_t>(offer.record->line - line), '\n');
     line = offer.record->line;
     std::string object = object_of(sheet, offer);
-    object.pop_back();  // its line break
+    object.pop_back();  // Remove the trailing line break.
     text += object;
   }
   return parse_json(text + "]}", sheet.table.file);

@@ -19,7 +19,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns "own-h100, 256 GPUs: TEXT."
+/// Prefixes a remark with the choice's offer and GPU count: "own-h100, 256 GPUs: TEXT."
 std::string remark(const OfferComparison& comparison, const PricedPlan& plan,
                    const std::string& text) {
   const std::int64_t gpus = comparison.answers[plan.answer].num_gpus;

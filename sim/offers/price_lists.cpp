@@ -156,7 +156,8 @@ class SheetReader {
     for (const QuoteCell& cell : cells) add_price(with_price(common, cell), first);
   }
 
-  /// A row may have the same offer in several units. The price per GPU hour is the most exact.
+  /// Adds a price. If a row states the same offer in several units, the price per GPU hour is
+  /// preferred, since it is the most exact.
   void add_price(SheetPrice price, std::size_t first_of_row) {
     const auto offer_key = [](const SheetPrice& each) {
       return std::pair(each.unit.rest,

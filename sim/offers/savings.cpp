@@ -17,7 +17,8 @@ class SavingSearch {
   SavingSearch(const OfferQuestion& question, const Library& library, OfferComparison& comparison)
       : question_(question), library_(library), comparison_(comparison) {}
 
-  /// Doubles the batch of a choice, and its GPUs too if it is late, while that clearly helps.
+  /// Doubles the batch size of a choice while that clearly helps. If the choice misses the
+  /// deadline, its GPU count is doubled too.
   std::optional<LargerBatch> larger_batch(const PricedPlan& plan, std::int64_t max_growth) {
     const ClusterAnswer& known = comparison_.answers[plan.answer];
     std::int64_t gpus = known.num_gpus;
@@ -48,7 +49,8 @@ class SavingSearch {
   }
 
  private:
-  /// Returns nothing if the change is not possible for this scenario.
+  /// Prices a variant of `plan` with changed settings on `gpus` GPUs. Returns nothing if the change
+  /// is not possible for this scenario.
   std::optional<PricedPlan> priced(const PricedPlan& plan, std::int64_t gpus,
                                    const std::string& change) {
     try {

@@ -15,8 +15,8 @@ namespace {
 
 // These constants are tuning choices. They decide which counts are tried, and enter no prediction.
 
-/// Counts that might win, but are not expected to, are searched up to this much work on a cluster
-/// (ClusterPlans::work()), and only screened after that.
+/// The work budget (ClusterPlans::work()) for full plan searches at GPU counts that might win but
+/// are not expected to. Beyond it, such counts only try the plans that won at other counts.
 constexpr double kThoroughWork = 1.5e5;
 /// The search starts at the GPU count that would meet the deadline at this MFU.
 constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
@@ -48,7 +48,8 @@ std::vector<std::int64_t> counts_of(const OfferComparison& comparison, const Off
   return counts;
 }
 
-/// Returns the next smaller and the next larger regular one of `counts` than `middle`.
+/// Returns the nearest GPU counts below and above `middle` that divide the batch well
+/// (is_regular()).
 std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& counts,
                                           std::int64_t middle, std::int64_t batch) {
   std::vector<std::int64_t> found;
@@ -139,20 +140,21 @@ class SizeSearch {
     return is_regular(gpus, batch_) || gpus == counts_.back();
   }
 
-  /// Returns null unless a plan is known.
+  /// Returns the result for `gpus` GPUs, or null if no plan is known for that count.
   const ClusterAnswer* answer_of(std::int64_t gpus) const {
     const ClusterPlans::Visit* const visit = visit_of(gpus);
     const ClusterAnswer* const answer = visit ? &comparison_.answers[visit->answer] : nullptr;
     return answer && answer->best ? answer : nullptr;
   }
 
-  /// Tries the latest winners on the counts that have a plan.
+  /// Tries the plans that won recent searches on every GPU count that already has a plan.
   void screen_again() {
     for (const std::int64_t gpus : counts_)
       if (answer_of(gpus)) clusters_.screen(terms_.topology, gpus);
   }
 
-  /// Tries the known winning plans on a new count, or runs the full search if that has been done.
+  /// Examines a GPU count further. The first visit only tries the plans that won at other counts,
+  /// and the second runs the full plan search.
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
       clusters_.search(terms_.topology, gpus);
@@ -235,7 +237,8 @@ class SizeSearch {
     return best;
   }
 
-  /// Estimates the key of a count from the GPU time per step of the nearest counts with a plan.
+  /// Estimates the ranking on `gpus` GPUs from the GPU time per step of the nearest counts that
+  /// have a plan.
   RankingKey estimate(std::int64_t gpus, Reach reach) const {
     const ClusterAnswer *below = nullptr, *above = nullptr;
     for (const std::int64_t other : counts_) {
@@ -267,7 +270,8 @@ class SizeSearch {
     return key_like(first, gpus, time / static_cast<double>(gpus));
   }
 
-  /// Deepens the most promising count until none can clearly beat the best choice.
+  /// Repeatedly searches plans on the most promising GPU count, until no count can clearly beat the
+  /// best choice.
   void refine(Reach reach) {
     while (true) {
       const bool only_screens = reach == Reach::kHopeful && clusters_.work() > kThoroughWork;

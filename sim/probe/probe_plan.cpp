@@ -51,7 +51,8 @@ class ProbeCandidates {
     return probes;
   }
 
-  /// Throws the error of the shallowest shape that was tried on the most GPUs.
+  /// Reports why no probe is possible: throws the error of the candidate with the fewest layers on
+  /// the most GPUs.
   [[noreturn]] void reject() const {
     const auto size = [](const Tried& tried) {
       return std::pair(-tried.shape.gpus(), tried.shape.layers);

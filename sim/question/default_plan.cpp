@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns "needs 608 GiB of 79.6 GiB" or "cannot run", or "" if the scenario's plan will do.
+/// Returns why the scenario's plan is unusable, such as "needs 608 GiB of 79.6 GiB" or "cannot
+/// run", or "" if it is usable.
 std::string fault_of_plan(const Scenario& scenario) {
   if (!plan_problems(scenario, scenario.plan).empty()) return "cannot run";
   if (fits_in_memory(scenario, scenario.plan)) return "";

@@ -204,9 +204,9 @@ class ReplicaSearch {
   const Library& library_;
   OfferComparison& comparison_;
   const Scenario base_;
-  std::vector<Topology> topologies_;                          // by offer
+  std::vector<Topology> topologies_;                          // indexed by offer
   std::vector<std::map<std::int64_t, std::size_t>> tried_;    // the answers, by offer and count
-  std::map<std::string, std::vector<RecordOrigin>> records_;  // by GPU generation
+  std::map<std::string, std::vector<RecordOrigin>> records_;  // keyed by GPU generation
 };
 
 }  // namespace

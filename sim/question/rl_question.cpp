@@ -86,7 +86,7 @@ class RlDefaults : AssumedValues {
            assume("--max-response-length", "rl.response_lengths.max", power_of_two(4 * response));
   }
 
-  /// Returns whether the trainer is Megatron-Core.
+  /// Chooses the training software, and returns whether it is Megatron-Core.
   bool choose_stack(const Model& model, const Device& device) {
     const bool needs_megatron =
         model.experts.are_used() ||
@@ -240,7 +240,8 @@ class RlRuns {
   const MeasurementContext& context_;
   const std::int64_t response_length_;
   std::vector<CheckedRun> runs_;
-  std::map<std::string, std::pair<RlObservation, std::string>> details_;  // by file
+  // Each run's observation and its summary for the user, keyed by file.
+  std::map<std::string, std::pair<RlObservation, std::string>> details_;
 };
 
 }  // namespace

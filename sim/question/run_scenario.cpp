@@ -36,7 +36,8 @@ std::string import_command_of(const RunFiles& files, const std::string& topology
          " -o run.json";
 }
 
-/// The advice of an import names options that the commands with --measured lack.
+/// Returns `error`, with a hint to run the import `command` if the error suggests an option.
+/// Commands that take --measured do not accept the importer's options.
 Error with_import_command(const Error& error, const std::string& command) {
   std::vector<Problem> problems = error.problems();
   const bool names_option = std::ranges::any_of(problems, [](const Problem& problem) {

@@ -107,7 +107,8 @@ class ScaledStep {
   Seconds busy_;
 };
 
-/// `part_of` names the input that a kind of link belongs to, and is empty for an input.
+/// Writes one rate's effect. For a link type, `part_of` names the bandwidth that includes it;
+/// otherwise it is empty.
 void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
   json.begin_object(JsonWriter::Layout::kOneLine);
   json.member("name", effect.name);

@@ -262,7 +262,7 @@ class RemedySearch {
     return changed;
   }
 
-  /// Adds steps until the plan fits, and then removes each one that it does not need.
+  /// Applies memory-saving changes until the plan fits, and then drops each one that is not needed.
   void combine() {
     std::vector<const Change*> steps;
     Scenario changed = original_;

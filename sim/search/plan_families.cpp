@@ -87,7 +87,8 @@ void PlanSpace::choose_degrees() {
   if (pins("cp")) values_[kCpAxis] = {pinned.cp};
   if (pins("ep")) values_[kEpAxis] = {pinned.experts.ranks};
   if (pins("micro_batch_size")) values_[kMicrobatchAxis] = {pinned.micro_batch_size};
-  // A shard group is given in GPUs, tensor-parallel ones included; -1 is that of the scenario.
+  // Shard group sizes count GPUs, including tensor-parallel ones. The value -1 stands for the size
+  // that the scenario or the user's partial plan specifies.
   values_[kShardGroupAxis] = {0};
   for (std::int64_t size = node; axes_.shared_gradients && size < gpus; size *= 4) {
     values_[kShardGroupAxis].push_back(size);
@@ -197,7 +198,7 @@ std::optional<Plan> PlanSpace::layer_plan(const PlanFamily& family) const {
   if (group >= 0) plan.replicas.shard_group = group / plan.tp;
   if (group < 0 && pins("shard_group"))
     plan.replicas.shard_group = pattern_.values.replicas.shard_group;
-  // A group that is too small, or that another value of the axis gives too, has no plans.
+  // Skip a shard group of fewer than two ranks, and one that duplicates another value of the axis.
   const bool repeats = group < 0 && std::ranges::count(values_[kShardGroupAxis],
                                                        plan.replicas.shard_group * plan.tp);
   if (repeats || (group > 0 && plan.replicas.shard_group < 2)) return std::nullopt;
@@ -294,7 +295,8 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
       PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
-      // An MoE model that is short of memory: DeepEP over two nodes, and cheap recomputation.
+      // Add a starting point for MoE models that are short of memory: DeepEP over two nodes, with
+      // cheap recomputation.
       if (axes_.refinements && cheap != recomputes_.end() && values_[kEpAxis].size() > 1 &&
           !pins("dispatcher"))
         add(moved(moved(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)), kDispatcherAxis, 1),

@@ -192,13 +192,15 @@ std::vector<Plan> PlanSpace::switch_settings(const Plan& plan) const {
 bool PlanSpace::is_member(const Plan& plan) const {
   Plan checked = plan;
   if (plan.recompute == Recompute::kToFit) checked.recompute = Recompute::kBlock;
-  // The framework's rules are much cheaper, and the grid has passed check_plan() already.
+  // Check the framework's rules first: they are much cheaper than check_plan(), which these
+  // parallel degrees have already passed.
   return framework_runs(axes_.framework, scenario_, checked) && is_feasible(scenario_, checked) &&
          same_plan(canonical(plan, scenario_), plan) && matches(pattern_, plan, scenario_);
 }
 
 void PlanSpace::visit_grid(const Plan& plan, const Visit& visit) const {
-  // A setting is checked on the simplest pipeline, so that a grid that cannot run costs little.
+  // Each combination of options is first checked with the simplest pipeline, so that parallel
+  // degrees that cannot run are rejected cheaply.
   const auto [known, is_new] =
       pipelines_.try_emplace({plan.pp, microbatches(plan, scenario_.training)});
   if (is_new) known->second = pipelines(plan);

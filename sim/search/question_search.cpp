@@ -31,12 +31,14 @@ constexpr std::size_t kThoroughTrials = 6;
 constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
-/// Families whose expected score is within this factor of the best one are bounded.
+/// Lower bounds are computed for the plan families whose expected score is within this factor of
+/// the best one.
 constexpr double kFamilySlack = 1.1;
 /// After kThoroughSimulation, a plan is simulated only if its estimate exceeds the best plan by at
 /// most min(kErrorOfEstimates * relative error of the best plan's bound, kMaxEstimateSlack).
 constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
-/// After half of kThoroughSimulation, a variant of simulated plans must promise this relative gain.
+/// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
+/// simulated plans is skipped unless it might beat the best plan by this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are usually below the simulated peak by about this fraction of GPU memory.
 constexpr double kMemoryBoundGap = 0.02;
@@ -285,7 +287,8 @@ void QuestionSearch::simulate(const Candidate& candidate) {
   }
 }
 
-/// The number of recomputed layers of a candidate was estimated, and may be too low.
+/// Retries a plan that did not fit with more recomputed layers, since their number was only
+/// estimated.
 void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
   Plan plan = candidate.plan;
   if (plan.recompute != Recompute::kBlock || !options_.techniques.refinements) return;
@@ -324,8 +327,8 @@ double QuestionSearch::highest_promising_estimate() {
   return best.figure / least_correction_ * (1 + slack);
 }
 
-/// Returns whether the simulations can end, if the next plan has the given estimate, `trials` plans
-/// have been tried, and the first of them began at the work `begin`.
+/// Returns whether the search can stop simulating. `estimate` is the next plan's estimated cost,
+/// `trials` the number of plans tried, and `begin` the work counter before the first of them.
 bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
   return best_ && trials >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
          estimate > highest_promising_estimate();

@@ -229,8 +229,9 @@ class EconomySearch {
     return changed;
   }
 
-  /// Returns whether the fastest plan of `answer` fits only with the last of `chosen`. An economy
-  /// can also avoid sharding by ruling it out, as 8-bit Adam does.
+  /// Returns whether the fastest plan of `answer` needs the last setting of `chosen` to fit in
+  /// memory. A setting may instead avoid sharding merely by being incompatible with it, as 8-bit
+  /// Adam is.
   bool needs_last(const Answer& answer, const std::vector<const Economy*>& chosen) const {
     const Scenario without = with({chosen.begin(), chosen.end() - 1});
     return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// The fields that only OptionalSearchAxes::refinements varies, and those that a layout replaces.
+/// The plan fields that a search varies only with OptionalSearchAxes::refinements, including those
+/// that a searched pipeline_layout overrides.
 constexpr std::string_view kRefinedFields[] = {
     "dispatcher",         "ep_overlap",        "shared_expert_overlap", "pipeline_layout",
     "first_stage_layers", "last_stage_layers", "embedding_as_layer",    "loss_as_layer",

@@ -65,7 +65,8 @@ bool needs_offload(const Scenario& question) {
          static_cast<double>(memory_of_rank(question, 0).value());
 }
 
-/// Returns nothing if no plan of these options fits, or if none can run or be searched.
+/// Returns the plan that a search with `options` recommends, or nothing if no plan fits, can run or
+/// can be searched.
 std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options) {
   try {
     const SearchResult result = search({{.scenario = question, .has_plan = false}}, options);

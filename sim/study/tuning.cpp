@@ -130,7 +130,7 @@ std::string remark(const Report& report, bool shows_memory) {
 /// Significant digits of the values that the table also compares as percentages.
 constexpr int kTunedDigits = 4;
 
-/// The rows are in the user's order of preference.
+/// Returns a table with a row for each combination, in the user's order of preference.
 Table tuning_table(const Tuning& tuning) {
   const Report& chosen = *tuning.predictions[*tuning.chosen].report;
   const bool counts_tokens = chosen.facts->counts_tokens();

@@ -113,7 +113,8 @@ class BlockRecomputer {
   const std::vector<Position>& operators_;
   std::set<Position> backward_;  // the operators that read what the block has saved
   Position last_saved_ = 0, forward_end_ = kNone;
-  std::map<std::uint32_t, std::uint32_t> copies_;  // by allocation
+  // Maps an activation's allocation to that of its recomputed copy.
+  std::map<std::uint32_t, std::uint32_t> copies_;
 };
 
 Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& calls, int depth) {

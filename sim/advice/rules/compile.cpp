@@ -48,7 +48,7 @@ class Fuser {
   }
 
  private:
-  using Tensors = std::map<std::uint32_t, RecordedTensor>;  // by allocation
+  using Tensors = std::map<std::uint32_t, RecordedTensor>;  // keyed by allocation
 
   /// Marks `op` as part of the compiled graph. Compiled code calls no modules, and allocates the
   /// results of its GEMMs itself.

@@ -59,8 +59,9 @@ void remove_wait_of_scaler(EditableStep& step, Position update) {
 void fuse_update(EditableStep& step, const Update& update) {
   using enum BufferCategory;
   std::map<std::uint32_t, RecordedTensor> by_allocation;
-  // Several tensors may be views of one flat buffer. Some kind of operator reads each view exactly
-  // once, so the bytes that are read by operator name give the size in use.
+  // Several tensors may be views of one flat buffer, and need not cover it. To find the size in
+  // use, sum the bytes read from the buffer per operator name and take the smallest sum: at least
+  // one kind of operator reads each view exactly once.
   std::map<std::uint32_t, std::map<std::uint32_t, double>> bytes_by_name;
   for (const Position at : update.operators) {
     step.remove(at);

@@ -63,7 +63,7 @@ std::vector<WeightLoop> weight_loops(const EditableStep& step) {
 /// Replaces a loop by torch._foreach_* calls. Operators of one source line become one call if they
 /// have the same name and the same dependency depth in the loop's body.
 void use_foreach(EditableStep& step, const WeightLoop& loop) {
-  std::map<std::uint32_t, int> depths;  // by allocation
+  std::map<std::uint32_t, int> depths;  // each allocation's dependency depth
   std::map<std::tuple<int, std::uint32_t, std::uint32_t>, std::vector<Position>> calls;
   for (const Position at : loop) {
     const RecordedOperator& op = step.op(at);

@@ -25,7 +25,8 @@ struct OperatorTerms {
   OperatorRow row;
   double share = 0;    ///< the row's fraction of the measured time of its run
   Seconds profiled{};  ///< the time of its kernels that the device profile gives
-  std::vector<std::pair<std::size_t, IdealTimes>> modeled = {};  ///< by model_index()
+  /// For each remaining kernel: the index of its cost model (model_index()), and its ideal times.
+  std::vector<std::pair<std::size_t, IdealTimes>> modeled = {};
   double held_out = 0;  ///< the seconds that a fit without its source predicts
 
   double seconds(const CudaModels& models) const {

@@ -47,7 +47,7 @@ struct Connection {
 
 class TopologyDrawing {
  public:
-  /// `load` may be null.
+  /// Prepares the drawing. `load` is null for a topology without link loads.
   TopologyDrawing(const NetworkSurvey& survey, const DrawnLoad* load)
       : topology_(survey.topology),
         load_(load),

@@ -114,7 +114,8 @@ void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric&
   if (after.leaf_size() != before.leaf_size())
     leaves = after.in_whole_rails(static_cast<double>(old * before.leaf_size()) /
                                   static_cast<double>(after.leaf_size()));
-  // The ports that a group's spines need depend on the number of groups.
+  // Skip the port limit for Dragonfly+, where the ports that a spine needs also depend on the
+  // number of groups.
   if (!has_groups && old <= before.max_pod_size()) {
     const std::int64_t most = after.max_pod_size(), all = after.leaf_map().count_leaves(nodes);
     const bool is_full = old == before.max_pod_size() && before.fabric.faults.empty();

@@ -7,8 +7,9 @@
 namespace stepcast {
 namespace {
 
-/// Images of ImageNet that a core decodes, crops and resizes in a second when all are busy. Single
-/// GPUs and whole nodes of ResNet-50 and EfficientNet-B0 come to 194 to 217, on V100 and A100.
+/// The ImageNet images per second that a CPU core decodes, crops and resizes when all cores are
+/// busy. Runs of ResNet-50 and EfficientNet-B0 on single GPUs and whole nodes of V100 and A100
+/// imply 194 to 217.
 constexpr double kImagesPerCore = 200;
 /// How much faster a core's clock is when it works alone.
 constexpr double kBoost = 0.2;

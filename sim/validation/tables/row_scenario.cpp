@@ -17,7 +17,7 @@ RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
                        .assumptions = std::move(assumptions)};
   } catch (const Error& error) {
     Problem first = error.problems().front();
-    // Lines of the generated text mean nothing to the reader of the table.
+    // Drop positions in the generated JSON, which the user never sees.
     if (first.file.empty()) first.line = first.column = 0;
     return SkipReason{first.text()};
   }
