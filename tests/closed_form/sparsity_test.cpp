@@ -16,8 +16,9 @@ Seconds time_of(const CostModel& cost, KernelKind kind, std::int64_t m, std::int
 
 // The README of torchao's sparsity/training times forward and backward for 13,008 tokens in fp16 on
 // an A100. From 1024 to 4096 features, dense takes 1.661 ms and sparse 1.342 ms; from 4096 to 1024,
-// they take 1.643 and 1.294 ms. The measured ratio is 4/5. The predicted one is 7/8, because the
-// model uses one mean cost for pruning.
+// they take 1.643 and 1.294 ms. The measured ratio is about 4/5, and the predicted one about 7/8.
+// The cost model overestimates pruning: its time for the weight lies between the two pruning times
+// in that README (0.085 and 0.30 ms), but the benchmark measures those on the much larger inputs.
 TEST(SparseTraining, GainsWhatPublishedLinearLayersDo) {
   const Scenario scenario = parse_scenario(
       R"({"model": "gpt2-small", "topology": "dgx-a100-80g", "stack": "pytorch", "plan": {},
