@@ -18,7 +18,7 @@ class HeadStart {
   /// events. Returns false if the host cannot run ahead of the device, because launches block or
   /// take no time.
   bool calibrate();
-  /// Returns whether calibrate() has returned false.
+  /// Returns whether calibration has found that the host cannot run ahead of the device.
   bool is_impossible() const { return memory_ != nullptr && seconds_per_pass_ == 0; }
 
   /// Enqueues a delay kernel of about `seconds` on the main stream. calibrate() must have returned

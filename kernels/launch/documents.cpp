@@ -49,7 +49,8 @@ void attend_within(const Launch& launch, Launcher attention, std::int64_t sequen
 }  // namespace
 
 std::int64_t tokens_of_first_document(std::span<const std::int32_t> positions) {
-  // After a restart, every position is lower than it would be had the document gone on.
+  // Binary search works because positions restart at 0: from the second document on, every position
+  // is less than the first position plus the token's index.
   const auto continues = [&](const std::int32_t& position) {
     return position - positions.front() == &position - positions.data();
   };

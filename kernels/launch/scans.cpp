@@ -163,7 +163,8 @@ class ScanHead {
     return get(launch_.operands[kStep], row, column) + get(launch_.operands[kDtBias], 0, column);
   }
 
-  /// `dstep` is the gradient of softplus(step_logit()).
+  /// Accumulates the gradients of the step size input and of dt_bias. `dstep` is the gradient of
+  /// the step size, softplus(step_logit()).
   void add_step_gradient(std::int64_t row, std::int64_t channel, double dstep,
                          std::vector<SummedResult>& gradients) const {
     const double dlogit = dstep * logistic(step_logit(row, channel));
@@ -246,7 +247,7 @@ void reference_scan_forward(const Launch& launch) {
 void reference_scan_backward(const Launch& launch) {
   const LiveOperand& doutput = launch.operands[ScanHead::kNumInputs];
   std::vector<SummedResult> gradients;
-  // The gradients follow the inputs, the gradient of the output and `saved`.
+  // The operands are the inputs, the output's gradient, `saved`, and then the inputs' gradients.
   for (const LiveOperand& result :
        launch.operands.subspan(ScanHead::kNumInputs + 2, ScanHead::kNumInputs))
     gradients.emplace_back(result);

@@ -5,8 +5,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the models of `base` as a profile of `device`. Those of another device stay graded as
-/// transferred.
+/// Returns the kernel time models of `base` as a profile of `device`. If they were measured on
+/// another device, their grade is at best Grade::kTransferred.
 DeviceProfile models_for_device(DeviceProfile base, const Device& device) {
   const Grade best = is_timed_on(base, device.name) ? Grade::kMeasured : Grade::kTransferred;
   for (std::size_t d = 0; d < kNumDtypes; ++d) {
@@ -64,7 +64,8 @@ FittedProfile overlay_profile(const DeviceProfile& base, const Device& device,
   overlay_cudnn(cudnn.profile, result.profile);
   auto place = result.errors.begin();
   for (ModelError error : cudnn.errors) {
-    if (!error.is_attention_model) continue;  // The totals would repeat the models.
+    // Report only the fit error of each attention model; the totals would add nothing.
+    if (!error.is_attention_model) continue;
     error.name += ", " + name;
     place = result.errors.insert(place, std::move(error)) + 1;
   }

@@ -51,7 +51,9 @@ void hide_other_groups(const RouteShape& shape, std::vector<double>& ranks) {
 struct Choice {
   std::vector<double> scores;
   std::vector<std::int32_t> experts;
-  double share = 1;  ///< 1 over the sum of the chosen scores, where weights add up to one
+  /// The factor that normalizes the routing weights: 1 / (sum of the selected experts' scores), or
+  /// 1 if the router does not normalize them.
+  double share = 1;
   double score(std::int64_t j) const {
     return scores[static_cast<std::size_t>(experts[static_cast<std::size_t>(j)])];
   }

@@ -7,7 +7,7 @@
 
 namespace stepcast::cpu {
 
-/// Updates weights and both moments.
+/// Applies one AdamW update to n weights, and updates both moments in place.
 void adam(const Adam& settings, std::int64_t n, const float* gradient, float* weights,
           float* moment1, float* moment2);
 
@@ -33,11 +33,11 @@ void frozen_adam(const Adam& settings, std::int64_t n, const float* moment1, con
 void momentum(const Sgd& settings, std::int64_t n, const float* gradient, float* u,
               float* direction);
 
-/// w = decay * w - step * direction.
+/// Applies a precomputed update direction with weight decay: w = decay * w - step * direction.
 void apply_direction(float step, float decay, std::int64_t n, const float* direction,
                      float* weights);
 
-/// Updates weights and the momentum u. Momentum 0 still writes u.
+/// Applies one SGD update to n weights. The momentum buffer u is written even if the momentum is 0.
 void sgd(const Sgd& settings, std::int64_t n, const float* gradient, float* weights, float* u);
 
 /// Returns the gradient's sum of squares in fp64. The sum over all shards is the squared global

@@ -84,7 +84,7 @@ struct MessageLink {
 /// Returns all links of a job, ordered by round.
 std::vector<MessageLink> message_links(const Job& job) {
   std::vector<MessageLink> links;
-  std::set<std::pair<Rank, int>> busy;  // rank and round
+  std::set<std::pair<Rank, int>> busy;  // (rank, round) pairs that already have a link
   for (Rank sender = 0; sender < job.ranks.size(); ++sender) {
     const RankPlace& place = job.ranks[sender];
     const std::vector<ChannelRow>& rows = job.programs[place.program].channels;

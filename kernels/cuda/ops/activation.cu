@@ -38,7 +38,7 @@ __device__ __forceinline__ float normal_cdf(float x) { return 0.5f * erfcf(-x * 
 // the others.
 using enum ActivationFunction;
 
-/// x becomes activation(x).
+/// Applies the activation function to N values in place.
 template <ActivationFunction kKind, int N>
 __device__ __forceinline__ void activate(float (&x)[N]) {
 #pragma unroll

@@ -39,7 +39,7 @@ __global__ void __launch_bounds__(kThreads)
   if (lane == 0 && row < rows) deltas[row] = sum;
 }
 
-/// Each warp merges one head of one query.
+/// Merges two partial attention outputs by their log-sum-exps, with one warp per query and head.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     merge_kernel(AttentionShape shape, PartialAttention<const T> part, PartialAttention<T> sum) {

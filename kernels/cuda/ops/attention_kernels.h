@@ -66,7 +66,8 @@ STEPCAST_ATTENTION_SHARED inline std::int64_t keys_passed(const AttentionShape& 
   return passed < 0 ? 0 : passed;
 }
 
-/// Returns AttentionShape::values(), which device code cannot call.
+/// Returns the head size of v and the output. It repeats AttentionShape::values(), which device
+/// code cannot call.
 STEPCAST_ATTENTION_SHARED inline int value_width(const AttentionShape& shape) {
   return static_cast<int>(shape.value_dim > 0 ? shape.value_dim : shape.head_dim);
 }

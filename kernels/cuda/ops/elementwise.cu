@@ -159,7 +159,8 @@ struct ColumnBody {
 /// slices.
 constexpr int kSlicesDown = 32;
 
-/// A block per 32 columns: each warp sums every 32nd slice, then their sums are added in order.
+/// Reduces the partial column sums `partial` (slices, cols) into `sums`. Each thread block handles
+/// 32 columns: a warp sums every 32nd row, and the warps' results are added in a fixed order.
 __global__ void __launch_bounds__(kColumnsAcross* kSlicesDown)
     slices_kernel(std::int64_t slices, std::int64_t cols, std::int64_t stride, const float* partial,
                   float* sums) {

@@ -58,7 +58,7 @@ struct Choice {
   float* scores;     ///< router scores of all experts
   unsigned* orders;  ///< the experts' sort keys for top-k selection
   int* experts;      ///< the selected experts, best first
-  float share = 1;   ///< 1 over the sum of the chosen scores, where weights are normalised
+  float share = 1;   ///< normalization factor: 1 / (sum of the selected scores), or 1 if unused
 
   static __host__ __device__ std::size_t bytes(const RouteShape& shape) {
     return static_cast<std::size_t>(2 * shape.experts + shape.chosen) * 4;
@@ -156,7 +156,7 @@ __global__ void __launch_bounds__(kThreads)
 
 // ---- Assignment of tokens to rows of the experts' buffer ----
 
-/// The experts of a chunk of tokens, in shared memory.
+/// Copies the expert indices that this thread block's kChunk tokens have selected to shared memory.
 struct ChunkExperts {
   std::int64_t first;
   int count;
@@ -217,7 +217,7 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-/// The formulas are those of kernels/cpu/routing.cpp.
+/// Computes the gradient of the router logits; kernels/cpu/routing.cpp has the formulas.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     route_backward_kernel(RouteShape shape, const T* logits, const float* bias,
@@ -293,7 +293,8 @@ void clear_rows_not_taken(const DispatchShape& shape, const std::int32_t* slots,
          shape.width, taken, rows);
 }
 
-/// A token is read once, and written to each of its rows.
+/// Permutes tokens into the experts' input buffer. Each token is read once, and written to one row
+/// per selected expert.
 template <typename T>
 struct SpreadBody {
   std::int64_t width, chosen;

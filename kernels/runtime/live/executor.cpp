@@ -49,7 +49,8 @@ struct OpRunner {
             static_cast<std::size_t>(operand.layout.elements() * size)};
   }
 
-  /// The launch refers to Executor::operands_, which the next call overwrites.
+  /// Returns the kernel launch for `op`. It is valid only until the next call, which overwrites its
+  /// operands in Executor::operands_.
   Launch launch_of(const Compute& op) const {
     std::vector<LiveOperand>& operands = executor.operands_;
     operands.clear();

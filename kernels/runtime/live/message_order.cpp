@@ -153,7 +153,8 @@ class BlockingRun {
       last_issued = transfer.op;
   }
 
-  /// Returns the cycle of waiting ranks that `rank` leads to. No transfer can finish.
+  /// Follows the chain of ranks that wait for each other from `rank`, and returns the cycle in
+  /// which it ends. Call it only when no transfer can finish.
   std::vector<Rank> cycle_from(Rank rank) const {
     std::vector<Rank> path;
     while (std::ranges::find(path, rank) == path.end()) {

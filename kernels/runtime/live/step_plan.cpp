@@ -127,11 +127,11 @@ class Planner {
     Clock before{};  ///< last uses of this memory by earlier allocations
     Clock uses{};
     int unsent = 0;  ///< postponed sends that still have to read this buffer
-    /// The stream and the call that sent it to another pipeline stage.
+    /// The stream and the call that sent this buffer to another pipeline stage, if any.
     std::optional<std::pair<std::size_t, const Call*>> sent_by = {};
   };
 
-  /// A send that has waited for its events.
+  /// A send whose event waits are already planned, so that it can be issued now or later.
   struct ReadySend {
     const Op* op = nullptr;
     const Call* call = nullptr;

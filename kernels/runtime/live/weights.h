@@ -12,7 +12,8 @@
 
 namespace stepcast {
 
-/// The name of a weight of DPO's reference model is that of the trained weight after this prefix.
+/// The weights of DPO's reference model are named with this prefix, followed by the name of the
+/// corresponding trained weight.
 inline constexpr std::string_view kReferencePrefix = "reference.";
 
 /// Identifies a rank's shard of a weight tensor: `index` among the `ranks` that split each matrix

@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// Names each buffer of weights after its first tensor.
+/// Returns the program's weight buffers, each keyed by the name of the first tensor in it.
 std::map<std::string, BufferId> buffers_of_weights(const Program& program) {
   std::map<std::string, BufferId> buffers;
   std::set<BufferId> seen;

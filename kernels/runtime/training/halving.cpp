@@ -39,7 +39,7 @@ std::vector<std::vector<Rung>> hyperband(std::int64_t steps) {
   const int most = thirds_of(steps);
   std::vector<std::vector<Rung>> brackets;
   for (int halvings = most; halvings >= 0; --halvings) {
-    // ceil((most + 1) / (halvings + 1) * kKept^halvings)
+    // Hyperband starts a bracket with ceil((most + 1) / (halvings + 1) * kKept^halvings) trials.
     const std::int64_t trials = ((most + 1) * power(halvings) + halvings) / (halvings + 1);
     brackets.push_back(rungs_of(trials, steps, halvings));
   }

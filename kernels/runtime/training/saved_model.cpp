@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Elements that are gathered at once: 12 MiB of sums and counts.
+/// The number of tensor elements that a checkpoint averages across ranks at a time. Their sums and
+/// counts take 12 MiB.
 constexpr std::int64_t kPiece = 1 << 20;
 
 /// Returns a weight's dimensions in the checkpoint. A single row is stored as a 1D tensor.
@@ -39,8 +40,9 @@ const Program& program_of(const RankAtWork& work) {
 bool is_adapter(const std::string& name) { return name.find(".lora_") != std::string::npos; }
 bool is_trained(const WeightTensor& tensor) { return tensor.gradients != kNone; }
 
-/// Returns the slices of `all` that this rank saves of `entry`. Those of a trained weight are its
-/// fp32 master copy or, if it has none, the elements that this rank updates.
+/// Returns the slices of this rank's state, `all`, that go into the checkpoint tensor `entry`. A
+/// trained weight is saved from its fp32 master copy or, without one, from the elements that this
+/// rank updates.
 std::vector<StateSlice> saved_slices(const std::vector<StateSlice>& all,
                                      const ModelLayout::Entry& entry, const Program& program) {
   const auto tensor = std::ranges::find(program.weights, entry.weight, &WeightTensor::name);
@@ -57,8 +59,8 @@ std::vector<StateSlice> saved_slices(const std::vector<StateSlice>& all,
   return master.empty() ? slices_of(kUpdated) : master;
 }
 
-/// Returns what replaces a tensor, or its state, that a checkpoint lacks. A fine-tuning run may
-/// resume from a model without adapters or a reference.
+/// Returns how to initialize a weight or its optimizer state if the checkpoint lacks it. A
+/// fine-tuning run may resume from a checkpoint without LoRA adapters or DPO's reference model.
 ModelLayout::Entry::Otherwise fallback_of(const WeightTensor& tensor) {
   using enum ModelLayout::Entry::Otherwise;
   if (tensor.name.starts_with(kReferencePrefix)) return kWeights;

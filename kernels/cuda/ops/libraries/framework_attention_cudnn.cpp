@@ -37,8 +37,8 @@ Numbers plan_key(const FrameworkAttentionCall& call) {
   return key;
 }
 
-/// Up to cuDNN 9.15.0, the backward pass needs a padding mask for a partial tile of keys. The graph
-/// has one only with documents.
+/// Rejects a backward pass whose key count is not a multiple of 128 on cuDNN 9.15.0 and older.
+/// Those versions then need a padding mask, which the graph has only for packed documents.
 void require_whole_key_tiles(const FrameworkAttentionCall& call) {
   constexpr std::size_t kLastVersionWithoutMask = 91500;
   if (call.backward && call.document_keys.empty() && call.shape.keys % 128 != 0 &&
@@ -118,7 +118,8 @@ class PlannedAttention {
 
 struct FrameworkAttention::State {
   DeviceContext& context;
-  std::map<std::pair<Numbers, float>, PlannedAttention> plans = {};  ///< by plan_key() and scale
+  /// The cached execution plans, keyed by plan_key() and the softmax scale.
+  std::map<std::pair<Numbers, float>, PlannedAttention> plans = {};
 };
 
 FrameworkAttention::FrameworkAttention(DeviceContext& context) : state_(new State{context}) {}

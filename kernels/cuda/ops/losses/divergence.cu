@@ -7,7 +7,7 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Each block sums one token's row.
+/// Computes the per-token sums of the KL divergence, with one thread block per token.
 template <int N, typename T>
 __global__ void __launch_bounds__(kMaxRowThreads)
     divergence_sums_kernel(DivergenceInputs<T> x, float* sums) {

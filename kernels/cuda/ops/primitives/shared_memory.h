@@ -22,7 +22,7 @@ inline constexpr std::size_t kDefaultSharedBytes = std::size_t{48} * 1024;
 inline void allow_shared_memory(const void* kernel, std::size_t dynamic_bytes) {
   struct KernelState {
     std::size_t static_bytes = 0;
-    std::map<int, std::size_t> limits = {};  ///< The opted-in total, by device.
+    std::map<int, std::size_t> limits = {};  ///< shared memory limit in bytes, by device number
   };
   thread_local std::map<const void*, KernelState> kernels;
   auto found = kernels.find(kernel);
@@ -47,7 +47,8 @@ inline void allow_shared_memory(const void* kernel, std::size_t dynamic_bytes) {
                     std::to_string(state.static_bytes) + " of them static), but GPU " +
                     std::to_string(device) + " allows " + std::to_string(limit) +
                     "; run on CPU ranks, or on a GPU with more shared memory");
-  // Every thread sets the same value, the largest, so none can lower the limit of another.
+  // Always request the device's maximum, so that one host thread cannot lower the limit that
+  // another relies on.
   check_cuda(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize,
                                   static_cast<int>(limit - state.static_bytes)));
   state.limits[device] = limit;

@@ -9,7 +9,7 @@ namespace {
 
 constexpr int kGroupsPerBlock = kThreads / kWarp;
 
-/// Each warp rounds one group.
+/// Fake-quantizes a tensor, with one warp per group of elements that share a scale.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     fake_quantize_kernel(std::int64_t count, std::int64_t group, float levels, const T* x, T* y) {
