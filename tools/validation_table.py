@@ -13,7 +13,7 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "tests" / "validation"
 REFITTING = ROOT / "tools" / "manual" / "refitting.md"
-# Each has a file, the labels by which its rows are grouped, and the name in the comments around its table.
+# Each error table has a CSV file of runs, the labels that group its rows, and the name of its marker comments.
 TABLES = (
     ("published.csv", ("framework", "precision"), "errors"),
     ("published_software.csv", ("framework",), "errors of other software"),

@@ -18,7 +18,7 @@ std::string_view fabric_format_of_file(const std::string& file);
 // and warnings.
 std::string import_node(NodeSketch sketch, ImportOptions options, const std::string& output,
                         const Library& library);
-/// `node` has the options that fabrics share with nodes.
+/// `node` holds the import options that apply to both node and fabric descriptions.
 std::string import_fabric(FabricSketch sketch, FabricOptions options, const ImportOptions& node,
                           const std::string& output, const Library& library);
 

@@ -58,7 +58,8 @@ class Outcome:
 
 
 def build_parts(build: Path) -> list[Part]:
-    """Brings a configured folder up to date, as that of tools/quickstart, or else builds for this machine's GPUs."""
+    """Returns the parts that compile stepcast and its GPU tests. An existing build folder is updated, and a new one is
+    configured for this machine's GPUs."""
     configure = ["cmake", "-S", str(ROOT), "-B", str(build)]
     fresh = [] if (build / "CMakeCache.txt").exists() else [
         "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON", "-DSTEPCAST_TESTS=OFF",
@@ -68,7 +69,7 @@ def build_parts(build: Path) -> list[Part]:
         Part("build", [[install, "kernels"], [*configure, "-DSTEPCAST_KERNELS=ON", "-DSTEPCAST_CUDA=ON", *fresh],
                        ["cmake", "--build", str(build), "--target", "stepcast"]],
              3600, needs=(), document=False, always=True, compiles=True, check=lambda: require_cuda(build)),
-        # Without GoogleTest, a folder whose tests stay turned on could not be built any more.
+        # If this part fails, `undo` turns the tests off again: without GoogleTest, they would break later builds.
         Part("build-tests", [[*configure, "-DSTEPCAST_TESTS=ON"],
                              ["cmake", "--build", str(build), "--target", "test_ops_gpu"]],
              1800, document=False, always=True, compiles=True, undo=[*configure, "-DSTEPCAST_TESTS=OFF"]),

@@ -58,7 +58,7 @@ install(DIRECTORY tools/manual DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast/too
 install(DIRECTORY tools/python/stepcast_capture DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast/tools/python
         FILES_MATCHING PATTERN "*.py" PATTERN "null_guard.cpp" PATTERN "__pycache__" EXCLUDE)
 
-# Where Debian's python3 looks for modules of packages.
+# Install the Python module in the folder that Debian's python3 searches.
 install(DIRECTORY tools/python/stepcast DESTINATION lib/python3/dist-packages
         FILES_MATCHING PATTERN "*.py" PATTERN "py.typed")
 

@@ -43,7 +43,7 @@ int change_at(int folder, const char* path, bool follows_link, const Change& cha
   return make_own(place, true) ? change(place.real.text()) : -1;
 }
 
-/// `flags` must ask for writing, creating or truncating.
+/// Works like openat() for `flags` that write, create or truncate; other flags are not allowed.
 int open_to_write(int folder, const char* path, int flags, mode_t mode);
 int unlink_at(int folder, const char* path, int flags);
 int rename_at(int from_folder, const char* from, int to_folder, const char* to, unsigned flags);

@@ -65,7 +65,7 @@ inline int rename(const char* from, const char* to) {
 inline int chmod(const char* path, mode_t mode) { return call(SYS_fchmodat, AT_FDCWD, path, mode); }
 inline int access(const char* path, int mode) { return call(SYS_faccessat, AT_FDCWD, path, mode); }
 
-/// Leaves `target` empty if it fails.
+/// Reads the target of the symbolic link `path`. On failure, returns false and empties `target`.
 inline bool read_link(const char* path, Path& target, int folder = AT_FDCWD) {
   const int size = call(SYS_readlinkat, folder, path, target.buffer(), PATH_MAX);
   target.resize(size < 0 ? 0 : static_cast<std::size_t>(size));

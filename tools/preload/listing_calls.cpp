@@ -15,7 +15,7 @@ namespace {
 
 struct Listing {
   std::atomic<DIR*> owner;  ///< the program's stream; null if this listing is free
-  DIR *entries, *original;  ///< `original` may be null
+  DIR *entries, *original;  ///< the command's changes, and the user's folder (may be null)
   Listing* next;
 };
 
@@ -40,7 +40,8 @@ Listing* new_listing(DIR* stream) {
   return listing;
 }
 
-/// Gives `stream` a listing if its folder has changed, and returns `stream`.
+/// If the command has changed the folder of `stream`, attaches a Listing that merges the changed
+/// and the original files. Returns `stream`.
 DIR* begin_listing(DIR* stream) {
   if (stream == nullptr || !redirects()) return stream;
   const KeepErrno kept;

@@ -37,7 +37,7 @@ int flags_of(const char* mode) {
   return access | start | (has('x') ? O_EXCL : 0) | (has('e') ? O_CLOEXEC : 0);
 }
 
-/// `open` takes a path and a mode, as fopen() does.
+/// Opens a stdio stream at the redirected location of `path`, by calling open(real path, mode).
 template <class Open>
 FILE* open_stream(const char* path, const char* mode, const Open& open) {
   if (path == nullptr) return open(path, mode);

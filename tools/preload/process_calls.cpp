@@ -194,7 +194,8 @@ STEPCAST_WRAP(int, posix_spawnp,
   return result < 0 ? errno : result;
 }
 
-// The spawned child opens the file without the wrappers, so copy a file that it will write now.
+// The spawned child opens the file without these wrappers. So if it will write the file, create the
+// redirected copy now, and give the child that copy's path.
 STEPCAST_WRAP(int, posix_spawn_file_actions_addopen,
               (posix_spawn_file_actions_t * files, int number, const char* path, int flags,
                mode_t mode)) {

@@ -28,9 +28,10 @@ void refuse_remote_launcher(const char* program) {
     }
 }
 
-/// Says where Python's own options end.
+/// The position in Python's command line at which the interpreter's options end and the program
+/// begins.
 struct ProgramStart {
-  int word = 0;    ///< 0 if Python will run no program, or an interactive session
+  int word = 0;    ///< index in argv; 0 for an interactive session, or if no program runs
   int letter = 0;  ///< the position of -c or -m among joined options, as in -um; otherwise 0
   bool is_inline = false;  ///< The program comes from -c or from standard input.
 };
@@ -58,7 +59,8 @@ ProgramStart program_start(int count, char** words) {
   return {.word = i, .is_inline = reads_input};
 }
 
-/// The recorder needs Python 3.10. The program's name usually has its version, as in python3.6.
+/// Returns whether the interpreter's file name, such as python3.6, shows a version before 3.10,
+/// which the recorder needs.
 bool is_too_old(const char* name) {
   int major = 0, minor = 0;
   return std::sscanf(name, "python%d.%d", &major, &minor) == 2 && 100 * major + minor < 310;

@@ -4,7 +4,7 @@
 
 namespace stepcast::preload {
 
-/// Each text is empty if its variable is not set.
+/// The values of the library's environment variables; an unset variable gives an empty string.
 struct Settings {
   static constexpr int kVariables = 6;
 

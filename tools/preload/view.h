@@ -47,20 +47,23 @@ bool locate(int folder, const char* path, bool follows_link, Place& place);
 /// Gives every folder above `name` an entry in the folder of changes. Needs a ChangeLock.
 bool prepare_parents(const Path& name);
 
-/// Gives an existing place an entry, without a copy of its data. Needs a ChangeLock.
+/// Creates the entry of an existing file or folder in the folder of changes, without copying its
+/// data. Needs a ChangeLock.
 bool prepare_entry(const Place& place);
 
-/// Works like locate(), but fails with ENOENT for a missing name. A folder below a renamed one
-/// gets an entry, since a descriptor of its original would tell its old name.
+/// Works like locate(), but fails with ENOENT if the file does not exist. A folder inside a renamed
+/// folder gets an entry in the folder of changes, since a descriptor of the user's original folder
+/// would resolve to the old path.
 bool locate_to_read(int folder, const char* path, bool follows_link, Place& place);
 
-/// Returns the path of the entry for `name`, whether or not it exists.
+/// Returns the path that mirrors `name` in the folder of changes, whether or not it exists.
 Path entry_of(const Path& name);
 
 /// Returns a free path beside the entry for `name`, at which a new entry can be built.
 Path unfinished_entry_of(const Path& name);
 
-/// Turns the path of an entry into its name in the view. Returns whether it was one.
+/// If `path` is inside the folder of changes, rewrites it to the path that the command sees, and
+/// returns true.
 bool to_view(Path& path);
 
 /// Keeps other threads and processes from changing the view, and delays signals, whose handlers

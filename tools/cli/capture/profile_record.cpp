@@ -26,7 +26,7 @@ namespace {
 
 constexpr double kDefaultBudget = 60;
 
-/// Returns the JSON of tools/python/stepcast_capture/timing/request.py.
+/// Returns the timing request as JSON, which tools/python/stepcast_capture/timing/request.py reads.
 std::string request_of(const RecordProfileArguments& arguments, const Scenario& scenario,
                        bool is_own, const std::string& output) {
   const RecordOrigin& origin = scenario.recorded->origin;
@@ -116,8 +116,8 @@ Conditions settings_of_record(const Record& record, const Scenario& scenario) {
   return settings;
 }
 
-/// Returns the conditions that hold for new times and for those that `earlier` already has.
-/// Throws Error(kInput) if one of them differs.
+/// Returns the measurement conditions to store when new operator times are added to the profile
+/// `earlier`: only those that both measurements record. Throws Error(kInput) if a value differs.
 Conditions shared_conditions(Conditions conditions, const DeviceProfile& earlier) {
   if (earlier.operators.empty()) return conditions;
   std::erase_if(conditions,

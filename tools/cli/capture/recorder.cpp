@@ -35,7 +35,7 @@ void require_capturable(const Topology& topology, std::int64_t gpus) {
                     counted(topology.num_gpus(), "GPU") + "; use a larger cluster, or --gpus");
 }
 
-/// Returns the JSON of tools/python/stepcast_capture/settings.py.
+/// Returns the recorder's settings as JSON, which tools/python/stepcast_capture/settings.py reads.
 std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   const Device& device = run.topology.device;
   JsonWriter json(JsonWriter::Layout::kOneLine);
@@ -63,7 +63,8 @@ std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   return json.text();
 }
 
-/// Returns what the recorder has written, and completes the recipe.
+/// Runs the user's command under the recorder, and returns the recorder's output. Stores the
+/// script's interpreter and input files in the recipe.
 Recording run_recorder(const Run& run, const std::string& introduction, const Library& library) {
   IsolatedRun isolated;
   const std::filesystem::path recorder = recorder_file("__main__.py", library);

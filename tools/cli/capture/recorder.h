@@ -30,8 +30,9 @@ struct Recording {
   std::vector<std::string> files_read;
 };
 
-/// Captures `gpus` ranks, or as many as the command states if that is 0, and completes `recipe`.
-/// Throws Error with the recorder's message, and what IsolatedRun::run() throws.
+/// Records the script on `gpus` ranks, or on as many as its command specifies if `gpus` is 0, and
+/// sets `python` and `inputs` in `recipe`. Throws Error with the recorder's message, and propagates
+/// the errors of IsolatedRun::run().
 Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
                         const Library& library);
 

@@ -16,8 +16,9 @@ struct ReplayReview {
   TimedOperators timed;                              ///< the accepted times, with `replay_ratio`
   std::map<std::string, std::string> left_out = {};  ///< why each rejected operator was rejected
   std::vector<Note> warnings = {};
-  double replay_ratio = 0;  ///< 0 if the scenario has no traced step
-  std::string check = {};   ///< a sentence on the comparison with that step
+  /// The operators' replayed time divided by their time in a traced real step; 0 without a trace.
+  double replay_ratio = 0;
+  std::string check = {};  ///< a sentence on the comparison with that step
 };
 
 /// Reviews the times of the calls in `record`, which belongs to `scenario`. Throws Error(kLiveRank)

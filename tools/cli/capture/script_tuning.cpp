@@ -126,7 +126,9 @@ class RangeSearch {
     return largest;
   }
 
-  /// Returns a large value up to `largest` that is not tight on memory, or 0.
+  /// Reduces the argument's value `largest` by linear interpolation until the job needs at most the
+  /// fraction kTightFrom of GPU memory. Returns that value, or 0 if the smallest one tried needs
+  /// more.
   std::int64_t find_safe(std::int64_t largest) {
     const std::int64_t least = shares_.begin()->first;
     const double low = shares_.begin()->second;
@@ -209,7 +211,7 @@ TunedScript tune_script(const std::string& scenario, const std::vector<TunedFiel
   std::vector<std::string> notes;
   if (range == listed.end()) {
     options.combinations = all_combinations(fields);
-    options.headroom = 0;  // The user has named these values.
+    options.headroom = 0;  // Values that the user has listed need not leave memory headroom.
   } else {
     require_whole_range(*range, fields);
     range->values = {""};

@@ -10,8 +10,8 @@
 
 namespace stepcast::cli {
 
-/// A prediction that fits, and the text to print after the flag that it needs, such as " --set
-/// ...".
+/// The prediction of a run that fits in memory. `settings` has the further arguments that it needs
+/// besides --lora or --qlora, such as " --set ...".
 struct FittingRun {
   std::string settings;
   Report report;

@@ -28,7 +28,7 @@ class TypedWords {
     });
   }
 
-  /// Returns the value of one of `flags`, a list for is_listed().
+  /// Returns the value given for any of `flags`, a list of names separated by spaces.
   std::optional<std::string> text_of(std::string_view flags) const {
     for (auto word = words_.begin() + 2; word != end(); ++word) {
       const std::size_t equals = word->find('=');

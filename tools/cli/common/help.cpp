@@ -43,7 +43,7 @@ std::string default_text(const Option& option) {
       option.target);
 }
 
-/// The short help has only an option's usual name.
+/// Returns the help entry of one option. The short help omits its aliases.
 std::string option_help(const Option& option, bool shows_aliases) {
   constexpr std::size_t kColumn = 28;
   std::vector<std::string> names = option.words();

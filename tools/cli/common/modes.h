@@ -9,18 +9,18 @@
 
 namespace stepcast::cli {
 
-/// Each text has long names of flags, separated by spaces.
+/// Lists of long flag names, each a string with spaces between the names.
 using FlagLists = std::array<std::string_view, 7>;
 /// Stands for --set, --measured and the flags that set a scenario's fields.
 inline constexpr std::string_view kScenarioFlags = "SCENARIO";
 
 /// A mode of a command, with its flags. A flag that it neither reads nor ignores is rejected.
 struct Mode {
-  std::string_view name;  ///< completes "--top has no effect on ..."
+  std::string_view name;  ///< the mode's name in messages: "--top has no effect on NAME"
   FlagLists reads;
   /// Flags without an effect that an earlier release accepted, so they cause only a warning.
   FlagLists ignores = {};
-  std::string_view advice = {};  ///< follows the rejection of a flag
+  std::string_view advice = {};  ///< appended to the error message for a rejected flag
   ErrorKind rejection = ErrorKind::kUsage;
 };
 

@@ -114,7 +114,7 @@ Declared declare(CLI::App& app, Options& options, std::span<char*> words) {
   return declared;
 }
 
-/// CLI11 breaks some messages into lines.
+/// Joins the lines of an error message, since CLI11 breaks some messages into several.
 std::string one_line(std::string text) {
   std::replace(text.begin(), text.end(), '\n', ' ');
   return text;

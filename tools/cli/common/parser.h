@@ -12,7 +12,7 @@ namespace stepcast::cli {
 struct Command {
   std::string name, description;
   std::string group;       ///< its heading in --help-all
-  bool is_common = false;  ///< --help describes it.
+  bool is_common = false;  ///< whether the short --help describes the command
   Options options;
   std::function<int()> run;  ///< executes the command and returns its exit code
 };

@@ -307,8 +307,9 @@ void ScenarioArguments::declare_fixed_plan(Options& options) {
   fixes_plan_ = true;
   declare_flags(std::span(kPlanFlags).subspan(1), kPlanGroup, options);
   declare_accumulation(options);
+  // Only some search modes read the plan flags, so they do not count as scenario flags.
   for (Option& option : options.all())
-    if (option.group == kPlanGroup) option.sets_scenario = false;  // Only some modes read them.
+    if (option.group == kPlanGroup) option.sets_scenario = false;
 }
 
 PlanPattern ScenarioArguments::fixed_plan() const {
@@ -446,7 +447,7 @@ VariedNetwork ScenarioArguments::chosen_network(const Library& library,
   if (network_.empty()) return {};
   NetworkVariant variant{.kind = &network_kind_named(network_, "--network")};
   const std::string topology = topology_for("--network", library);
-  // A search that leaves the size open loads its scenario for one GPU.
+  // A search over GPU counts passes 1 as a placeholder, which must not size the network.
   variant.num_gpus = num_gpus > 1 ? num_gpus : stated_gpus(library);
   return resize_network(NetworkEdit(topology, library, {}, question_.sets), variant);
 }

@@ -18,7 +18,7 @@ namespace stepcast::cli {
 
 struct FieldFlag;
 
-/// The heading in --help of the options that state the question.
+/// The heading in --help for the options that specify the model, the cluster and the training job.
 inline constexpr const char* kJobGroup = "Model, cluster and job";
 inline constexpr const char* kPlanGroup = "Parallel plan";
 
@@ -95,9 +95,11 @@ class ScenarioArguments {
   }
   /// Returns a copy with `text` for the flag `name`, such as "--stack".
   ScenarioArguments with_flag(const std::string& name, std::string text) const;
-  /// Returns a copy that keeps the usual plan, even if it is slow or does not fit.
+  /// Returns a copy that keeps the default parallelism plan, even if it is slow or does not fit in
+  /// memory.
   ScenarioArguments with_default_plan() const;
-  /// Returns a copy that learns from the step time in the user's scenario, as from --measured.
+  /// Returns a copy that corrects predictions with the measured step time in the scenario file, as
+  /// if that run were given with --measured.
   ScenarioArguments with_stated_run() const;
   /// Returns the fields of the plan that the flags of declare_fixed_plan() fix.
   PlanPattern fixed_plan() const;

@@ -25,10 +25,12 @@ namespace {
 /// The codes with which env reports a program that it cannot start.
 constexpr int kNotExecutable = 126, kNotFound = 127;
 
-/// A search captures many times, and starts with the mechanism that its last capture needed.
+/// The isolation mechanism to try first. A search captures many times, and each capture starts with
+/// the mechanism that the previous one needed.
 Mechanism g_first_mechanism = Mechanism::kOverlay;
 
-/// Prints the first line of a run. The protection is repeated only if it has changed.
+/// Prints `introduction`, and describes what the isolation protects unless that is unchanged since
+/// the previous run.
 void announce(const std::string& introduction, Mechanism mechanism, bool closes_network) {
   static std::string announced;
   const std::string protection =

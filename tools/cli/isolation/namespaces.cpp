@@ -167,7 +167,8 @@ void mount_overlay(const Overlay& overlay) {
   const auto mount_with = [&](const char* options) {
     return mount("stepcast", overlay.top.c_str(), "overlay", 0, (layers + options).c_str());
   };
-  // With the first options, which need root, renaming copies nothing. `volatile` omits all syncs.
+  // With redirect_dir and metacopy, which need root, a rename copies no data. `volatile` skips all
+  // syncs to disk.
   if (geteuid() != 0 || mount_with(",volatile,redirect_dir=on,metacopy=on") != 0)
     checked(mount_with(",volatile,userxattr"),
             "cannot mount an overlay on " + overlay.top.string());

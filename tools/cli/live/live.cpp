@@ -232,7 +232,8 @@ void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks)
 /// Prints and writes the results, even those of a failed run, and then throws any failure.
 void conclude(const LiveArguments& arguments, LiveRun& run) {
   run.memory = compare_memory(run.job, run.outcome);
-  // The losses of a repeated step are not those of the scenario's training.
+  // For periodic methods such as DiLoCo, --compare repeats one kind of step, which gives other
+  // losses than real training. Keep only the warm-up steps.
   if (arguments.compare && !steps_to_repeat(run.job).empty())
     for (RankRecords& rank : run.outcome.ranks)
       rank.steps.resize(std::min<std::size_t>(rank.steps.size(), kWarmUpSteps));

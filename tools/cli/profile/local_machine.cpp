@@ -30,7 +30,7 @@ constexpr const char* kAssumedNic = "topology.node.nic_bandwidth=100Gb/s";
 constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
                                            "topology.fabric.kind=single_switch"};
 
-/// What is known about the machine around a GPU.
+/// Describes the kind of server in which a GPU is likely to be installed.
 struct Hosts {
   std::string device{};  ///< the shipped device whose topologies suit the GPU, or ""
   std::string usual{};   ///< its usual topology
@@ -89,7 +89,7 @@ std::vector<Changes> likely_machines(const Scenario& scenario, const LocalGpu& g
                       std::to_string((scenario.num_gpus + node.gpus - 1) / node.gpus));
     if (node.nics == 0)
       cluster.insert(cluster.end(), std::begin(kAssumedNetwork), std::end(kAssumedNetwork));
-    // One switch is no substitute for the links between data centers.
+    // Do not replace a topology of several data centers with servers behind a single switch.
     if (scenario.topology.data_centers.empty()) machines.push_back(std::move(cluster));
     own.insert(own.end(), {"topology.node.intra=pcie", "topology.node.mesh=null",
                            "topology.node.gpus_per_pcie_switch=1",

@@ -126,8 +126,9 @@ std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& argumen
   return is_usable ? std::move(profile) : nullptr;
 }
 
-/// The operators of a capture apply only under the conditions in their profile's provenance, which
-/// a profile of kernels replaces. So they are not carried over, and only --again may drop them.
+/// Throws if the output file has operator times of a capture that would be lost; with --again, it
+/// only warns. They cannot be kept, since they are valid only under the measurement conditions in
+/// the profile's provenance, which a kernel profile replaces.
 void check_lost_operators(const ProfileArguments& arguments, const DeviceProfile& earlier,
                           const DeviceProfile* base) {
   if (earlier.operators.size() <= (base != nullptr ? base->operators.size() : 0)) return;

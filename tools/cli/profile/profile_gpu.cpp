@@ -162,7 +162,8 @@ std::string framework_note(const StackProfile& stack, const GpuWork& work) {
 
 GpuWork scenario_work(const Scenario& scenario, const Job& job, const Device& device,
                       const Library& library) {
-  // A measured profile, such as the one that is being extended, is no base for another.
+  // If the scenario's profile was itself measured, add the timings to the device's default profile
+  // instead.
   const bool is_measured = !scenario.device_profile.kernel_library.empty();
   GpuWork work{.cases = cases_of(job),
                .base = is_measured ? default_profile(device, library) : scenario.device_profile,

@@ -24,7 +24,8 @@ class ProfileTarget {
   /// Returns why `earlier` is incompatible although its machine has the same name, or "" if it is
   /// compatible.
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
-  /// Removes the points that unlike() objects to. Returns false if no point of `earlier` is valid.
+  /// Removes the kernel timings that are incompatible with this target (see unlike()) from
+  /// `earlier`. Returns false if none of its timings is valid.
   virtual bool drop_unlike(DeviceProfile& /*earlier*/) const { return false; }
   /// Returns the default time budget in seconds.
   virtual double budget() const = 0;

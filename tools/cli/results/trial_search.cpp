@@ -100,7 +100,7 @@ std::vector<LiveTrial> run_trials(const TrialSearch& search, const Library& libr
           return train(trial, scaled(steps), scaled(kHeldOutBatches));
         });
     for (std::size_t i = 0; i < count; ++i) trials[first + i].losses = losses[i];
-    if (count < wanted) break;  // This bracket had every combination.
+    if (count < wanted) break;  // All hyperparameter combinations have been tried.
   }
   return trials;
 }

@@ -20,7 +20,8 @@ std::int64_t gpus_of(const std::string& text) {
               {"--gpus"});
 }
 
-/// Returns the techniques of the scenario's software and plan, and those that the user wants tried.
+/// Returns the optional parallelism techniques that the search may use: those of the scenario's
+/// stack and plan, and those that the user has enabled.
 OptionalSearchAxes techniques_of(const SearchArguments& arguments, const Scenario& question) {
   OptionalSearchAxes techniques = OptionalSearchAxes::of(question);
   if (std::ranges::count(arguments.freed, "framework") > 0) techniques.framework = Framework::kAny;

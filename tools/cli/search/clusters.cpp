@@ -145,14 +145,14 @@ bool is_of_vendor(const Topology& topology, const std::string& vendor) {
   return vendor.empty() || vendor_of(topology.device) == vendor;
 }
 
-/// The compared topologies by whether their GPUs have bf16, on which some defaults depend.
+/// The compared topologies, grouped by bf16 support, which determines defaults such as the dtype.
 struct ComparedTopologies {
   std::vector<std::string> with_bf16, without_bf16;
 
   void add(const std::string& name, const Topology& topology) {
     (topology.device.peak_bf16 > FlopsPerSec{} ? with_bf16 : without_bf16).push_back(name);
   }
-  /// Returns the topology whose defaults the question states.
+  /// Returns the topology that determines the job's defaults: the first with bf16, if there is one.
   const std::string& usual() const {
     return (with_bf16.empty() ? without_bf16 : with_bf16).front();
   }
@@ -167,7 +167,7 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
   std::erase_if(question.offers, [&](const Offer& offer) {
     return !is_of_vendor(load_topology(offer.topology, library), arguments.vendor);
   });
-  // A user with quotes has no use for list prices.
+  // Load the catalog's list prices only if the user has given no quotes with --offers.
   if (arguments.offers.empty()) listings = listings_of(library, warnings);
   const auto has_current = [&] {
     return !listings.empty() && listings.front().topology.is_current;
@@ -211,7 +211,8 @@ void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bo
   if (limits.is_assumed) limits.deadline = duration_of(assumed_deadline(limits));
 }
 
-/// Returns the offer of a scenario's own cluster, with the terms that a saved choice has kept.
+/// Returns an offer for the scenario's own cluster, with the scenario's rental terms if an earlier
+/// search has saved any.
 Offer own_offer(const Scenario& scenario) {
   Offer hourly = offer_of_topology(scenario.topology);
   if (!scenario.rental_terms) return hourly;

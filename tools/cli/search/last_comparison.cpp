@@ -33,7 +33,7 @@ Offer offer_at_price(Offer offer, const JsonValue& price) {
   if (usd <= 0 || usd >= 1e6)
     throw Error(ErrorKind::kInput, "The price of " + offer.name + " is " + price.excerpt() +
                                        ". Enter USD per GPU hour above 0 and below 1 million.");
-  // A new search from the page would read the price from this file.
+  // Name quotes.csv as the price's source, as a new search from the page would.
   set_quoted_price(offer, DollarsPerHour(usd), "quotes.csv");
   return offer;
 }

@@ -56,7 +56,7 @@ bool have_one_gpu(const std::vector<Topology>& topologies) {
   });
 }
 
-/// Returns the job on the first of the compared topologies, or on its own.
+/// Returns the job whose networks are compared. Its topology defaults to the first of --topologies.
 Workload compared_workload(const SearchArguments& arguments, const Library& library) {
   const std::vector<std::string>& names = arguments.topologies;
   if (names.empty()) return arguments.scenario.workload(library, arguments.max_gpus());

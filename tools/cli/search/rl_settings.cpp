@@ -23,7 +23,8 @@ Workload rl_workload(const SearchArguments& arguments, const ScenarioArguments& 
   return workload;
 }
 
-/// Returns the first flags that train fewer weights and with which some settings fit, or "".
+/// Tries --lora, --qlora and QLoRA with Unsloth in turn. Returns the flags of the first variant
+/// that fits in memory, or "".
 std::string flags_that_fit(const SearchArguments& arguments, const Library& library) {
   const ScenarioArguments& asked = arguments.scenario;
   std::vector<std::pair<std::string, ScenarioArguments>> changes;

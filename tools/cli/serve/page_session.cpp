@@ -63,7 +63,7 @@ constexpr PageAction kPageActions[] = {{"stacks", "list stacks"},
                                        {"search", "search", true, "-o", "best.json"},
                                        {"predict", "predict", true, "--freeze", "plan.json"},
                                        {"choose-plan", "predict", true, "-o", "best.json"},
-                                       // RL has no snapshots.
+                                       // RL does not support --freeze, so -o saves the scenario.
                                        {"predict-rl", "predict", true, "-o", "plan.json"},
                                        {"launch", "export launch -o -", false}};
 constexpr std::ptrdiff_t kMaxRunningJobs = 4;

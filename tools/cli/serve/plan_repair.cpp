@@ -24,8 +24,8 @@ namespace {
 
 constexpr std::string_view kPlanPrefix = "plan.";
 
-// The costs of moves are a design choice. Several moves of one kind are preferred to one of the
-// next.
+// The cost of changing one field, by kind of field. The values are a design choice: they are a
+// factor of ten apart, so that several small changes are preferred to one larger change.
 constexpr std::int64_t kSwitchCost = 100;  ///< a boolean, or the removal of an optional field
 constexpr std::int64_t kSettingCost = 1'000;
 constexpr std::int64_t kDegreeCost = 10'000;  ///< tp, pp or cp
@@ -182,13 +182,13 @@ class PlanRepair {
     return attempt;
   }
 
-  /// Changes the switches that keep the framework from running a valid plan. Such a plan can still
-  /// be predicted, so its framework justifies no larger change.
+  /// Adjusts a valid plan that the scenario's framework cannot run. Only switches are changed: the
+  /// plan can be predicted anyway, so a larger change is not justified.
   void suit_framework(PlanSettings& followed) {
     const auto count_objections = [&] {
       return reasons_not_to_run(scenario_.software.framework, scenario_, scenario_.plan).size();
     };
-    // A user who begins with such a plan wants to see the effect of the edit alone.
+    // If the framework could not run the original plan either, show the effect of the edit alone.
     if (plan_problems(scenario_, first_).empty() &&
         !reasons_not_to_run(scenario_.software.framework, scenario_, first_).empty())
       return;
@@ -286,7 +286,8 @@ class PlanRepair {
     return moves;
   }
 
-  /// Removing one of these fields is no small change. All but `recompute` have other moves.
+  /// The plan fields that a repair never removes, since a reset to the default would be a large
+  /// change. Other moves can change their values, except for `recompute`.
   static constexpr std::string_view kNeverRemoved =
       "tp pp cp ep micro_batch_size schedule virtual_stages offload zero_stage recompute";
 
@@ -304,7 +305,8 @@ RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& e
                          const Library& library) {
   const std::optional<JsonValue> stated = read_json_file(file).root().member("plan");
   if (!stated) return {};  // A captured step has no plan.
-  // Without the plan's stage_balance, the scenario's traits have that of the stack.
+  // Remove plan.stage_balance, so that the loaded scenario's traits hold the stack's default for
+  // it.
   std::vector<std::string> changes = {"plan.stage_balance=null"};
   for (const PlanEdit& edit : edits)
     if (edit.path == "num_gpus" || edit.path.starts_with("training."))

@@ -68,7 +68,8 @@ void require_local_paths(const JsonValue& value) {
                                ": an upload can refer only to files that are uploaded with it")});
 }
 
-/// A scenario can refer to a file of any name, so the content decides whether a file is JSON.
+/// Parses an uploaded file, and returns nothing if it is not JSON. The extension is ignored, since
+/// a scenario can refer to a file of any name.
 std::optional<JsonValue> json_of_upload(const std::string& file) {
   try {
     return read_json_file(file).root();

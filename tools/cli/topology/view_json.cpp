@@ -106,7 +106,7 @@ void write_price_facts(JsonWriter& json, const Topology& topology) {
   json.end_object();
 }
 
-/// The results of an analysis that was skipped are null.
+/// Writes the results of the fabric's analysis, with null for those that were not computed.
 void write_analysis(JsonWriter& json, const TopologyView& view) {
   const FabricReport& fabric = view.survey.report;
   const auto write = [&](std::string_view key, bool is_known, auto value) {

@@ -80,7 +80,7 @@ def _named_inputs(value: Any, name: str = "", level: int = 0) -> Iterator[tuple[
 
 
 def _times(calls: list[ModelCall], sizes: list[str], unit: str) -> str:
-    """Returns "2 x 8 x 512 tokens at train.py:12"."""
+    """Describes the model's calls and their input size for the user, as in "2 x 8 x 512 tokens at train.py:12"."""
     count = f"{len(calls)} x " if len(set(sizes)) == 1 else f"{len(calls)} calls, the last of "
     return f"{count if len(calls) > 1 else ''}{sizes[-1]} {unit} at {calls[-1].line}"
 

@@ -13,10 +13,8 @@ if TYPE_CHECKING:
 
 
 def keep_bytecode(cache: str) -> None:
-    """Some installers, such as uv, leave it to the first import to compile a package.
-
-    This precedes the import of patching.py, whose bytecode it keeps too.
-    """
+    """Stores the bytecode of installed packages in `cache`. Installers such as uv do not precompile packages, so each
+    capture would compile them again. This runs before patching.py is imported, to cache its bytecode too."""
     loader: Any = SourceFileLoader
     get_data, set_data, path_stats = loader.get_data, loader.set_data, loader.path_stats
     folders = (os.path.dirname(__file__), os.path.dirname(os.__file__))

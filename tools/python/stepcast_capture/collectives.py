@@ -63,7 +63,8 @@ class Collectives:
             allocation = self._recorder.log.allocation_of(args[0])
             self._join(self._writers.pop(allocation.number, 0) if allocation else 0)
             return args[0]
-        if name == "_wrap_tensor_autograd":  # Its fake kernel returns a new tensor, without the values or the wait.
+        # Wrap the input directly: the fake kernel would return a new tensor, and lose its values and pending wait.
+        if name == "_wrap_tensor_autograd":
             return AsyncCollectiveTensor(args[0])
         kind = next((kind for pattern, kind in KINDS if re.search(pattern, name)), None)
         if kind is None:

@@ -174,7 +174,7 @@ class FakeGpu(Recorder):
             self.log.add("sync", self.log.stream)
         is_known = self.values.knows(sources)
         if not is_known and name == "equal" and sources[0].dtype == torch.bool and sources[0].dim() == 0:
-            return False  # PyTorch's own operators, such as istft, test for an error in this way.
+            return False  # Operators such as istft check an error flag with equal(); assume no error.
         if not is_known and name == "allclose":
             self.findings.warn("guessed_value",
                                "allclose compares values that only real training knows, and was taken to be true")

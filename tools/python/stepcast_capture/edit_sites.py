@@ -66,7 +66,7 @@ class EditSites:
             self._tokens += int(self._values.get(mask).count_nonzero())
 
     def header(self) -> dict[str, Any]:
-        # A call without gradients in a single step is an evaluation.
+        # Omit calls without gradients that occur in only one step, since they are evaluations.
         calls = {line: (not call.has_gradients, -call.trained_elements) for line, call in self._model_calls.items()
                  if call.has_gradients or len(call.steps) > 1}
         lines = sorted(calls, key=calls.__getitem__)[:MAX_MODEL_CALLS]

@@ -20,7 +20,8 @@ VARIABLE = "STEPCAST_FORCED_EDITS"  # such as "autocast=bfloat16,compile"
 
 
 def _blocks(model: Module, depth: int) -> list[Module]:
-    """Returns the modules with sublayers whose path has `depth` indices and ends with one, such as "layers.3" for 1."""
+    """Returns the model's repeated blocks at nesting level `depth`: the modules with children whose path contains
+    `depth` numeric indices and ends with one, such as "layers.3" for depth 1."""
     found = {}
     for path, module in model.named_modules():
         names = plain_path(path).split(".")

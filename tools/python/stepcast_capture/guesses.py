@@ -48,7 +48,8 @@ class Findings:
 
 
 def guessed_float_type(findings: Findings) -> type:
-    """Returns a float that may be printed and added up like a loss, but reports if it chooses a branch."""
+    """Returns a float subclass for placeholder values, such as a loss. Printing and arithmetic work as usual, but a
+    comparison adds a warning to `findings`, since the script may branch on it."""
 
     def compared(name: str) -> Callable[..., Any]:
         def method(self: float, *other: Any) -> Any:

@@ -154,7 +154,8 @@ def _scatter_to_one_gpu() -> None:
 
 
 def _describe_gpu_to_triton(driver: Any) -> None:
-    """Triton gets the capability from torch.cuda, and the other properties from a C module that links the driver."""
+    """Gives Triton the fake GPU's properties, which it would read through a C module that needs the CUDA driver. It
+    already gets the compute capability from torch.cuda."""
     def properties(device: int) -> dict[str, int]:
         gpu = torch.cuda.get_device_properties(device)
         # The clock rates, in kHz, and the bus width are an H100's. Only estimates of speed read them.

@@ -1,4 +1,4 @@
-"""Runs a data loader's first worker in the rank's own process, as the only one."""
+"""Runs each DataLoader in the rank's own process. If it had workers, its data set sees worker 0 of 1."""
 from __future__ import annotations
 
 import contextlib

@@ -58,7 +58,8 @@ def _class_name(model: Any) -> str:
 class Models:
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._trained: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()  # by outermost module
+        # The number of trainable parameters of each outermost module.
+        self._trained: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
         self._watched: set[int] = set()  # the IDs of the optimizers' weights that belong to no called model
         self._loose: dict[int, int] = {}  # the size of each watched weight that has received a gradient
 

@@ -19,7 +19,7 @@ VISIBLE, SCRIPTS_VISIBLE, NO_GPU = "CUDA_VISIBLE_DEVICES", "STEPCAST_VISIBLE_DEV
 
 
 def _roots_of(package: pathlib.Path) -> list[pathlib.Path]:
-    """conda keeps PyTorch's libraries and headers in the prefix, and pip in the package."""
+    """Returns the folders that may hold PyTorch's libraries and headers: the package (pip) and the prefix (conda)."""
     return [package, pathlib.Path(sys.prefix)]
 
 

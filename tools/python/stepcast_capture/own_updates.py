@@ -26,6 +26,6 @@ class OwnUpdates:
         self._has_updated = not self._weights.isdisjoint(map(self._log.allocation_of, outputs))
 
     def finished(self) -> Any:
-        """Returns something like an optimizer if weights have changed since the last call, and otherwise None."""
+        """Returns a stand-in optimizer if the script has updated its weights since the last call, or else None."""
         has_updated, self._has_updated = self._has_updated, False
         return self._optimizer if has_updated else None

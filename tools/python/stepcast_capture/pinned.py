@@ -21,6 +21,7 @@ def pin(value: Any) -> Any:
 
 
 def copy_arguments(host_tensor: Any, blocks: bool) -> dict[str, bool]:
-    """Returns the arguments of a copy in a record. Without any, a copy is pinned unless it blocks the CPU."""
+    """Returns the arguments to record for a copy between host and GPU. "pinned" is omitted if it has the default value:
+    true for a non-blocking copy, and false for a blocking one."""
     is_pinned = host_tensor.layout == torch.strided and host_tensor.untyped_storage() in _storages
     return {"pinned": is_pinned} if is_pinned == blocks else {}

@@ -99,7 +99,7 @@ class RealRun:
         self._traced_periods = 1 if TRACED_STEPS * len(step.entries) > OPERATORS_IN_A_TRACE else TRACED_STEPS
 
     def _untimed(self, save: Call) -> Any:
-        """A predicted step has no checkpoint, so the clock stops while one is written."""
+        """Runs the checkpoint call `save`, and excludes its time from the step, since predicted steps save nothing."""
         if self._ends and not self._settings.on_cpus:
             torch.cuda.synchronize()
         before, start = self._seconds_saving, time.perf_counter()
@@ -115,7 +115,8 @@ class RealRun:
         return f"{len(self._ends)} real steps"
 
     def _on_update(self, optimizer: Any) -> None:
-        """Ends a step, by the same rule as in a capture: the first optimizer steps after a backward pass."""
+        """Ends a training step if `optimizer` is the first one that ever stepped, and a backward pass has run since its
+        last update. A capture delimits steps by the same rule."""
         if not self._backward_passes or self._first_optimizer not in (0, id(optimizer)):
             return
         self._backward_passes, self._first_optimizer = 0, id(optimizer)
@@ -138,8 +139,8 @@ class RealRun:
         write_at_once(self._settings.file(f"{self._settings.rank}.{extension}"), json.dumps(self._measured).encode())
 
     def _finish_timing(self) -> None:
-        """The trace comes last, since a profiler slows all later launches. If the script ends, fails or hangs before
-        the trace is complete, ranks.py takes the untraced result."""
+        """Saves the measured step time before tracing starts, since a profiler slows all later launches. If the script
+        ends, fails or hangs before the trace is complete, ranks.py uses this untraced result."""
         on_cpus, ends = self._settings.on_cpus, self._ends[WARM_UP_STEPS - 1::self._period]
         times = [end - begin for begin, end in zip(ends, ends[1:])]
         # GPU steps are not synchronized one by one, so only their mean is meaningful.

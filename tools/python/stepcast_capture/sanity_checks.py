@@ -17,7 +17,8 @@ def _raises(instructions: list[dis.Instruction], offset: int) -> bool:
 
 
 def _prepares_a_branch(instruction: dis.Instruction) -> bool:
-    """From Python 3.13 on, a separate instruction or the comparison itself converts a condition to bool."""
+    """Returns whether a bytecode instruction only prepares a conditional jump. From Python 3.13 on, TO_BOOL or the
+    comparison itself converts the condition to bool."""
     return instruction.opname in ("TO_BOOL", "EXTENDED_ARG") or instruction.argrepr.startswith("bool(")
 
 

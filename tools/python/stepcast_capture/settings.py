@@ -18,12 +18,12 @@ VARIABLE = "STEPCAST_SETTINGS"
 
 @dataclasses.dataclass
 class Settings:
-    command: str  # as the record shows it
+    command: str  # the user's command line as the record shows it, without secrets
     folder: str  # shared by the processes of one capture
     cache: str  # the only folder whose files outlast the capture
     owner: int  # the process ID of stepcast
     gpus: int
-    gpus_are_stated: bool  # If not, a launcher may change their number.
+    gpus_are_stated: bool  # whether the user gave the GPU count; otherwise a launcher may change `gpus`
     gpus_per_node: int
     gpu_name: str
     generation: str

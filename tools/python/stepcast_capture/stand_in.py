@@ -135,7 +135,7 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
         if package not in _files:
             return None
         if source := _source_of(name) or (_lister(name, "SUBMODULES") or _is_uncovered(name)) and _files[package]:
-            # Every module is a package, so that `from module import missing` also ends here.
+            # Mark every module as a package, so that `from module import missing` also reaches this finder.
             return importlib.machinery.ModuleSpec(name, self, origin=str(_main_file(source)), is_package=True)
         if gpu:
             gpu.findings.warn("missing_stand_in",

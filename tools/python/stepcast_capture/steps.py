@@ -20,7 +20,7 @@ FEWEST_ROLLOUT_CALLS = 8
 
 @dataclasses.dataclass
 class Step:
-    """The entries from one update that follows a backward pass to the next such update of the same optimizer."""
+    """One training step: the log entries between two updates of the same optimizer that each follow a backward pass."""
     begin: int
     end: int = 0
     batch: Batch = dataclasses.field(default_factory=Batch)

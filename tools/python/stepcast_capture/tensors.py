@@ -125,7 +125,7 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return torch.Tensor.numpy(tensor.detach().cpu() if force else tensor)
 
     def as_subclass(tensor: Tensor, cls: type) -> Tensor:
-        """A fake tensor cannot take another class, such as torchvision's Image."""
+        """Replaces Tensor.as_subclass(), since a fake tensor cannot become a subclass such as torchvision's Image."""
         if issubclass(cls, UninitializedTensorMixin):
             lazy = cls(requires_grad=tensor.requires_grad, device="cpu", dtype=tensor.dtype)
             lazy.__dict__[LAZY_TARGET] = tensor.device, tensor.dtype

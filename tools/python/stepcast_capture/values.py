@@ -140,10 +140,9 @@ class KnownValues:
 
     def _follow_flags(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor],
                       output: Tensor) -> bool:
-        """Follows large tensors of equal elements with one element of each.
-
-        They come from a test for infinity or NaN, which finds none, or are the zeros that become a router's mask.
-        """
+        """Tracks the values of large tensors whose elements are all equal, by computing with a single element. Such
+        tensors are the results of tests for infinity or NaN, which are assumed to find none, and the zeros from which
+        an MoE router builds its mask."""
         name = func._opname
         flags = [self._flags.get(_key(tensor)) for tensor in inputs if is_fake(tensor)] if self._flags else []
         if _tests_finiteness(name, args):

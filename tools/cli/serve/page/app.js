@@ -23,7 +23,7 @@ function takeKey() {
   if (!state.has("key")) return false;
   sessionStorage.setItem("key", state.get("key"));
   state.delete("key");
-  // A bookmark that was opened without the key continues now.
+  // If the address had only the key, restore the bookmark that was opened earlier without one.
   history.replaceState(null, "", `#${String(state) || (sessionStorage.getItem("bookmark") ?? "")}`);
   sessionStorage.removeItem("bookmark");
   return true;
@@ -73,7 +73,8 @@ async function comparePlans(state, source, name, run) {
   return plan;
 }
 
-// Returns the results that show the plan of the request `source` in `view`. Only an unchanged plan keeps its `verdict`.
+// Predicts the plan of the request `source`, and returns the command results that `view` shows. The title has the
+// `verdict`, such as "Recommended", only if the user has not edited the plan.
 async function planResults(state, view, source, { name, verdict }, run) {
   const title = verdict ? `${verdict}: ${name}` : name;
   byId("opened").textContent = state.has("edit") ? `${name}, with your changes` : title;
@@ -85,7 +86,8 @@ async function planResults(state, view, source, { name, verdict }, run) {
   return view === "launch" ? [result, await run("Writing the script", { do: "launch", after: result.job })] : [result];
 }
 
-// Returns the results for the plan that the question `asked` has, or that the command chooses for it.
+// Returns the command results for a prediction without a search. The plan is that of the scenario in the request
+// `asked`, or else the default that `predict` chooses.
 async function givenPlanResults(state, view, asked, run) {
   if (asked.served || asked.uploaded) return planResults(state, view, asked, { name: asked.served ? "Scenario" : "Captured step" }, run);
   // Edits start from a saved plan, since the command chooses none once a field of the plan is set.

@@ -3,7 +3,7 @@
 const isOffers = (answer) => answer.schema === "stepcast.offers/1";
 const settingsOf = (row) => Object.fromEntries((row.settings ?? []).map((setting) => setting.trim().split(/=(.*)/s, 2)));
 
-// Returns the rows that the JSON `answer` describes, the recommended one first. That of an RL search has none.
+// Returns the table rows of a search's JSON `answer`, the recommended one first. An RL search gives no rows.
 function rowsOf(answer) {
   if (isOffers(answer)) return answer.plans.filter((row) => !row.refused);
   if (answer.networks) return answer.networks.candidates.filter(({ row }) => row).sort((a, b) => a.row - b.row);
@@ -26,8 +26,8 @@ function isRentedAlike(a, b) {
   return a.setup_s === b.setup_s && paysAsUsed(a) && paysAsUsed(b);
 }
 
-// Returns the fields that turn the scenario that the search has saved into that of `row`, or null if only a search with
-// --row can save it. The command derives dp, so that edits need not.
+// Returns the overrides that turn the search's saved scenario into the scenario of `row`, or null if the search must
+// run again with --row. They omit dp, which the command derives, so that later edits need not update it.
 function rowFields(answer, row) {
   const saved = answer.plans?.[0] ?? rowsOf(answer)[0] ?? {}, fields = {};
   if (row.row === saved.row) return fields;
@@ -52,8 +52,8 @@ function openRow(number, view) {
   showAnswer();
 }
 
-// Returns a slot of the report in `host` that shows `node`. The page's own elements keep its style this way. If an
-// earlier report had a slot of this name, its node stays, with the text that the user has typed.
+// Returns a <slot> that shows `node` inside the shadow tree of the report in `host`, so that `node` keeps the page's
+// style. If an earlier report had a slot of this name, its node is reused, with the text that the user has typed.
 function slotted(host, node, name) {
   if (!host.querySelector(`[slot="${name}"]`)) host.append(Object.assign(node, { slot: name }));
   return element("slot", { name });

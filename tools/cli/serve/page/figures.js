@@ -5,14 +5,14 @@ const asShown = (number) => Number(number.toPrecision(3));
 const threeDigits = (number) => number.toLocaleString("en-US", { minimumSignificantDigits: 3, maximumSignificantDigits: 3 });
 const unitOf = (value, units) => units.find(([least]) => value >= least)?.slice(1) ?? units.at(-1).slice(1);
 
-// Each of these returns the size and the name of a unit.
+// These functions choose the unit in which to show a value, and return [size of the unit, name].
 const stepUnit = (seconds) => unitOf(asShown(seconds), [[7200, 3600, "h"], [600, 60, "min"], [1, 1, "s"], [1e-3, 1e-3, "ms"], [0, 1e-6, "us"]]);
 const sizeUnit = (bytes) => unitOf(bytes, [[2 ** 29, 2 ** 30, "GiB"], [0, 2 ** 20, "MiB"]]);
 
 const inUnit = (value, [size, name]) => withUnit(threeDigits(value / size), name);
 const sizeText = (bytes) => inUnit(bytes, sizeUnit(bytes));
 
-// Returns "512" or "73.3 k".
+// Formats a count, as in "512" or "73.3 k".
 function countText(count) {
   const [size, suffix] = unitOf(count, [[999.5e9, 1e12, "T"], [999.5e6, 1e9, "B"], [999.5e3, 1e6, "M"], [999.5, 1e3, "k"], [0, 1, ""]]);
   return suffix ? withUnit(asShown(count / size), suffix) : String(asShown(count));
@@ -20,7 +20,7 @@ function countText(count) {
 
 const moneyText = (usd) => withUnit(countText(usd), "USD");
 
-// Returns "1 h 40 min" or "16.5 days".
+// Formats a duration, as in "1 h 40 min" or "16.5 days".
 function durationText(seconds) {
   if (seconds < 59.95) return inUnit(seconds, stepUnit(seconds));
   if (seconds >= 2 * 86400 - 30) return withUnit(asShown(seconds / 86400).toLocaleString("en-US"), "days");

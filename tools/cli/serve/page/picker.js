@@ -29,7 +29,7 @@ function addPicker(menu) {
   input.setAttribute("aria-controls", list.id);
   menu.classList.add("picked");
   menu.before(element("div", { className: "picker" }, input, list, none));
-  // While the input has a text of the user, `lookup` is the promise of its option.
+  // While the input holds typed text, `lookup` is a promise of the menu option that the text names.
   let choices = [], active = 0, lookup = null, shownValue = null;
 
   function activate(index) {
@@ -60,7 +60,7 @@ function addPicker(menu) {
     revert();
     menu.dispatchEvent(new Event("input", { bubbles: true }));
   }
-  // Lists the options that match `query`, after the one that it names.
+  // Opens the list with the options that match `query`. The exact match `named`, if any, comes first.
   function open(query, named) {
     const matches = (option) => option !== named && !option.disabled && matchesQuery(`${option.text}/${option.title}`, query);
     choices = [...named ? [named] : [], ...[...menu.options].filter(matches)].map((option, index) => element(

@@ -5,7 +5,7 @@ const MEMORY_PARTS = [["weights", "parameters"], ["gradients", "gradients"], ["o
 // "fit" is an enumeration of the JSON output (tools/manual/json-output.md).
 const doesNotFit = (step) => step.fit === "does not fit";
 
-// Returns "17.5 of 23.5 GiB".
+// Formats the reserved memory and the GPU's capacity, as in "17.5 of 23.5 GiB".
 function memoryText({ reserved_memory_bytes: reserved, memory_capacity_bytes: capacity }) {
   return `${threeDigits(reserved / sizeUnit(capacity)[0])} of ${sizeText(capacity)}`;
 }

@@ -57,7 +57,7 @@ function fillQuestion(values) {
   question.elements.runs.value = "";  // A reset leaves hidden inputs unchanged.
   for (const control of question.querySelectorAll("[name]")) {
     const value = values.get(control.name);
-    // The address of a comparison lists all of its networks, even if they are none.
+    // In a comparison of networks, an address without "networks" means that none is selected, and not the default.
     if (value === null && (control.name !== "networks" || values.get("cluster") !== "network")) continue;
     if (["checkbox", "radio"].includes(control.type)) control.checked = values.getAll(control.name).includes(control.value);
     else setControl(control, value);
@@ -67,7 +67,7 @@ function fillQuestion(values) {
   filterCandidates();
 }
 
-// Returns the values of the question. An empty one is kept only if the control starts with another.
+// Returns the form's values. An empty value is included only if it overrides a control's nonempty default.
 function questionValues() {
   const entries = [...new FormData(question)].map(([name, value]) => [name, value.trim()]);
   return new URLSearchParams(entries.filter(([name, value]) => value || question.elements[name].defaultValue));
@@ -78,7 +78,8 @@ function filterCandidates() {
     label.classList.toggle("filtered", !label.control.checked && !matchesQuery(label.textContent, byId("filter").value));
 }
 
-// Returns the conditions of data-when that hold. It leaves a choice of cluster that the job does not have.
+// Returns whether each condition of the controls' data-when attributes holds. It also deselects the comparison of
+// networks for RL and captured jobs, which do not offer it.
 function questionConditions() {
   const { model, job, cluster } = question.elements;
   const isFile = [SERVED, CAPTURED].includes(model.value), isRl = !isFile && job.value.startsWith("rl");

@@ -1,6 +1,6 @@
 // The user's prices per GPU hour, which the form and the table of a comparison both edit.
 
-const quotes = new Map();  // by the name of the cluster
+const quotes = new Map();  // the user's prices, keyed by cluster name
 const shippedClusters = new Map();
 
 const quotesIn = (state, key) => new Map(state.getAll(key).map((quote) => quote.split(/=(.*)/s, 2)));
@@ -70,7 +70,7 @@ function addQuotes(request, state) {
   const compared = state.getAll(state.has("topologies") ? "topologies" : "compared");
   if (compared.length === 0 && searched.length > 0) request.fields.price = searched[0][1];
   const quoted = new Map(searched.filter(([name]) => compared.includes(name)));
-  // Only an offer can limit the size of a cluster that the user has not named.
+  // Pass automatically chosen clusters with a rental limit as quotes, since only --offers can cap their GPU count.
   for (const name of state.has("topologies") ? [] : compared.filter((other) => !quoted.has(other)))
     if (shippedClusters.get(name)?.rented_up_to > 0) quoted.set(name, String(shippedClusters.get(name).price));
   const listed = compared.filter((name) => !quoted.has(name));
@@ -78,8 +78,8 @@ function addQuotes(request, state) {
   if (listed.length > 0) request.fields.topologies = listed.join(",");
 }
 
-// Returns `state` with the clusters that compete at list prices among the compared ones, since a command with quotes
-// does not search the catalog.
+// Searches at list prices, and returns `state` with the resulting clusters added to "compared". This is needed because
+// a search with the user's quotes does not search the catalog.
 async function withCatalogRows(state, run) {
   if (!state.has("compared")) return state;
   const listed = new URLSearchParams([...state].filter(([name]) => !["searched", "compared"].includes(name)));
@@ -89,7 +89,7 @@ async function withCatalogRows(state, run) {
   return new URLSearchParams([...state, ...added.map((name) => ["compared", name])]);
 }
 
-// Returns the part of the address with which a search uses the user's prices.
+// Returns the address parameters that make a search use the user's prices.
 function searchedQuotes(values, shown) {
   if (values.get("cluster") !== "find") return {};
   const compared = values.has("topologies") ? [] : comparedClusters(values.get("model"), shown);

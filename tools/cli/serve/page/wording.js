@@ -14,7 +14,7 @@ function fieldWords(path) {
   return label?.replace(/ \(.*/, "").replace(/^[A-Z](?=[a-z]+\b)/, (letter) => letter.toLowerCase()) ?? valueWords(keyOf(path));
 }
 
-// Returns "microbatch size 8" or "padding-free batches".
+// Describes a setting in words, as in "microbatch size 8" or "padding-free batches".
 function settingWords(path, value) {
   if (String(value) === "null") return `default ${fieldWords(path)}`;
   return settingNames.get(`${path}=${value}`) ?? `${fieldWords(path)} ${valueWords(value)}`;
@@ -27,7 +27,7 @@ const PAGE_WORDING = [
   [/(the peak is [^(]*) \(([a-z]+)[^()]*\)/g, "$1, during $2"],
   [/^padding_free;/g, "padding-free;"],
   [/\bstage 0 of 1\b/g, "each GPU"],
-  // The percentage of a remedy refers to a plan that cannot run.
+  // Drop a remedy's percentage of step time, since it is relative to a plan that cannot run.
   [/^ +[+-]\d+ % step time \((.*?)\), (.*?): (--set .*)/g, "With $3: $1 per step, in $2."],
   [/^(Q?LoRA) fits \((.*)\): --q?lora(.*)/g, (_, name, figures, settings) => `${name} fits (${figures}): choose it under “Job”${settings && `, with${settings}`}.`],
   [/\b(with|as) --(offers|price)( or --offers)?\b/g, "in the table of prices"],
@@ -49,7 +49,7 @@ const PAGE_WORDING = [
   [/\btp \d+, pp \d+, .*|^Not tried[,:] .*/g, (fields) => fields.replace(/\w+_\w+/g, valueWords)],
   [/\b(undated, )?quotes\.csv\b/g, "the price in the table"],
 ];
-// These flags have no control with their name and a short label.
+// The page's names for the flags that have no control of the same name with a short label.
 const FLAG_NAMES = {
   measured: "Measured runs", launch: "Launch script", topologies: "Compare only these", topology: "Type of cluster",
   model: "Model", tokens: "Tokens", lora: "Fine-tuning with LoRA", qlora: "Fine-tuning with QLoRA", dpo: "DPO", vary: "Other designs",

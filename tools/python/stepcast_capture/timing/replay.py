@@ -67,7 +67,7 @@ class Replay:
 
     def __init__(self, steps: list[Step], request: Request) -> None:
         device = "cpu" if request.gpu < 0 else "cuda"
-        self.left_out: dict[str, str] = {}  # the reason, by the name of an operator
+        self.left_out: dict[str, str] = {}  # maps the name of each operator that is not timed to the reason
         self._steps, self._device, self._request = steps, device, request
         self._journal = Journal(request, request.rank)
         self._clock = GpuClock() if device == "cuda" else CpuClock()

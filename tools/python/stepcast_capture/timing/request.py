@@ -23,18 +23,19 @@ SECONDS_OF_A_SLOW_CALL = 30
 class Request:
     record: str
     output: str
-    device: str  # as the scenario names it
+    device: str  # the device's name in the scenario
     num_sms: int
     memory_bytes: int
     power_limit: float  # watts
-    gpu: int  # -1 on CPUs
+    gpu: int  # the index of the GPU to use; -1 on CPUs
     ranks: int  # the processes that run at the same time
     rounds: int
     budget: float  # seconds; 0 is no limit
     runs_compiled_code: bool
     rank: int = -1  # -1 is the process that starts the workers.
-    skipped: dict[str, str] = dataclasses.field(default_factory=dict)  # the reason, by a key or an operator's name
-    always_waits: bool = False  # Otherwise, only the rounds that warm up wait for the GPU after each call.
+    # Maps each call key or operator name that must not be replayed to the reason.
+    skipped: dict[str, str] = dataclasses.field(default_factory=dict)
+    always_waits: bool = False  # whether to synchronize the GPU after each call in all rounds, not only in warm-up
 
     def file(self, name: str) -> pathlib.Path:
         return pathlib.Path(f"{self.output}.{name}")
@@ -45,7 +46,8 @@ def say(message: str) -> None:
 
 
 class Journal:
-    """Holds the call that a worker is running, in memory that outlasts the worker."""
+    """A memory-mapped file in which a worker names the operator call that it is running, so that the parent process can
+    identify that call after a crash."""
     SIZE = 512
 
     def __init__(self, request: Request, rank: int) -> None:
@@ -62,7 +64,8 @@ class Journal:
 
 
 def _run_workers(request: Request) -> tuple[int, str]:
-    """Returns the exit code of the worker that has ended the attempt, and its journal."""
+    """Runs one timing process per rank. If one fails, returns its exit code and the operator call that it was running.
+    Otherwise returns (0, "")."""
     request.file("store").unlink(missing_ok=True)
     journals = [Journal(request, rank) for rank in range(request.ranks)]
     workers = [subprocess.Popen([*sys.orig_argv[:-1], json.dumps({**vars(request), "rank": rank})])

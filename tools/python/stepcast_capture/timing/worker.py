@@ -31,8 +31,8 @@ def _rounds(request: Request, replay: Any) -> list[Round]:
 
 
 def _operators(rounds: list[Round], warm_up: Round, overheads: dict[str, float], on_cpus: bool) -> list[dict[str, Any]]:
-    """Averages the rounds without the fastest and slowest quarter. The medians of single operators would add up to
-    less than any step takes."""
+    """Returns each operator call's mean time over the replay rounds, without the fastest and the slowest quarter of the
+    rounds. Per-operator medians are not used, since their sum would be less than the time of any real step."""
     rounds.sort(key=lambda samples: sum(sample.time for each in samples.values() for sample in each))
     quarter = len(rounds) // 4
     merged: Round = collections.defaultdict(list)
@@ -43,8 +43,7 @@ def _operators(rounds: list[Round], warm_up: Round, overheads: dict[str, float],
     for key, samples in merged.items():
         time_s = sum(sample.time for sample in samples) / len(samples)
         overhead = overheads.get(samples[0].phase, overheads["forward"])
-        # A full queue of launches blocks the CPU, as does an operator that waits for the GPU, so its shortest time
-        # counts.
+        # Use the minimum CPU time, since other samples may include waits for a full launch queue or for the GPU.
         cpu_time = 0 if on_cpus else max(min(sample.cpu_time for sample in samples + warm_up[key]) + overhead, 1e-6)
         time_s = max(time_s + on_cpus * overhead, 1e-7)
         operators.append({"key": key, "name": samples[0].name, "time": f"{time_s:.4e} s",

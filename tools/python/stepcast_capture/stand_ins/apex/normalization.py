@@ -11,7 +11,7 @@ Tensor = Any
 
 
 def _norm(kernel: Any, x: Tensor, shape: Any, weights: list[Tensor], eps: float) -> Tensor:
-    """Under autocast, Apex computes in the 16-bit dtype, whereas PyTorch's norms would return fp32."""
+    """Runs the norm `kernel` in Apex's dtype. Under autocast, that is 16 bits, whereas PyTorch's norms return fp32."""
     dtype = torch.get_autocast_dtype("cuda") if torch.is_autocast_enabled("cuda") else (*weights, x)[0].dtype
     with torch.autocast("cuda", enabled=False):
         return kernel(x.to(dtype), shape, *[each.to(dtype) for each in weights], eps=eps)
