@@ -20,11 +20,12 @@ namespace {
 struct BuiltPart {
   bool can_split_context = false;
   std::size_t layers_end = 0;  ///< end of the component's entries in GraphNotes::layers
-  bool follows_tower = false;  ///< true from the embedding that takes image tokens onward
+  /// Whether this is the embedding that takes image tokens, or a later component.
+  bool follows_tower = false;
 };
 
-/// Returns the shape in which `part` runs. The images of a sequence form a larger batch, and
-/// sequence parallelism does not shard them.
+/// Returns the local batch shape of the model component `part`. An image component treats each
+/// image as a separate sample, and does not use sequence parallelism.
 LocalShape shape_of_part(const Part& part, LocalShape shape) {
   shape.dtype = shape.storage();
   if (!part.splits_context) {
@@ -38,8 +39,9 @@ LocalShape shape_of_part(const Part& part, LocalShape shape) {
   return shape;
 }
 
-/// Returns `flow`, an output of `source`, as `reader` sees it: a part that processes sequences
-/// reads the tokens of all their images.
+/// Returns `flow`, an output of the component `source`, reshaped as an input of `reader`. If
+/// `source` processes single images and `reader` sequences, the tokens of a sequence's images are
+/// concatenated.
 Flow flow_read_by(const Part& reader, const Part& source, Flow flow) {
   if (reader.images == source.images) return flow;
   if (reader.images > 0 || flow.form != Flow::Form::kTokens)
@@ -396,7 +398,8 @@ class CompositionReader {
       return piece.parameters(WeightHome::kWordEmbedding) > 0;
     };
     const auto count = std::ranges::count_if(pieces, has_words);
-    // The embedding after a vision tower counts as the first piece; a pipeline cannot tie it.
+    // An embedding after a vision tower is treated as if it were in the first subgraph, although it
+    // cannot be tied across pipeline stages.
     const bool first = has_words(pieces.front()) || composition_.image_tokens > 0;
     const bool last = has_words(pieces.back());
     if (count > 2 || (count == 2 && !(first && last)))

@@ -68,7 +68,8 @@ struct Composition {
   /// The upper limit of Training::seq_len: the number of rows of the smallest position embedding
   /// that its sequences index.
   std::optional<std::int64_t> max_seq_len = {};
-  /// The tensor-parallel size must divide this number; 0: only the layers restrict it.
+  /// The tensor-parallel size must divide this number. If it is 0, only the sizes of the
+  /// transformer layers restrict the tensor-parallel size.
   std::int64_t tensor_ranks = 0;
   /// Whether some component of the model is replicated on all tensor-parallel ranks instead of
   /// being sharded.
@@ -77,7 +78,8 @@ struct Composition {
   /// The reason why a model component can only be simulated, not executed on real devices; see
   /// Program::timing_only.
   std::string timing_only = {};
-  bool compares_replicas = false;  ///< a loss reads the samples of all replicas
+  /// Whether a loss reads the samples of all data-parallel replicas, as CLIP's does.
+  bool compares_replicas = false;
   std::vector<LayerType> layers = {};
   std::optional<LanguageHead> head = {};
   /// The number of tokens per sequence whose embeddings come from a vision tower instead of the

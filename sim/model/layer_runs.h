@@ -1,4 +1,4 @@
-// Rules about the sequence of a model's layers, which its readers share.
+// Helpers for a model's run-length encoded list of layers, shared by the readers of model files.
 #pragma once
 
 #include <algorithm>

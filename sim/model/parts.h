@@ -59,7 +59,7 @@ std::vector<LayerKind> layer_kinds(const Model& model);
 /// The number of tokens per sample that a layer or head processes, as a function of the sequence
 /// length.
 struct TokenCount {
-  std::int64_t texts = 1;  ///< sequences of Training::seq_len tokens
+  std::int64_t texts = 1;  ///< number of text sequences, each of Training::seq_len tokens
   std::int64_t fixed = 0;  ///< further tokens, such as those of an image
 
   std::int64_t of(std::int64_t seq_len) const { return texts * seq_len + fixed; }
@@ -90,8 +90,9 @@ struct LanguageHead {
 };
 std::optional<LanguageHead> head_of(const Model& model);
 
-/// Returns a relative cost of each subgraph between the first and the last: its weights, counted as
-/// nanotron does for a transformer layer (4 h^2 + 3 h f, with the experts that a token uses).
+/// Returns each layer's relative cost for balancing pipeline stages: its weight count as nanotron
+/// estimates it, 4 h^2 + 3 h f for hidden size h and active FFN width f. For a composed model,
+/// returns the parameter count of each subgraph except the first and the last.
 std::vector<std::int64_t> layer_costs(const Model& model);
 
 /// Returns a copy of `model` that has `count` layers, all configured as `kind`.

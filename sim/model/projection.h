@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// The names of a part's linear modules in PyTorch, such as "qkv" and "proj".
+/// The PyTorch names of a model component's linear modules, such as "qkv" and "proj".
 using ModuleNames = std::shared_ptr<const std::vector<std::string>>;
 
 /// The role of a linear operator in the model. The operator's first weight is its matrix.

@@ -94,8 +94,9 @@ class TowerComposer {
     json_.end_object();
   }
 
-  /// Only the number of tokens affects the cost, so the image is one row of them, or as few rows
-  /// as the limit of its width allows.
+  /// Writes the shape [channels, height, width] of an image of about `pixels` pixels. Only the
+  /// number of tokens affects the cost, so the image has as few rows of tokens as the maximum width
+  /// allows.
   void write_image(const JsonValue& channels, std::int64_t pixels) {
     const std::int64_t side = tower_.token_side, max_columns = kMaxImageSide / side;
     const std::int64_t rows = pixels / (side * side * max_columns) + 1, column = rows * side * side;
@@ -106,7 +107,7 @@ class TowerComposer {
     json_.end_array();
   }
 
-  /// Writes the token embedding, with one more field.
+  /// Writes the token embedding component, with the additional JSON member `key`: `value`.
   template <typename Value>
   void write_embedding(const char* key, const Value& value) {
     begin_part("text", "embedding");

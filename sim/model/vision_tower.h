@@ -18,8 +18,9 @@ struct Images {
   bool freeze_projector = false;  ///< freezes the tower's components of kind "dense"
 };
 
-/// Returns the composed model in which every sequence of Training::seq_len tokens includes those of
-/// `images`, as in Transformers. `model` must have a tower. Errors are added to `problems`.
+/// Returns the composed model of vision tower and transformer. As in Transformers, the tokens of
+/// `images` count toward Training::seq_len. `model` must have a tower. Errors are added to
+/// `problems`.
 Model with_images(const Model& model, const Images& images, Problems& problems);
 
 /// One image as the tower processes it.
@@ -28,14 +29,15 @@ struct ImageSize {
   std::int64_t tokens = 0;  ///< tokens that the image adds to the sequence
   bool is_fixed = true;     ///< whether every image is resized to this size
 };
-/// Returns the size of an image in a model for which embeds_images() holds.
+/// Returns the size of one image. `model` must take image tokens (embeds_images()).
 ImageSize image_size_of(const Model& model);
 
 /// Returns whether `model` has a vision tower whose patch embedding the Transformers library treats
 /// as an input embedding. Traits::tower_input_gradients applies only to such towers.
 bool tower_has_input_embedding(const Model& model);
 
-/// Returns whether `model` has a tower to which Traits::tower_window_loop applies.
+/// Returns whether `model` has a vision tower with windowed attention, to which
+/// Traits::tower_window_loop applies.
 bool tower_has_windows(const Model& model);
 
 /// Returns the number of images that a sample has when `model` is fine-tuned as usual: 0 for a

@@ -11,7 +11,7 @@ namespace {
 
 constexpr IntegerRange kSize = {.min = 1, .max = 1'000'000'000};
 
-/// Short names, and the keys that families use for them.
+/// Maps the short name of each setting to the config.json keys that model families use for it.
 constexpr std::pair<std::string_view, std::string_view> kSpellings[] = {
     {"layers", "num_hidden_layers n_layer num_layers depth vt_num_hidden_layers"},
     {"hidden", "hidden_size n_embd n_embed vt_hidden_size"},
@@ -131,7 +131,7 @@ std::optional<std::int64_t> HuggingFaceConfig::by_default(std::string_view name)
 
 std::optional<std::int64_t> HuggingFaceConfig::integer(std::string_view name, std::int64_t least) {
   if (!value(name)) return by_default(name);
-  // Hunyuan repeats a size for every layer.
+  // Hunyuan gives a size as a list with one entry per layer. Accept it if all entries are equal.
   const std::vector<JsonValue> sizes = list(name);
   const std::int64_t first = sizes.empty() ? -1 : sizes.front().as_integer().value_or(-1);
   if (first < least || first > kSize.max)

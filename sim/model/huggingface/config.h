@@ -47,7 +47,7 @@ class HuggingFaceConfig {
   void reject(std::string_view name, const std::string& message);
   void reject_as_unsupported(std::string_view name, const std::string& message);
 
-  /// Records that the caller has read `key` in another way.
+  /// Marks `key` as read, so that it is not reported as unknown.
   void mark_read(std::string_view key);
   /// Returns the keys that were never looked up and may affect the architecture.
   std::vector<std::string> unknown_keys() const;

@@ -27,7 +27,7 @@ struct Family {
     kAllBiases = 1U << 10,     ///< All linear layers have a bias unless the file says otherwise.
     kQkvBias = 1U << 11,       ///< The QKV projection has a bias unless the file says otherwise.
     kNoOutputBias = 1U << 12,  ///< `attention_bias` does not apply to the output projection.
-    kNormsPerHead = 1U << 13,  ///< QK norms, unless the default of `use_qk_norm` is false
+    kNormsPerHead = 1U << 13,  ///< per-head QK norms, unless `use_qk_norm` is false
     kNormsOfAllHeads = 1U << 14,
     kSinks = 1U << 15,
     kLatentAttention = 1U << 16,
@@ -40,7 +40,7 @@ struct Family {
     kWindow = 1U << 22,  ///< `sliding_window` applies.
   };
 
-  std::string_view model_types;  ///< separated by spaces
+  std::string_view model_types;  ///< the family's `model_type` values, separated by spaces
   std::uint32_t traits = 0;
   /// The defaults of the configuration class as "key=integer" entries; 0 and 1 stand for booleans.
   /// Keys without a default here have Llama's.
@@ -49,7 +49,7 @@ struct Family {
   bool has(Trait trait) const { return (traits & trait) != 0; }
 };
 
-/// Returns the row of `model_type`, or null.
+/// Returns the family that `model_type` belongs to, or null if it is unknown.
 const Family* family_named(std::string_view model_type);
 
 /// Returns the longest known model_type with which `model_type` begins, or an empty string.

@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// A nested text_config omits every size that equals its default.
+/// Llama's default sizes, which are needed because a nested text_config omits every size that
+/// equals its default.
 constexpr std::string_view kLlamaSizes = " layers=32 hidden=4096 heads=32 ffn=11008 vocab=32000";
 constexpr std::int64_t kMaxConfigLayers = 100'000;
 
@@ -157,8 +158,9 @@ void read_family(HuggingFaceConfig& config, const Family& family, const std::str
   read_huggingface_layers(config, family, type, model);
 }
 
-/// Returns the known family whose name `type` extends, if it has the same kinds of layers, or else
-/// the most common family with such keys.
+/// Returns the known family as which the unknown model_type `type` is read. That is the family
+/// whose name is a prefix of `type`, if both agree in their use of MoE and latent attention.
+/// Otherwise the family is guessed from the keys in the config.
 std::string nearest_relative(Fields& fields, const std::string& type) {
   HuggingFaceConfig config(fields, "");
   const bool latent = config.value("kv_lora_rank").has_value();
@@ -267,7 +269,8 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
     HuggingFaceConfig config(
         fields, is_nested ? defaults + std::string(kLlamaSizes) : "layers= hidden= " + defaults);
     read_family(config, *family, type, model);
-    // The file of an older multimodal model has the keys of its towers beside those of the text.
+    // Older multimodal configs have their encoders' keys in the same object as the text model's, so
+    // do not warn about those keys.
     config.name_unread_keys(std::string(kSettingsOfRows) + " " + std::string(kTowerKeys),
                             model.warnings);
   } else if (!read_huggingface_hybrid(fields, type, model)) {

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// Limits the loops over the layers of a configuration.
+/// The accepted number of layers, which bounds the loops over a config's layers.
 constexpr IntegerRange kHybridLayers = {.min = 1, .max = 100'000};
 
 /// Keys and settings that need no warning, because they only restate the fixed behavior of the
@@ -82,7 +82,8 @@ class HybridReader {
     rule.value_heads = rule.key_heads;
     rule.value_head_dim = rule.key_head_dim;
     read_layer_types(Mixer::kKda);
-    // Without a query latent the gate is not modeled, and a warning names its key.
+    // The output gate is modeled only with low-rank queries. Otherwise its key stays unread, which
+    // causes a warning.
     if (model_.latent_attention.query_rank > 0)
       model_.attention_output_gate = is_set("mla_use_output_gate", false);
   }
@@ -194,8 +195,8 @@ class HybridReader {
       for (const JsonValue& name : list->elements()) all.push_back(name.as_string().value_or(""));
     return all;
   }
-  /// Returns, for each layer, whether the list `key` says `yes` and not `no`. The result is empty
-  /// if the list is absent or invalid.
+  /// Reads the per-layer list `key`, and returns true for each entry that equals `yes` and false
+  /// for each that equals `no`. The result is empty if the list is absent or invalid.
   std::vector<bool> choices(std::string_view key, const std::string& yes, const std::string& no) {
     std::vector<bool> chosen;
     for (const std::string& name : names(key)) {
@@ -295,7 +296,8 @@ class HybridReader {
     for (std::size_t i = 0; i < sparse.size(); ++i) layers_[i].experts = sparse[i];
   }
 
-  /// Kimi's own files nest the sizes, and number the layers from 1.
+  /// Reads the Kimi Delta Attention (KDA) settings from the nested object in which Kimi's own
+  /// configs store them. These configs number the layers from 1.
   void read_kda(const JsonValue& nested) {
     DeltaRule& rule = model_.delta_rule;
     if (!nested.is_object()) return;
@@ -364,7 +366,8 @@ class HybridReader {
     }
   }
 
-  /// Reads layers of one block each, and returns whether one of them has experts.
+  /// Reads a layer pattern in which each layer is a single block: Mamba, attention, MLP or MoE.
+  /// Returns whether any layer is an MoE layer.
   bool read_single_blocks() {
     const bool listed = !names("layers_block_type").empty();
     const char* const key = listed ? "layers_block_type" : "hybrid_override_pattern";

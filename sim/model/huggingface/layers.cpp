@@ -47,7 +47,8 @@ class LayerReader {
   }
 
  private:
-  /// DeepSeek-V2 Lite and others leave q_lora_rank null: queries are made from the hidden state.
+  /// Reads the sizes of latent attention. If q_lora_rank is null, as in DeepSeek-V2 Lite, queries
+  /// are projected directly from the hidden state.
   void read_latent_attention() {
     const LatentAttention latent{.query_rank = config_.count("q_lora_rank"),
                                  .key_value_rank = config_.size("kv_lora_rank"),
@@ -62,7 +63,7 @@ class LayerReader {
   void read_experts() {
     const std::int64_t number = config_.count("experts");
     if (number < 2 || (type_ == "gemma4_text" && !config_.flag("enable_moe_block"))) {
-      // The dense models of Granite 4 have the shared expert only.
+      // Dense Granite 4 models give their MLP width as the width of the shared expert.
       if (type_ == "granitemoehybrid") model_.ffn_hidden_size = config_.size("shared_ffn");
       return;
     }
@@ -121,7 +122,8 @@ class LayerReader {
     if (layer > 0 || dense > 0) experts.dense_layers = dense;
   }
 
-  /// Returns a list with an entry for each layer, or none. Truncated models keep the whole list.
+  /// Returns the per-layer list `key`, or an empty list if it is absent or too short (an error). It
+  /// may be longer than needed, since configs of truncated models keep the original list.
   std::vector<JsonValue> per_layer(std::string_view key) {
     std::vector<JsonValue> entries = config_.list(key);
     if (entries.empty() || entries.size() >= layers_.size()) return entries;
@@ -131,7 +133,7 @@ class LayerReader {
     return {};
   }
 
-  /// In no_rope_layers, 1 marks the layers that do have RoPE.
+  /// Reads which layers use RoPE. Despite its name, no_rope_layers has a 1 for each of them.
   void read_rotary_layers() {
     const std::vector<JsonValue> listed = per_layer("no_rope_layers");
     const auto period = static_cast<std::size_t>(config_.count("no_rope_layer_interval"));
@@ -224,7 +226,8 @@ class LayerReader {
     std::int64_t kv_heads = keys_as_values
                                 ? config_.size("num_global_key_value_heads", model_.num_kv_heads)
                                 : model_.num_kv_heads;
-    // Transformers saves these two sizes once for each layer with full attention.
+    // Transformers repeats the head size and the number of KV heads for every full-attention layer,
+    // so the first entry suffices.
     if (overrides && !overrides->keys().empty()) {
       const JsonValue sizes = *overrides->member(overrides->keys().front());
       const auto take = [&](const char* key, std::int64_t& size) {
@@ -250,7 +253,7 @@ class LayerReader {
     model_.moe_branch_norms = true;
   }
 
-  /// Llama-Nemotron lists the sizes that an architecture search has found for each layer.
+  /// Reads Llama-Nemotron's per-layer sizes, which are the result of an architecture search.
   void read_searched_blocks() {
     const std::vector<JsonValue> blocks = per_layer("block_configs");
     bool is_supported = !blocks.empty();

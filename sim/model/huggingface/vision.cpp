@@ -19,7 +19,8 @@ constexpr std::int64_t kTextTokens = 1024, kPatchesPerSide = 48;
 constexpr std::string_view kGeneralPurposeWrappers =
     "qwen3_5 qwen3_5_moe gemma3 gemma4 mistral3 llama4 kimi_k25";
 
-/// get_input_embeddings() does not find the patch embedding of these families' towers.
+/// The families for which Transformers' get_input_embeddings() does not find the vision tower's
+/// patch embedding, so that Traits::tower_input_gradients does not apply to them.
 constexpr std::string_view kWithoutInputEmbedding =
     "qwen3_vl qwen3_vl_moe qwen3_5 qwen3_5_moe gemma4 kimi_k25 glm4v glm46v glm4v_moe";
 
@@ -32,18 +33,18 @@ constexpr std::string_view kKeysOfTowers =
     "head_dim global_head_dim num_key_value_heads standardize use_clipped_linears=false "
     "projection_dim vocab_size vision_use_head=false image_size max_image_size size";
 
-/// The names of linear modules in Transformers, separated by spaces.
+/// The names of the CLIP encoder's linear modules in Transformers, separated by spaces.
 constexpr std::string_view kClipModules = "q_proj k_proj v_proj out_proj fc1 fc2";
 
 /// A vision transformer. The defaults describe SigLIP.
 struct Encoder {
-  std::int64_t side = 0;                       ///< side length of the square image, in patches
-  std::int64_t frames = 1;                     ///< Qwen repeats an image to fill a temporal patch.
+  std::int64_t side = 0;    ///< side length of the square image, in patches
+  std::int64_t frames = 1;  ///< copies of an image; Qwen repeats it to fill a temporal patch
   std::optional<std::int64_t> positions = {};  ///< position embedding rows; default: one per token
   bool class_token = false, patch_bias = true, embedding_norm = false;
   bool rms_norm = false, gated = false, bias = true, rotary = false, final_norm = true;
   bool gemma_norms = false;  ///< QK norms and post-norms
-  std::int64_t ffn = 0;      ///< 0: the file's intermediate_size
+  std::int64_t ffn = 0;      ///< the MLP width; 0: the config's intermediate_size
   std::int64_t window = 0;   ///< patches that attend to each other in most layers; 0: all
   /// Under autocast the residual stream is fp32, as happens when an fp32 position embedding is
   /// added.
@@ -322,7 +323,9 @@ class TowerWriter {
     json_.end_object();
   }
 
-  /// Qwen2.5-VL has full attention in evenly spaced layers, the first of which gives the period.
+  /// Writes Qwen2.5-VL's repeating layer pattern: several layers with attention windows of
+  /// `patches` patches, then one with full attention. The index of the first full-attention layer
+  /// gives the number of windowed layers.
   void write_windows(std::int64_t patches) {
     const std::vector<JsonValue> full = vision_.list("fullatt_block_indexes");
     const std::int64_t windowed = full.empty() ? 7 : full.front().as_integer().value_or(0);
@@ -365,7 +368,7 @@ class TowerWriter {
 
 /// A multimodal family.
 struct Wrapper {
-  std::string_view model_types;  ///< separated by spaces
+  std::string_view model_types;  ///< the family's `model_type` values, separated by spaces
   std::string_view text_type;
   void (TowerWriter::*write)() = nullptr;
   std::string_view defaults = {};  ///< default values of the vision_config

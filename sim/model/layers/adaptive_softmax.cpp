@@ -68,7 +68,7 @@ struct Product {
   TensorId input = kNoTensor;
   std::int64_t rows = 0;
   Layout weight;
-  bool turned = false;  ///< the matrix is (inputs, outputs)
+  bool turned = false;  ///< whether `weight` is (inputs, outputs) instead of (outputs, inputs)
 };
 TensorId add_product(GraphBuilder& graph, const Tables& tables, const Product& of) {
   const std::int64_t out = of.turned ? of.weight.columns : of.weight.rows;
@@ -113,7 +113,7 @@ void add_loss_of_rows(GraphBuilder& graph, TensorId logits, std::int64_t rows,
                       std::int64_t columns) {
   Model words = graph.model();
   words.vocab_size = columns;
-  words.mlm_head = true;  // only for the biases
+  words.mlm_head = true;  // set only to give the logits a bias
   LocalShape shape = graph.shape();
   shape.batch = 1;
   shape.seq_len = rows;

@@ -95,16 +95,17 @@ TensorId add_sum(GraphBuilder& graph, const AttentionCore& core, TensorId scores
   return sum;
 }
 
-/// The eager attention of Transformers computes the softmax in fp32 and casts the result, and
-/// autograd saves both: 6 bytes a score. Its backward pass holds three fp32 tensors, 12 bytes a
-/// score. The tensors added here and the two 16-bit gradients account for 10 of these bytes.
+/// Adds the extra tensors and casts of Transformers' eager attention to the softmax `op`. That
+/// softmax runs in fp32 and its result is cast to 16 bits; autograd saves both, 6 bytes per score.
+/// Its backward pass holds three fp32 tensors, 12 bytes per score, of which the tensors added here
+/// and the two 16-bit gradients account for 10.
 void add_fp32_probabilities(GraphBuilder& graph, Operator& op, std::int64_t elements) {
   const TensorId copy = graph.tensor(op.name + ".fp32", elements, Dtype::kFp32);
   const TensorId temporary = graph.activation(op.name + ".fp32.gradient", elements);
   op.outputs.push_back(copy);
   op.saved.push_back(copy);
   op.inner.push_back(temporary);
-  // The two casts move 12 bytes a score, as a 16-bit copy of three times the elements does.
+  // The two casts move 12 bytes per score, so time them as a 16-bit copy of 3 x `elements`.
   const auto casts = [&](TensorId written) {
     return graph.streaming(KernelKind::kCopy, 3 * elements, 0,
                            {absent(), stepcast::value(written, Layout::dense(1, elements))});
@@ -172,8 +173,9 @@ TensorId add_weighted_values(GraphBuilder& graph, const AttentionCore& core, Ten
   return context;
 }
 
-/// Without FlashAttention's package, Transformers reads the lengths of a vision tower's windows
-/// from the GPU, and calls SDPA for each. The kernels are timed as one; only the CPU does more.
+/// Returns `op` with the CPU overhead of a loop over a vision tower's attention windows, if that
+/// applies. Without the flash-attn package, Transformers reads the window lengths from the GPU and
+/// calls SDPA once per window. The GPU time remains that of a single call.
 Operator with_window_loop(const GraphBuilder& graph, Operator op) {
   const LocalShape& shape = graph.shape();
   const std::int64_t window = graph.run().chunk;
@@ -183,8 +185,9 @@ Operator with_window_loop(const GraphBuilder& graph, Operator op) {
   return op;
 }
 
-/// The memory-efficient kernel of SDPA [Rabe and Staats 2021] keeps its scores on the chip. It is
-/// timed as the kernels of unfused attention, which all use the same row of scores here.
+/// Appends SDPA's memory-efficient attention [Rabe and Staats 2021], which keeps its scores on the
+/// chip. It is timed like unfused attention, but all rows of scores alias a one-row buffer, so that
+/// they take almost no memory.
 TensorId add_efficient_attention(GraphBuilder& graph, const AttentionCore& core) {
   using enum KernelKind;
   const TensorId context =

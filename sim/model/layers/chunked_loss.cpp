@@ -14,11 +14,13 @@
 namespace stepcast {
 namespace {
 
-/// Limits the kernels of a model whose vocabulary is very large for its hidden size.
+/// The maximum number of chunks, which bounds the number of kernels if the vocabulary is very large
+/// relative to the hidden size.
 constexpr std::int64_t kMaxChunks = 256;
 
-/// Every chunk reads the whole output matrix. If that exceeds the L2 cache, a chunk needs this many
-/// tokens for its GEMMs to be compute-bound.
+/// Every chunk reads the whole output matrix. A matrix of more than kCachedWeights elements is
+/// taken to exceed the L2 cache, so a chunk then needs kMinChunkTokens tokens for its GEMMs to be
+/// compute-bound.
 constexpr std::int64_t kMinChunkTokens = 512, kCachedWeights = 16 << 20;
 
 /// TRL's chunks have this many tokens, unless there would be more than kMaxCheckpoints of them.
@@ -59,7 +61,8 @@ class ChunkedLoss {
   bool is_reference() const { return shape_.preference.role == Preference::Role::kReference; }
   std::vector<KernelCall>& calls() { return is_reference() ? op_.forward : op_.backward; }
 
-  /// As in Liger, the logits of a chunk are about as large as the hidden states of all tokens.
+  /// Returns the number of tokens per chunk. Except under DPO and TRL's checkpointed loss, it
+  /// follows Liger: a chunk's logits are about as large as the hidden states of all tokens.
   std::int64_t rows_of_chunk() const {
     if (shape_.preference.role != Preference::Role::kNone) return 2 * shape_.seq_len;
     if (shape_.checkpoints_loss)
@@ -88,9 +91,10 @@ class ChunkedLoss {
     return op_.inner.emplace_back(graph_.tensor(name, elements, dtype));
   }
 
-  /// A chunk of TRL's loss peaks in a GEMM, with the copies of the output matrix and 2 bytes per
-  /// logit, or in the backward pass of its softmax, with 14 bytes per logit. The logits and the
-  /// probabilities account for 6 of them. Making the copies is not timed.
+  /// Adds a temporary that brings a chunk's memory up to the peak of TRL's loss. The peak is either
+  /// in a GEMM (copies of the output matrix, plus 2 bytes per logit) or in the softmax's backward
+  /// pass (14 bytes per logit). The existing logits and probabilities already account for 6 bytes
+  /// per logit. Making the copies is not timed.
   void add_temporaries() {
     const std::int64_t bytes =
         columns_ * std::max(shape_.head_copy_bytes * hidden_ - (6 - 2) * rows_, (14 - 6) * rows_);

@@ -38,13 +38,14 @@ class CompressedAttention {
                     .window = graph_.run().window};
     if (is_indexed_) core.index = add_index(input, latent);
     core.queries = add_queries(latent);
-    // The values carry the positions of their tokens, which the inverse rotation removes.
+    // The values are also the keys, so they include RoPE. Undo that rotation on the output.
     return add_output(rotate("attention.context", add_sparse_core(graph_, heads_, core),
                              heads_.query, heads_.dim));
   }
 
  private:
-  /// The indexer's projections pass no gradient to their input.
+  /// Appends a linear layer. With `of_indexer`, it never uses FP8 or FP4, and passes no gradient to
+  /// its input.
   TensorId project(const std::string& name, TensorId input, std::int64_t inputs,
                    std::int64_t outputs, bool of_indexer = false) {
     return graph_.linear({.name = name,
@@ -71,7 +72,8 @@ class CompressedAttention {
                        .keeps_input = saves_input});
   }
 
-  /// Each head has a norm without a weight, which is timed as a copy and saves its input.
+  /// Appends the query projection and a weightless per-head norm. The norm is timed as a copy, and
+  /// saves its input.
   TensorId add_queries(TensorId latent) {
     const std::size_t first = graph_.num_operators();
     const Layout all = Layout::dense(tokens_, heads_.query * heads_.dim);
@@ -87,7 +89,8 @@ class CompressedAttention {
     return queries;
   }
 
-  /// Returns one key of `dim` elements for each group of tokens of the whole sequences.
+  /// Returns the compressed keys of the unsharded sequences: one key of `dim` elements for every
+  /// `ratio_` tokens.
   TensorId compress(const std::string& name, TensorId input, std::int64_t dim, bool of_indexer) {
     const std::int64_t width = (is_indexed_ ? 2 : 1) * dim;
     const std::int64_t rows = std::max<std::int64_t>(tokens_ / ratio_, 1);

@@ -34,15 +34,18 @@ Layout stacked(std::int64_t count, std::int64_t rows, std::int64_t columns) {
   return layout;
 }
 
-/// The traffic of unfused elementwise operators, in copies of their 16-bit output.
+/// The memory traffic of unfused elementwise operators, as a multiple of the traffic of copying
+/// their 16-bit output (4 bytes per element).
 struct UnfusedCopies {
   std::int64_t forward, backward;
 };
-/// Megatron-Core multiplies the bias of the down projection with the fp32 routing weights, adds it
-/// in fp32, concatenates the experts and casts the result: 28 bytes an element, and 40 backward.
+/// The traffic of the experts' down-projection bias. Megatron-Core multiplies it by the fp32
+/// routing weights, adds it in fp32, concatenates the experts and casts the result. This moves 28
+/// bytes per element forward, and 40 backward.
 constexpr UnfusedCopies kExpertBiasCopies{.forward = 7, .backward = 10};
-/// Gated experts with biases are GPT-OSS's, which clamp the gate and the value and concatenate them
-/// again before the activation: 16 bytes an element, and 32 with the masks of the backward pass.
+/// The traffic of GPT-OSS's clamping, which is applied to all gated experts with biases. The gate
+/// and the value are clamped and concatenated again before the activation. This moves 16 bytes per
+/// element forward, and 32 backward because of the masks.
 constexpr UnfusedCopies kClampCopies{.forward = 4, .backward = 8};
 
 class ExpertLayer {
@@ -217,8 +220,9 @@ class ExpertLayer {
     return graph_.shape().traits.einsum_dispatch && place_.has_static_shapes() && !moves_tokens();
   }
 
-  /// Moves tokens to rows or back by a GEMM with a (tokens, rows) mask for each sequence [Lepikhin
-  /// et al. 2020, GShard]. The mask that `combines` holds the routing weights, and has a gradient.
+  /// Permutes tokens into expert rows, or back if `combines` is set, by a GEMM with a (tokens,
+  /// rows) mask per sequence [Lepikhin et al. 2020, GShard]. The combine mask holds the routing
+  /// weights, so it has a gradient.
   TensorId add_masked_gemm(const std::string& name, TensorId from, TensorId to, bool combines) {
     const std::int64_t batch = graph_.shape().batch;
     const std::int64_t tokens = std::max<std::int64_t>(tokens_ / batch, 1);
@@ -425,8 +429,8 @@ class ExpertLayer {
     return output;
   }
 
-  /// Dropless experts give their tensor-parallel collectives a list of tensors, which PyTorch
-  /// copies from or into a flat buffer.
+  /// Appends the staging copy of a tensor-parallel collective in dropless MoE. That collective is
+  /// given a list of tensors, which PyTorch copies from or into a flat buffer.
   TensorId stage(const std::string& name, TensorId rows) {
     if (place_.tensor_ranks == 1 || place_.has_static_shapes()) return rows;
     const std::int64_t elements = held_ * expert_rows() * width_;

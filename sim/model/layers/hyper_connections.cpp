@@ -30,7 +30,8 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
     forward.insert(forward.end(), {value(input, all), value(output, result)});
     backward.insert(backward.end(), {gradient(output, result), gradient(input, all)});
   }
-  // A copy of n elements moves 2 n. The gradient of the weights reads the other inputs again.
+  // Time the kernel as a copy with equal traffic: copying n elements moves 2 n. The backward pass
+  // also reads the inputs again, for the gradient of the mixing weights.
   const bool is_weighted = inputs.size() > 1;
   const std::int64_t moved = read + result.elements();
   graph.add({.name = name,
@@ -43,7 +44,8 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
   return output;
 }
 
-/// Projects the streams to `weights` weights for each token, which have `scales` learned factors.
+/// Computes a block's input as a weighted sum of the residual `streams`. A linear layer produces
+/// `weights` mixing weights per token; `scales` is the number of their learned scale factors.
 Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId streams,
                           std::int64_t weights, std::int64_t scales) {
   const Model& model = graph.model();
@@ -65,7 +67,8 @@ Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId
 Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId streams) {
   const std::int64_t count = graph.model().residual_streams;
   if (count == 1) return {.streams = streams, .input = streams};
-  // Each stream has a weight for the input, one for the result, and one for every stream.
+  // Each stream needs 2 + count mixing weights: one for the block's input, one for the block's
+  // output, and one for each stream that it is mixed into.
   return add_input_of_block(graph, name + ".streams", streams, (2 + count) * count, 3);
 }
 

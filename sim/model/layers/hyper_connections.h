@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// The residual streams around one block.
+/// The state of a residual branch: the residual streams that bypass one block, and its input.
 struct Branch {
   TensorId streams = kNoTensor;
   TensorId input = kNoTensor;  ///< the block's input, (local_tokens, H)

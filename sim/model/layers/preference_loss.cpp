@@ -34,7 +34,8 @@ void PreferenceLoss::replace_cross_entropy(std::int64_t first) {
                                of_reference(reference_sums_), of_reference(reference_targets_),
                                value(weights_, rows), cross_entropy.operands.back()},
                   .arguments = {.scale = shape_.loss_scale, .other_scale = shape_.preference.beta}};
-  // The cross entropy reads the weights in place of the targets, and writes no loss.
+  // The cross-entropy kernel now computes only the gradient: it reads DPO's per-token weights in
+  // place of its `targets` operand, and writes no loss.
   targets.id = weights_;
   cross_entropy.operands.back() = absent();
   cross_entropy.arguments.scale = 1;

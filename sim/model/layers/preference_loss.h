@@ -14,8 +14,9 @@ class PreferenceLoss {
   /// this object.
   PreferenceLoss(GraphBuilder& graph, Operator& op, std::int64_t tokens);
 
-  /// Replaces the operator's last backward kernel with DPO's loss and gradient. That kernel must be
-  /// the cross-entropy of the tokens that start at index `first`.
+  /// Inserts DPO's loss before the operator's last backward kernel, and changes that kernel to
+  /// compute DPO's gradient. It must be the cross-entropy of the tokens that start at index
+  /// `first`.
   void replace_cross_entropy(std::int64_t first);
 
  private:

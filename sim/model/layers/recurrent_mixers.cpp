@@ -55,7 +55,8 @@ class RecurrentMixer {
     return project_back(gated_norm(scanned, gates, Function::kSigmoid), Kind::kAttentionOutput);
   }
 
-  /// The projection yields the gate z, then C, B and x, then the step size.
+  /// Appends a Mamba-2 mixer. Its input projection yields, in order, the gate z, the scan's inputs
+  /// C, B and x, and the step size.
   TensorId add_mamba(TensorId input) {
     const std::int64_t k = keys(held_), v = values(held_);
     std::vector sections = {v, k, k, v, held_.value_heads};
@@ -69,7 +70,7 @@ class RecurrentMixer {
   using Kind = Projection::Kind;
   using Function = KernelArguments::Function;
 
-  /// A range of the columns of a tensor that has a row for each token of whole sequences.
+  /// A column range of a tensor that has one row per token of the unsharded sequences.
   struct Columns {
     TensorId tensor = kNoTensor;
     Layout at = {};
@@ -166,7 +167,8 @@ class RecurrentMixer {
     return add_pieces(graph_, "mixer.repeated", tokens * wider, pieces);
   }
 
-  /// Returns the sections of `tensor` for whole sequences and the heads that this rank scans.
+  /// Exchanges `tensor` among the context-parallel ranks, so that this rank has all tokens for its
+  /// share of the heads. Returns the result's column range for each of the widths in `sections`.
   std::vector<Columns> to_heads(const std::string& name, TensorId tensor,
                                 const std::vector<std::int64_t>& sections) {
     const TensorId swapped = add_swap_to_heads(graph_, name, tensor, sections);
@@ -294,10 +296,11 @@ class RecurrentMixer {
     return output;
   }
 
-  /// Without flash-linear-attention, Transformers runs the scan and its gated norm as PyTorch
-  /// operators in fp32, and autograd saves their operands with autocast's 16-bit copies. The bytes
-  /// for a token and a value head are counted from torch_chunk_gated_delta_rule() of Transformers
-  /// 5.17. Each pass is timed as one more copy of these tensors, which is a lower bound.
+  /// Adds the tensors that the unfused delta rule saves for the backward pass. Without
+  /// flash-linear-attention, Transformers runs the scan and its gated norm as PyTorch operators in
+  /// fp32, and autograd saves their operands with autocast's 16-bit copies. The bytes for a token
+  /// and a value head are counted from torch_chunk_gated_delta_rule() of Transformers 5.17. Each
+  /// pass is timed as one more copy of these tensors, which is a lower bound.
   void add_fallback_tensors(Operator& op) {
     const std::int64_t states = 8 * scan_.key_dim * scan_.value_dim / kDeltaRuleChunk;
     const std::int64_t bytes =
@@ -313,8 +316,8 @@ class RecurrentMixer {
                                                              {absent(), states_written}));
   }
 
-  /// GPU kernels save the queries and keys repeated for each value head, and a row of each chunk's
-  /// triangular matrix for each token and value head.
+  /// Appends the delta rule's scan. GPU kernels save the queries and keys repeated for each value
+  /// head, and a row of each chunk's triangular matrix for each token and value head.
   TensorId delta_rule(TensorId convolved, const Columns& decay, const Columns& beta) {
     Operator op{.name = "mixer.scan"};
     const Vector a_log = per_head(op, ".a_log", 1, Initial::kZeros);
@@ -332,8 +335,9 @@ class RecurrentMixer {
     return scan(std::move(op), convolved, {step}, {skip, a_log, dt_bias}, 0);
   }
 
-  /// Mamba normalizes each group after the gate, and has a weight for every element. The delta rule
-  /// normalizes each head before the gate, and its heads share their weights.
+  /// Appends the gated norm. Mamba normalizes each group after the gate, and has a weight for every
+  /// element. The delta rule normalizes each head before the gate, and its heads share their
+  /// weights.
   TensorId gated_norm(TensorId input, const Columns& gate, Function function) {
     const std::int64_t width = values(scan_);
     const Layout all = Layout::dense(rows_, width);
@@ -371,9 +375,9 @@ class RecurrentMixer {
   GraphBuilder& graph_;
   const LocalShape& shape_;
   std::int64_t hidden_;
-  std::int64_t rows_;  ///< the tokens of the microbatch's whole sequences
-  ScanDims held_;      ///< the heads of this tensor-parallel rank
-  ScanDims scan_;      ///< this context-parallel rank's share of them
+  std::int64_t rows_;  ///< number of tokens in the microbatch, before sharding
+  ScanDims held_;      ///< scan sizes for the heads of this tensor-parallel rank
+  ScanDims scan_;      ///< scan sizes for this context-parallel rank's share of those heads
 };
 
 }  // namespace

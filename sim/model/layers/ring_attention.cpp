@@ -73,7 +73,7 @@ class RingCore {
     return graph_.shape().traits.eager_ring ? factor : 1;
   }
 
-  /// A tensor that only this operator uses.
+  /// Creates a temporary tensor that only this operator uses.
   TensorId inner(const std::string& name, std::int64_t elements) {
     op_.inner.push_back(graph_.activation(name, elements));
     return op_.inner.back();

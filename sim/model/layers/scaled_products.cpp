@@ -140,10 +140,11 @@ class Casts {
 
 }  // namespace
 
-/// The input is quantized once for the forward GEMM and once, transposed, for wgrad. The output
-/// gradient is quantized for dgrad and wgrad together, but into separate buffers, so that a
-/// deferred wgrad retains only what it reads. A single copy suffices if the tensor cores accept any
-/// layout, and copies that are all-gathered share one buffer.
+/// Converts the GEMMs of the linear operator `op` to FP8 or FP4, if the run uses them. The input is
+/// quantized once for the forward GEMM and once, transposed, for wgrad. The output gradient is
+/// quantized for dgrad and wgrad together, but into separate buffers, so that a deferred wgrad
+/// retains only what it reads. A single copy suffices if the tensor cores accept any layout, and
+/// copies that are all-gathered share one buffer.
 void GraphBuilder::scale_products(Operator& op) {
   if (!graph_.recomputes || !shape_->scales_products()) return;
   const OperandRef x = op.wgrad.front().operands[0], dy = op.wgrad.front().operands[1];
@@ -169,7 +170,7 @@ void GraphBuilder::scale_products(Operator& op) {
   const bool apart = copies == 2 && !gathers_gradient;
   const OperandRef whole_input = value(input, Layout::dense(input_rows, in));
   Cast of_input = two ? casts.cast(whole_input, {kept, read}) : casts.cast(whole_input, {kept});
-  // A gate and a value with separate GEMMs have a gradient each.
+  // If a gated MLP has separate gate and up GEMMs, each has its own output gradient to quantize.
   Cast of_gradient;
   std::vector<Replaced> gradients, across;
   for (std::size_t i = 0; i < op.wgrad.size(); ++i) {

@@ -77,13 +77,13 @@ class SparseAttention {
     return add_all_gather(graph_, name + ".gathered", input,
                           shape_.splits_sequence() ? shape_.tp : 1, "tensor");
   }
-  /// Returns the rotated keys of whole sequences from those of this rank's tokens.
+  /// Applies RoPE to this rank's keys `own`, and returns the all-gathered keys of all tokens.
   TensorId all_keys(const std::string& name, TensorId own, std::int64_t width) {
     return add_all_gather(graph_, name + ".all", rotate(name, gather_sequence(name, own), width, 1),
                           shape_.cp, "context");
   }
 
-  /// A key is the normalized latent vector, followed by the rotary part.
+  /// Appends the keys. Each is the normalized latent vector, followed by the RoPE elements.
   TensorId add_keys(TensorId input) {
     const std::int64_t rows = shape_.local_tokens(), rank = latent_.key_value_rank;
     const TensorId both =
@@ -115,7 +115,7 @@ class SparseAttention {
                        std::int64_t outputs) {
     return gather_sequence(name, index_projection(name, input, inputs, outputs));
   }
-  /// The indexer's keys have a layer norm with a bias, whatever the model's other norms are.
+  /// Appends the indexer's keys. They use a LayerNorm with a bias, regardless of the model's norm.
   TensorId add_index_keys(TensorId input) {
     Model with_layer_norm = graph_.model();
     with_layer_norm.norm = Norm::kLayerNorm;
@@ -145,7 +145,8 @@ class SparseAttention {
     return absorbed;
   }
 
-  /// Multiplies `in` elements of each head with that head's matrix, and copies `passed` others.
+  /// Projects `in` features of each head to `out` features with a per-head matrix. Another `passed`
+  /// features per head are copied unchanged.
   TensorId by_head(const std::string& name, TensorId input, std::int64_t in, std::int64_t out,
                    std::int64_t passed) {
     return add_head_linear(graph_, {.name = name,

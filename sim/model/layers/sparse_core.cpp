@@ -24,8 +24,9 @@ SparseDims within_documents(const Heads& heads, SparseDims dims) {
   return dims;
 }
 
-/// Each tensor-parallel rank has only its own heads' part of the indexer's target, and of the
-/// gradient of the keys. With sequence parallelism, add_all_gather() sums that gradient.
+/// Adds tensor-parallel all-reduces of the indexer's training target and of the keys' gradient,
+/// since each rank has only its own heads' contribution to them. With sequence parallelism, the
+/// reduce-scatter of add_all_gather() reduces that gradient instead.
 void add_sums_over_heads(const LocalShape& shape, Operator& op, TensorId keys, TensorId target) {
   if (shape.tp == 1) return;
   using enum SlotExchange::When;
@@ -128,7 +129,7 @@ TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCo
     return graph.tensor(name, count, Dtype::kFp32);
   };
   const TensorId log_sum = words("attention.log_sum", tokens * heads.query);
-  // A layer without an indexer has no indices of its own, so its kernels name the keys instead.
+  // A layer without an indexer has no index tensor, so the keys serve as a placeholder operand.
   const TensorId indices =
       core.index ? words("attention.index.chosen", tokens * chosen) : core.keys;
   Operator op{.name = "attention.core",

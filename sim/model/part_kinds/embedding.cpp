@@ -37,9 +37,9 @@ std::shared_ptr<const WordClusters> read_clusters(Fields& fields, Problems& prob
   return std::make_shared<const WordClusters>(std::move(of));
 }
 
-/// Replaces the placeholders among the embedded `words` by the tokens of `images`, like
+/// Replaces the placeholders in the token embeddings `words` by the tokens of `images`, like
 /// masked_scatter in Transformers. Their positions do not affect the cost, so they are placed
-/// first. A rank that holds a shard of the sequence takes as many as the shard holds.
+/// first. If the sequence is sharded, a rank copies only the image tokens that fit in its shard.
 TensorId add_image_tokens(GraphBuilder& graph, TensorId words, const Flow& images) {
   const LocalShape& shape = graph.shape();
   const std::int64_t rows = shape.batch * images.positions(), width = images.features;

@@ -6,8 +6,8 @@
 namespace stepcast {
 namespace {
 
-/// With e = r (y - target), where r is the square root of one element's weight in the mean, the
-/// loss is |e|^2 and its gradient 2 r e.
+/// Appends the mean squared error. With e = r (y - target), where r is the square root of one
+/// element's weight in the mean, the loss is |e|^2 and its gradient 2 r e.
 void add_squared_error(GraphBuilder& graph, TensorId results, std::int64_t values) {
   using enum KernelKind;
   const std::int64_t count = graph.shape().batch * values;

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether attention has a feature that only the packed projection has kernels for.
+/// Returns whether the model has an attention feature that is implemented only for self-attention
+/// with a packed QKV projection.
 bool has_special_attention(const Model& model) {
   const auto is_special = [](const LayerRun& run) {
     return run.window > 0 || run.chunk > 0 || is_recurrent(run.mixer);
@@ -21,8 +22,9 @@ bool has_special_attention(const Model& model) {
          std::ranges::any_of(model.layer_runs, is_special);
 }
 
-/// Keeps this context-parallel rank's two pieces of every sequence (LocalShape::piece). The other
-/// tokens get a gradient of zero, so the gradients of earlier parts add up over these ranks.
+/// Selects this context-parallel rank's two chunks of every sequence (LocalShape::piece). The other
+/// tokens get a zero gradient, so summing over these ranks gives the full gradients of the earlier
+/// model components.
 TensorId keep_own_tokens(GraphBuilder& graph, TensorId all) {
   const LocalShape& shape = graph.shape();
   const std::int64_t width = graph.model().hidden_size, piece = shape.piece() * width;
