@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-// The nominal network lies between NVLink and InfiniBand. It only decides the order of nodes.
+// The latency and bandwidth assumed for transfers while ordering the nodes. They lie between those
+// of NVLink and InfiniBand, and affect nothing but that order.
 constexpr std::uint64_t kNominalLatencyNs = 10'000, kNominalBytesPerNs = 100;
 constexpr std::size_t kShownWaits = 8;
 
@@ -74,7 +75,8 @@ class ListScheduler {
     std::uint32_t missing = 0;    ///< unfinished dependencies
     std::uint32_t round = kNone;  ///< the value of round_ when the node started
   };
-  /// A GPU or a communicator. The first member of a transfer represents it.
+  /// A GPU or a communicator, which runs one node at a time. A transfer is queued as one of its
+  /// member nodes.
   struct Resource {
     MinHeap<NodeRef> ready;
     bool is_busy = false;
@@ -119,7 +121,8 @@ class ListScheduler {
     changed_.push_back(resource_of(ref));
   }
 
-  /// All nodes are queued before any starts, so that symmetric ranks get the same order.
+  /// Starts ready nodes on the idle resources. All nodes are queued before any starts, so that
+  /// symmetric ranks get the same order.
   void start_ready_nodes() {
     while (!released_.empty()) {
       const NodeRef ref = released_.back();
@@ -172,7 +175,7 @@ class ListScheduler {
   const MatchedGraphs& matched_;
   const Job& job_;
   std::map<const TracedGraph*, Followers> followers_;
-  std::vector<std::vector<State>> states_;  ///< by rank and node
+  std::vector<std::vector<State>> states_;  ///< indexed by rank and node
   std::vector<Resource> resources_;         ///< the GPUs by rank, then the communicators
   std::vector<std::uint32_t> arrived_;      ///< number of ready members of each transfer
   std::vector<NodeRef> released_;           ///< nodes that are ready and not queued yet

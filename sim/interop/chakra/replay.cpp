@@ -32,7 +32,8 @@ void require_room(std::int64_t ranks, const Topology& topology) {
             " has several device types, which replay does not support; use a homogeneous cluster");
 }
 
-/// The kernel times are measured, so only the network is uncertain. A trace has no buffers.
+/// Describes a replayed step for the report. Kernel times count as measured, so only the network is
+/// uncertain. Memory is not reported, since a trace has no buffers.
 StepFacts facts_of(const TracedJob& traced, const Scenario& scenario) {
   StepFacts facts;
   facts.model = counted(scenario.num_gpus, "traced rank");

@@ -32,7 +32,8 @@ void TraceWarnings::add_rank(const std::vector<ChakraNode>& nodes, const TracedG
 
 std::vector<Note> TraceWarnings::notes(std::int64_t recorded_ranks) const {
   std::vector<Note> found;
-  // Up to half may be unawaited in a complete trace: ZeRO's all-gathers end a step.
+  // Warn only if nothing waits for more than half of the transfers. A complete trace also has such
+  // transfers, for example ZeRO's all-gathers at the end of a step.
   for (const auto& [transfers, noun] :
        {std::pair(collectives_, "collective"), std::pair(receives_, "receive")})
     if (kernels_ > 0 && 2 * transfers.unawaited > transfers.all)

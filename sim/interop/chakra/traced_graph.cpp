@@ -175,7 +175,7 @@ class GraphBuilder {
   const std::optional<Roofline>& roofline_;
   std::vector<std::vector<std::size_t>> followers_;
   std::vector<std::size_t> missing_;  ///< each node's count of dependencies not yet placed
-  /// Sorted by start time, then file order.
+  /// The nodes whose dependencies are all placed, sorted by start time and then file order.
   std::set<std::pair<std::uint64_t, std::size_t>> ready_;
   std::map<std::uint32_t, std::uint32_t> last_started_;  ///< each stream's latest node in graph_
   TracedGraph graph_;

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// A group (kNone, its index) or a connection (the sender, the sender's channel).
+/// Identifies a communicator: (kNone, group index) for a process group, or (sender, sender's
+/// channel) for a point-to-point connection.
 using CommunicatorKey = std::pair<Rank, std::uint32_t>;
 
 CommunicatorKey communicator_of(const TracedOp& op, Rank rank, const Job& job,

@@ -15,7 +15,7 @@ struct NodeRef {
   auto operator<=>(const NodeRef&) const = default;
 };
 
-/// A collective or a message.
+/// A collective or a point-to-point message, with the trace nodes that take part in it.
 struct TracedTransfer {
   std::vector<NodeRef> members = {};
   std::int64_t bytes = 0;
@@ -25,7 +25,7 @@ struct TracedTransfer {
 
 /// The graphs of all ranks, joined by their transfers.
 struct MatchedGraphs {
-  std::vector<const TracedGraph*> graphs = {};  ///< by rank; not owned
+  std::vector<const TracedGraph*> graphs = {};  ///< indexed by rank; not owned
   std::vector<TracedTransfer> transfers = {};
   /// Indices into `transfers`, by rank and node; kNone for nodes that do not communicate.
   std::vector<std::vector<std::uint32_t>> transfer_of = {};

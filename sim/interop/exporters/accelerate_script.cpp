@@ -222,7 +222,8 @@ std::string trainer_config(const Scenario& scenario, const LaunchOptions& option
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
-/// Imports DeepSpeed's file again. The other fields are taken from the scenario.
+/// Checks the export by a round trip. Only the DeepSpeed config is imported again; the other fields
+/// are copied from the scenario.
 void check_trainer_read_back(const Scenario& scenario) {
   FrameworkRun imported;
   imported.plan = scenario.plan;

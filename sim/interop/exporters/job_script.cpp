@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// A topology's node is an NVLink domain. A larger one than the 16 GPUs of a DGX-2 is a rack of
-/// compute trays, each of which is a host.
+/// The number of GPUs per compute tray. A topology node with more than the 16 GPUs of a DGX-2 on
+/// NVSwitches is taken to be a rack of such trays, each of which is a separate host.
 constexpr std::int64_t kGpusOfTray = 4;
 
 /// The machines on which torchrun is started.

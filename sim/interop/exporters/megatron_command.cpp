@@ -201,12 +201,13 @@ void check_megatron_read_back(const Scenario& scenario) {
   for (const std::string& line : megatron_step_flags(scenario, /*with_stages=*/true))
     command += line + " ";
   FrameworkRun imported = read_megatron_run(command, "the command");
-  // The importer does not read what megatron_layers.h writes; check_megatron() has checked it.
+  // The importer cannot read the per-layer flags of megatron_layers.h, so skip the comparison of
+  // such models. check_megatron() has already validated them.
   const Model& model = scenario.model;
   if (!megatron_layer_flags(scenario).empty() || !model.layer_runs.empty() || model.post_norms ||
       model.logit_softcapping)
     imported.model = model;
-  // Megatron-FSDP has no setting for the embedding and the head.
+  // Megatron-FSDP has no flag for resharding the embedding and the head, so do not compare that.
   imported.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
   // Absent flags mean Megatron-LM's defaults, not those of the scenario's stack.
   Training& training = imported.training;

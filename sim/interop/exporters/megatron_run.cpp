@@ -13,7 +13,8 @@ bool add_megatron_rope_scaling(const Model& model, const RopeScaling& scaling, T
   const std::string factor = number_text(scaling.factor);
   if (scaling.type == "llama3" && !model.latent_attention.is_used()) {
     job.arguments.push_back("--use-rope-scaling --rope-scaling-factor " + factor);
-    // The other constants have no flags, and core 0.17 does not pass the factor to its model.
+    // Only these values are reproduced: Megatron Core 0.17 does not pass the factor to its model,
+    // and has no flags for the other constants.
     return scaling.factor == 8 && scaling.low_freq_factor == 1 && scaling.high_freq_factor == 4 &&
            scaling.original_positions == 8192;
   }

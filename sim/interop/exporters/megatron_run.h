@@ -1,5 +1,5 @@
-// Megatron-LM's flags that do not change a step's work: data, checkpoints, the learning rate and
-// the model's constants.
+// Writes Megatron-LM's flags that do not affect the step time: data, checkpoints, the learning rate
+// and model constants such as the RoPE base.
 #pragma once
 
 #include "sim/interop/exporters/job_script.h"

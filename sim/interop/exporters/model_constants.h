@@ -11,8 +11,8 @@ namespace stepcast {
 struct RopeScaling {
   std::string type;  ///< "llama3", "yarn" or another rope_type; empty: RoPE is not scaled
   double factor = 1;
-  double original_positions = 0;                                         ///< 0: not stated
-  double low_freq_factor = 1, high_freq_factor = 4;                      ///< for llama3
+  double original_positions = 0;  ///< the context length before scaling; 0: not stated
+  double low_freq_factor = 1, high_freq_factor = 4;  ///< used only by the type "llama3"
   double beta_fast = 32, beta_slow = 1, mscale = 1, mscale_all_dim = 0;  ///< for YaRN
 };
 

@@ -51,7 +51,7 @@ std::string container_command(const Scenario& scenario, Framework framework) {
 
 /// Returns the commands that get the version of the framework that `job` is written for.
 std::vector<std::string> checkout_commands(const Scenario& scenario, const TrainingJob& job) {
-  // The commit is the last one of the day in the name of TitanVersion::kMain.
+  // Pin the last commit of the date that TitanVersion::kMain's display name states.
   if (job.framework == Framework::kTorchtitan && job.uses_main_branch)
     return {"git clone https://github.com/pytorch/torchtitan && cd torchtitan",
             "git checkout 87eca1ac050e88143bbd61e0f123ed976c4e67c9"};

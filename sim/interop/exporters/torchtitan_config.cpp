@@ -29,7 +29,8 @@ std::vector<std::string> titan_settings_to_set(const Scenario& scenario, TitanVe
   return entries;
 }
 
-/// Returns the shell assignments of the variables that the user may set for a run on a data set.
+/// Returns the job's environment as shell assignments: the allocator setting and, for a run on a
+/// data set, the variables that the user may override.
 std::vector<std::string> titan_environment(const Scenario& scenario, const LaunchOptions& options) {
   std::vector<std::string> environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
   if (options.dataset.empty()) return environment;

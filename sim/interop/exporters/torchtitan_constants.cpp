@@ -34,7 +34,8 @@ bool add_titan_rope_scaling(std::string& code, std::string_view family, const Ro
           flavor_assignment("beta_fast", scaling.beta_fast) +
           flavor_assignment("beta_slow", scaling.beta_slow) +
           flavor_assignment("mscale", scaling.mscale_all_dim);
-  // torchtitan applies YaRN only to longer sequences, and has one mscale.
+  // torchtitan applies YaRN only beyond the original context length, and has a single setting for
+  // mscale and mscale_all_dim.
   return static_cast<double>(seq_len) > scaling.original_positions &&
          scaling.mscale == scaling.mscale_all_dim;
 }

@@ -68,7 +68,7 @@ std::string batched_sequences(const Training& training) {
     return "sequences = [[piece] for piece in torch.cat([sample for [sample] in examples], "
            "1).split(SEQ_LEN, 1)]\n";
   constexpr const char* kTooLong[] = {
-      // in the order of TooLong
+      // Python expressions that truncate, drop or split long samples, indexed by TooLong.
       "[sample[:, :SEQ_LEN] for sample in example] for example in examples",
       "example for example in examples if all(sample.shape[1] <= SEQ_LEN for sample in example)",
       ("list(pieces) for example in examples for pieces in zip(*(s.split(SEQ_LEN, 1) for s in "

@@ -23,7 +23,8 @@ class TowerSizes {
       return value->elements().back().as_integer().value_or(otherwise);
     return value ? value->as_integer().value_or(otherwise) : otherwise;
   }
-  /// Returns a size of the encoder's first run of layers, which has windows in Qwen2.5-VL.
+  /// Returns the field `key` of the vision encoder's first "layers" entry, which describes the
+  /// windowed layers in Qwen2.5-VL.
   std::int64_t of_windows(const char* key) const {
     const auto runs = find("vision", "layers");
     const auto value =
@@ -104,7 +105,7 @@ void write_text_config(JsonWriter& json, const JsonValue& text, const Model& mod
     json.key(key);
     copy_json(json, *text.member(key));
   }
-  // Qwen2.5-VL divides the rotated pairs of a head among time, height and width.
+  // Qwen2.5-VL's multimodal RoPE divides each head's dimension pairs among time, height and width.
   if (text.member("model_type")->as_string() == "qwen2") {
     const std::int64_t pairs = model.head_dim / 2, spatial = pairs * 3 / 8;
     json.key("rope_parameters");

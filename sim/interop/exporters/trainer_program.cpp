@@ -76,7 +76,7 @@ std::string bitsandbytes_config(const Scenario& scenario) {
   const BaseWeights weights = base_weights_of(scenario.training);
   if (weights == BaseWeights::kInt8) return "transformers.BitsAndBytesConfig(load_in_8bit=True)";
   const std::string dtype = torch_dtype(scenario.training.precision);
-  // FSDP and ZeRO-3 shard only floating-point tensors.
+  // FSDP and ZeRO-3 shard only floating-point tensors, so they need bnb_4bit_quant_storage.
   return "transformers.BitsAndBytesConfig(\n    load_in_4bit=True, bnb_4bit_quant_type=\"nf4\", "
          "bnb_4bit_use_double_quant=" +
          std::string(weights == BaseWeights::kNf4Double ? "True" : "False") +
@@ -214,9 +214,10 @@ std::string program_fsdp(const Scenario& scenario) {
                 ? "model.register_forward_pre_hook(lambda *_: "
                   "model.set_requires_gradient_sync(trainer.accelerator.sync_gradients))\n"
                 : "");
-  // A text model may list layers of a vision tower, which Accelerate would not find.
+  // Wrap only the layer classes that the model contains. A text model's _no_split_modules may also
+  // list those of a vision tower, which Accelerate would not find.
   std::string text = python_part("trainer:fsdp_layers");
-  // Accelerate would reduce the gradients in 16 bits.
+  // An fp32 gradient reduction needs an explicit policy, since Accelerate would use 16 bits.
   if (size_of(training.precision) != 2 || !fsdp_reduces_in_fp32(scenario)) return text;
   return text + "plugin.mixed_precision_policy = torch.distributed.fsdp.MixedPrecisionPolicy(" +
          torch_dtype(training.precision) + ", torch.float32)\n";

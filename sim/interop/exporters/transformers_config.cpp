@@ -17,7 +17,8 @@ namespace {
 /// those that it has are written. Reading the file back then shows whether they suffice.
 struct ConfigClass {
   std::string_view model_type;
-  /// Names in config_values(), or "key=name" if the class has another key for that value.
+  /// The class's specific keys, separated by spaces. Each is a name in config_values(), or
+  /// "key=name" if the class uses another key for that value.
   std::string_view keys;
   /// The model's linear modules if they are not named like Llama's, separated by spaces.
   std::string_view modules = {};
@@ -228,7 +229,7 @@ void add_sizes(ConfigValues& values, const Model& model) {
 
 ConfigValues config_values(const Scenario& scenario) {
   const Model& model = scenario.model;
-  // In the order of Activation.
+  // The values of hidden_act, indexed by Activation.
   constexpr const char* kActivations[] = {"\"gelu_pytorch_tanh\"", "\"relu\"", "\"silu\"",
                                           "\"relu2\""};
   ConfigValues values = {{"hidden_act", kActivations[static_cast<std::size_t>(model.activation)]},
@@ -281,7 +282,7 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
   if (!own_config.empty()) {
     const auto document = parse_json(own_config, "config.json");
     const JsonValue own = document.root();
-    // AutoModelForCausalLM builds only some of the models that wrap a text model.
+    // Do not reuse a multimodal config, since AutoModelForCausalLM builds only some of those.
     if (own.member("model_type") && !own.member("auto_map") &&
         text_part(own).path() == own.path() && describes_model(own, scenario)) {
       JsonWriter json;

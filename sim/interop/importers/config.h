@@ -15,7 +15,7 @@
 
 namespace stepcast {
 
-/// A row of a table that gives the meaning of a key's values.
+/// A row of a lookup table that translates a setting's textual values into a `Meaning`.
 template <typename Meaning>
 struct ValueRow {
   std::string_view values;  ///< space-separated lowercase patterns; see is_listed()

@@ -18,7 +18,7 @@ struct ForeignProgram {
   ForeignKind kind;
 };
 
-/// The first row that matches decides.
+/// The known programs that cannot be imported. The first matching row is used.
 constexpr ForeignProgram kForeignPrograms[] = {
     {"actor_rollout_ref.", "verl in a way that is not read", ForeignKind::kRl},
     {"--n-samples-per-prompt", "slime", ForeignKind::kRl},

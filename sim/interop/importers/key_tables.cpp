@@ -14,7 +14,7 @@ constexpr EmbeddedFile kKeyFiles[] = {
 #include "importer_keys.inc"
 };
 
-/// A row's "keys" are one text, or a list of lines.
+/// Reads the array `list` of a file in keys/. A row's "keys" are a string or a list of strings.
 std::vector<KeyRow> read_key_rows(Fields& file, std::string_view list, Problems& problems) {
   std::vector<KeyRow> rows;
   const auto given = file.child(list);

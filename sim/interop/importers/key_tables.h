@@ -27,7 +27,9 @@ struct KeyTables {
   std::vector<KeyRow> harmless;  ///< keys that do not affect a training step
   std::vector<KeyRow> renamed;   ///< names of the key `what` in older releases and forks
   std::vector<KeyRow> sources;   ///< keys that set the scenario field `what`; the first one wins
-  std::vector<KeyRow> dependent, always_logged;  ///< See keys/megatron_lm.json.
+  /// Two lists for Megatron-LM: `dependent` flags are read only if another flag enables their
+  /// feature, and `always_logged` ones appear in a log even if they were not set.
+  std::vector<KeyRow> dependent, always_logged;
 
   /// Returns whether `key` is rejected, left out or harmless.
   bool lists(std::string_view key) const;

@@ -26,7 +26,8 @@ void reject_swift_rl(const std::string& file) {
       reject_rl_log({.file = file, .rl_sign = "rlhf_type = " + method});
 }
 
-/// Returns the summary of `run`, whose mean step does not include the evaluations.
+/// Reads the Weights & Biases summary `file`, and subtracts the evaluations from its mean step
+/// time. That time is discarded if the frequency of evaluations is unknown.
 TrainingLog summary_of_wandb_run(const std::string& file, WandbRun& run, const ReadLog& read_log) {
   TrainingLog log = read_log(file);
   if (log.included_evaluation_seconds == 0) return log;

@@ -29,8 +29,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the text of the file to import; of a log or an exported torchtitan script, the
-/// configuration in it.
+/// Returns the text of the file to import. For a log or an exported torchtitan script, returns only
+/// the embedded configuration.
 std::string configuration_text(const RunInput& input) {
   if (input.own_log) return input.own_log->torchtitan_config;
   const std::string text = read_text_file(input.file, kMaxRunFileBytes);
@@ -295,7 +295,8 @@ void complete_inferred_config(RunInput& input) {
                                             {{"setting", kOption}}, "--set"));
 }
 
-/// Marks the figures that depend on something which the import does not know.
+/// Marks the logged measurements as guessed if the import had to guess settings, and the peak
+/// memory as partial if the longest sample is unknown.
 void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
   Published& figures = measurement.figures;
   if (figures.source.empty()) return;

@@ -40,8 +40,8 @@ struct RunInput {
 using ReadLog = std::function<TrainingLog(const std::string& file)>;
 
 struct ImportedRun {
-  std::string scenario = {};  ///< JSON
-  /// The texts begin with "assumed: ", "left out: " or "measured: ".
+  std::string scenario = {};  ///< the scenario as JSON text
+  /// Notes for the user, whose texts begin with "assumed: ", "left out: " or "measured: ".
   std::vector<Note> notes = {};
   /// The last note on the log, without its label. If the log has no figures, it gives the reason.
   std::string measurement_remark = {};

@@ -20,7 +20,7 @@ std::string comparable_name(const std::string& name) {
   return bare;
 }
 
-/// Words in the names of settings that concern the work around the steps.
+/// Words in the names of settings that do not affect a training step, such as those for logging.
 constexpr std::string_view kWordsBesideStep =
     "ckpt save load log logs logging logger wandb tensorboard metrics tokenizer eval valid "
     "validation inference timeout seed lr init dir path";

@@ -11,7 +11,8 @@ namespace {
 
 /// The amount by which the recorded end of an op may follow the start of what waited for it.
 constexpr Micros kClockTolerance = 2;
-/// CUDA graphs use hundreds of streams. Only those that were used last are searched.
+/// The number of most recently used streams that are searched for dependencies. A limit is needed
+/// because CUDA graphs use hundreds of streams.
 constexpr std::size_t kStreamsSearched = 16;
 /// The shortest CPU pauses from which an unrecorded wait is inferred. The higher threshold applies
 /// to traces that contain stream waits: they are unfiltered, and rarely miss a wait.

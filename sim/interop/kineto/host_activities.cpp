@@ -121,8 +121,9 @@ class HostClassifier {
     busy_until_ = now_ = op.end;
   }
 
-  /// Returns whether the run of ops that waited for their launches is launch-bound. A short one
-  /// after a synchronization is not, if the CPU could have launched it while it was blocked.
+  /// Returns whether `length` consecutive ops that each waited for their launch count as
+  /// launch-bound. A short sequence after a synchronization does not, if the CPU could have
+  /// launched it in the time that it was blocked.
   bool is_launch_bound(std::uint32_t length) {
     if (timeline_.on_cpu) return length >= kTinyOperatorsInRun;
     Micros time = 0;
@@ -141,7 +142,8 @@ class HostClassifier {
       spans.push_back(span);
   }
 
-  /// Ends the current run before the op `index`. The next run begins with the op `next`.
+  /// Ends the current sequence of ops that waited for their launches before the op `index`, and
+  /// marks them if they are launch-bound. The next sequence begins with the op `next`.
   void end_run(std::uint32_t index, std::uint32_t next) {
     const bool is_bound = is_launch_bound(index - run_begin_);
     for (std::uint32_t i = run_begin_; is_bound && i < index; ++i)

@@ -1,5 +1,5 @@
-// Works out what the ops of a trace are: the size and group of a collective, and the catalog's
-// kernel of an operator.
+// Derives the details of traced ops: a collective's size and process group, and the stepcast kernel
+// that corresponds to a PyTorch operator.
 #pragma once
 
 #include <deque>
@@ -32,7 +32,8 @@ class CollectiveTable {
   std::map<TracedCollective, std::uint32_t> indices_;
 };
 
-/// Adds up the kernels of each call of a cataloged operator, and fills RankTimeline::kernels.
+/// Sums the kernel times of each call of an operator that operator_kernels.h can translate, and
+/// fills RankTimeline::kernels.
 class OperatorTimes {
  public:
   OperatorTimes(const TraceEvents& trace, const HostCalls& calls);

@@ -155,7 +155,8 @@ class TimelineBuilder {
       if (call.context.cataloged != kNoIndex)
         op.detail = operators_.add(trace_.host[call.context.cataloged], call.context);
     }
-    // Transfers start in the order of their calls, but may wait for a thread.
+    // Match transfers with their calls by order. A transfer may start later than its call, since it
+    // waits for a thread.
     const bool all_called = calls_.collective_calls.size() == calls_.transfers.size();
     for (std::size_t i = 0; i < calls_.transfers.size(); ++i) {
       const TraceEvent& transfer = trace_.host[calls_.transfers[i]];
@@ -167,7 +168,9 @@ class TimelineBuilder {
     std::ranges::stable_sort(ops_, {}, &DeviceOp::begin);
   }
 
-  /// An op whose launch is not in the trace counts as launched with the previous one.
+  /// Sorts the ops by launch time. An op whose launch is missing gets the previous op's launch
+  /// time. In a trace without any launches it gets its own start time instead, unless it is a
+  /// queued collective (DeviceOp::only_queued).
   void order_by_launch() {
     std::map<std::uint32_t, const DeviceOp*> last_of_stream;
     Micros last = -kNever;

@@ -90,7 +90,7 @@ struct OperatorSamples {
 
 struct TracedStep {
   std::int64_t number = 0;
-  Micros begin = 0, end = 0;  ///< on the CPU
+  Micros begin = 0, end = 0;  ///< the step's start and end on the CPU
 };
 
 /// A breakdown of the time from a rank's first kernel to its last. Time in which kernels overlap is
@@ -128,7 +128,8 @@ struct RankTimeline {
   Micros launching = 0;  ///< the CPU's time apart from waits, stalls and data loading
   std::vector<TracedCollective> collectives;
   std::vector<OperatorSamples> kernels;
-  /// The number of cataloged operators that are not in `kernels`, by reason.
+  /// The number of operator calls that are missing from `kernels` although operator_kernels.h knows
+  /// the operator, keyed by the reason.
   std::map<std::string_view, std::int64_t> left_out;
 };
 

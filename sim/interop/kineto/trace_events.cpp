@@ -269,7 +269,7 @@ class EventReader {
     return entry->second;
   }
 
-  /// CUPTI reports a time of zero for a kernel that it could not time.
+  /// Drops the kernels that CUPTI could not time, for which it reports a timestamp of zero.
   void drop_untimed_kernels() {
     const auto is_late = [](const TraceEvent& event) { return event.begin > 1e9; };
     if (!std::ranges::any_of(trace_.device, is_late)) return;

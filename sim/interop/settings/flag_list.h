@@ -21,7 +21,7 @@ inline constexpr std::string_view kGpuCountCode = "gpu_count";
 inline constexpr const char* kProgramFlag = "program";
 
 struct Flag {
-  std::string name;                      ///< "--num-layers"
+  std::string name;                      ///< the flag or key, such as "--num-layers"
   std::vector<std::string> values = {};  ///< the arguments up to the next flag
   int line = 0;
   std::string written_as = {};  ///< the name in the file, if it differs
@@ -58,8 +58,8 @@ class FlagList {
   /// `options` are the options of `stepcast import` that the message recommends.
   void refuse(std::string_view name, std::string message, bool unsupported = true,
               std::vector<std::string> options = {});
-  /// Reports a value that breaks `rule`. If it `is_open`, like "auto" or "${X}", the message asks
-  /// for --set.
+  /// Records an error for a value that violates `rule`. If `is_open` is set, the value is a
+  /// placeholder such as "auto" or "${X}", and the message asks for --set.
   void refuse_value(std::string_view name, const std::string& rule, bool is_open);
 
   const std::vector<Flag>& all() const { return flags_; }
@@ -72,7 +72,7 @@ class FlagList {
   bool from_log = false;              ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;         ///< the flags come from another framework's config file
   std::vector<Note> assumed;          ///< what the reader of a script assumed
-  std::vector<std::string> left_out;  ///< the options that did not change the flags
+  std::vector<std::string> left_out;  ///< messages about --set values that had no effect
   std::map<std::string, std::string> environment;  ///< the variables that a script exports
   /// The exported variables that the script never reads itself, and that must therefore be meant
   /// for a program.

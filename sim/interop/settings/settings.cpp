@@ -15,7 +15,8 @@ namespace {
 constexpr int kMaxSettingDepth = 64;
 constexpr std::size_t kMaxSettingNodes = 200'000;
 constexpr std::size_t kMaxSettingMebibytes = 32;
-/// The YAML and TOML libraries build a whole tree first, with several hundred bytes for each node.
+/// The size limit for YAML and TOML text. Their parsers build the whole tree first, at several
+/// hundred bytes per node.
 constexpr std::size_t kMaxParsedBytes = std::size_t{1} << 20;
 
 /// Returns the canonical spelling of a value. "5e8" and "1.0" become integers, since frameworks

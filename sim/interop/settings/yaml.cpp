@@ -14,7 +14,7 @@ namespace stepcast {
 
 namespace {
 
-/// A scalar in quotes has the tag "!", and is text whatever it says.
+/// Returns a scalar in JSON's spelling. A quoted scalar, which has the tag "!", stays unchanged.
 std::string text_of_scalar(const YAML::Node& node) {
   return node.Tag() == "!" ? node.Scalar() : yaml_scalar(node.Scalar());
 }

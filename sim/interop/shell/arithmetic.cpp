@@ -13,7 +13,7 @@ struct BinaryOperator {
   std::string_view name;
   int precedence;
 };
-/// Longer names precede their prefixes.
+/// The binary operators and their precedences. Longer names come first, so "<=" matches before "<".
 constexpr BinaryOperator kBinaryOperators[] = {
     {"||", 1}, {"&&", 2},  {"==", 6}, {"!=", 6}, {"<=", 7}, {">=", 7}, {"<<", 8},
     {">>", 8}, {"**", 11}, {"|", 3},  {"^", 4},  {"&", 5},  {"<", 7},  {">", 7},

@@ -11,7 +11,7 @@
 namespace stepcast::shell {
 namespace {
 
-/// The options of torchrun, torch.distributed.launch and deepspeed.
+/// The options of torchrun, torch.distributed.launch and deepspeed, without and with a value.
 constexpr std::string_view kLauncherSwitches =
     "--standalone --module --no-python --run-path --use-env --no-local-rank --no-ssh "
     "--no-ssh-check --force-multi --bind-cores-to-rank --save-pid";
@@ -144,7 +144,7 @@ class CommandReader {
       if (is_one_of(flag, {"--nnodes", "--num-nodes"})) sizes["--nnodes"] = value;
       if (is_one_of(flag, {"--nproc-per-node", "--num-gpus"})) sizes["--nproc-per-node"] = value;
     }
-    // DeepSpeed's launcher takes a number that it is not given from the host file.
+    // With --num-gpus, DeepSpeed's launcher may still take the number of nodes from its hostfile.
     result_.may_have_nodes |=
         std::any_of(words_.data(), words_.data() + end,
                     [](const Field& word) { return flag_name(word.text) == "--num-gpus"; });

@@ -1,4 +1,5 @@
-// Turns the words of a training command into flags, and decides whether its unknown words matter.
+// Converts the words of a training command into flags, and decides whether the words that could not
+// be evaluated ("unknown" words) may change the run.
 #pragma once
 
 #include <string>

@@ -197,7 +197,7 @@ std::string Environment::assuming_unset(const std::string& text) {
 
 std::optional<bool> Environment::is_empty(std::string_view text) const {
   if (is_known(text)) return text.empty();
-  // either() may have added a space to a value.
+  // Spaces do not prove that the value is nonempty, because either() may have inserted one.
   if (known_part(text).find_first_not_of(' ') != std::string::npos ||
       std::ranges::any_of(unknowns.in(text), &Unknown::is_nonempty))
     return false;

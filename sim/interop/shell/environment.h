@@ -93,7 +93,7 @@ class Environment {
   Unknowns& unknowns;
   Budget& budget;
   State state;
-  std::set<std::string> flag_variables;  ///< see ParsedScript
+  std::set<std::string> flag_variables;  ///< variables to which the script assigns flags
   std::set<std::string> assumed_unset;
   std::string last_tested;  ///< the last name that a test assumed to be unset
   std::set<std::string> given_and_read;

@@ -22,7 +22,7 @@ struct Piece {
   };
   Kind kind = Kind::kQuoted;
   std::string text = {};
-  bool is_spread = false;  ///< see Field
+  bool is_spread = false;  ///< whether it has an unquoted unknown value, as in Field
 };
 using Pieces = std::vector<Piece>;
 
@@ -100,7 +100,7 @@ class Interpreter {
   void split(const Pieces& pieces, int line, Fields& fields);
   std::string text_of(const Word& word);
   std::string pattern_of(const Word& word);
-  /// Returns the value of an arithmetic expression as text, which may be a marker.
+  /// Returns the value of an arithmetic expression as text, or the marker of an unknown value.
   std::string arithmetic(const std::string& expression, const std::string& written);
   std::string unsupported(const std::string& written, std::string_view inputs = "");
   Variable parameter(const WordPart& part);

@@ -129,7 +129,8 @@ EvaluatedScript evaluate_script(const std::string& text, const std::string& file
     EvaluatedScript result;
     Interpreter interpreter(caller, file, wanted, budget, result);
     interpreter.run_main(script);
-    // A script that exits early because a variable is unset must be given that variable.
+    // If the script exited early after testing a variable that was assumed unset, evaluate it again
+    // with that variable set to an unknown value.
     if (result.exit_line == 0 || has_wanted_flag(result, wanted) ||
         !caller.required.insert(interpreter.last_tested()).second)
       return result;

@@ -168,7 +168,8 @@ std::string run_identity(const CommandFlags& command, const FlagRules& rules) {
   return identity + (command.gpu_problems.empty() ? "" : "?");
 }
 
-/// `may_have_nodes` says that something besides the command suggests several nodes.
+/// Returns the command's flags, followed by those from --set. `may_have_nodes` means that something
+/// outside the command suggests several nodes.
 FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_have_nodes,
                       const std::map<std::string, std::string>& variables) {
   std::vector<Flag> all = with_set_flags(std::move(command.flags), variables);
@@ -240,7 +241,7 @@ struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
   std::vector<Problem> problems = {};
-  /// If there are no problems, the last is the training command.
+  /// The candidate commands. If there are no problems, the last one is the training command.
   std::vector<Invocation> calls = {};
 };
 

@@ -64,7 +64,8 @@ SlurmVariables step_variables(const Fields& words) {
   for (bool may_be_value = false; ++word != words.end();) {
     const std::string& text = word->text;
     const bool is_option = text.starts_with('-');
-    // The programs that srun starts have options such as -n too. A switch may precede them.
+    // Stop at the program that srun starts, since it may have options such as -n too. It is
+    // recognized by name, because after a switch it would look like that switch's value.
     if (is_listed(base_name(text), "numactl nice mpi* python* *.py *.sh") && !is_option) break;
     if (!is_option && !may_be_value) {
       if (is_known(text)) break;

@@ -35,7 +35,7 @@ Output quoted_for_shell(const std::string& text) {
   return quoted;
 }
 
-/// Supports %s, %q, %d, %% and \n.
+/// Returns the output of printf. Only %s, %q, %d, %% and \n are supported.
 Output printf_output(const Fields& words, Budget& budget) {
   if (words.size() < 2 || !is_known(words[1].text) || words[1].text.starts_with('-'))
     return std::nullopt;

@@ -88,7 +88,7 @@ class Budget {
   int depth_ = 0;
 };
 
-/// The table that markers refer to.
+/// The table of a script's unknown values. A marker embedded in a text is an index into it.
 class Unknowns {
  public:
   /// Returns the marker of `unknown`. Equal unknowns have the same marker.
@@ -129,11 +129,11 @@ struct Command;
 struct State {
   std::map<std::string, Variable> variables = {};
   std::map<std::string, const Command*> functions = {};  ///< null: the definition is unknown
-  std::string status = "0";                              ///< $?
+  std::string status = "0";                              ///< the last exit status, $?
   /// If this marker is not empty, code that was not read may have set any variable that is absent.
   std::string unread = {};
   std::string unread_source = {};  ///< a sourced file that may define functions, if one is unread
-  bool exports_all = false;        ///< set -a
+  bool exports_all = false;        ///< whether `set -a` is active
   bool is_reached = true;          ///< false after exit, return, break and continue
 };
 

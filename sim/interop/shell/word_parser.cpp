@@ -60,7 +60,8 @@ void Parser::unexpected() const {
                                 (rest.empty() ? "the end of the line" : '"' + rest + '"')};
 }
 
-/// Example scripts have placeholders such as <Specify path>, which would be two redirections.
+/// Returns the length of a placeholder such as <Specify path> at the current position, or 0.
+/// Example scripts have these, and they would otherwise parse as two redirections.
 std::size_t Parser::placeholder_size() const {
   if (peek() != '<' || !is_name_letter(peek(1))) return 0;
   const std::string_view rest = text_.substr(at_, 200);

@@ -9,7 +9,7 @@ namespace stepcast {
 
 struct AdapterName {
   std::string host;
-  std::string adapter;  ///< "mlx5_0"; empty if the description has only a host
+  std::string adapter;  ///< the adapter, such as "mlx5_0"; empty if only a host is named
   /// False for descriptions that any host may have, such as the factory's and "localhost HCA-1".
   bool identifies_host = true;
 };

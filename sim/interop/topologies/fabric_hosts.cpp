@@ -45,8 +45,9 @@ std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& co
   return aligned;
 }
 
-/// Returns the connected components to keep: the one with the most ports, and any others in which
-/// its hosts have about as many ports. A separate storage network has fewer.
+/// Returns the connected components to keep: the one with the most host bandwidth (the most ports,
+/// if the file has no speeds), and any other to which its hosts have over 75 % as much bandwidth. A
+/// separate storage network has less.
 std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch) {
   std::vector<double> bandwidths(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)

@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// The limits of a graph: that of its format, and one that keeps the file below a few megabytes.
+/// The size limits of a fabric that is written as a graph. The topology format limits the switches,
+/// and the limit on NICs keeps the file below a few megabytes.
 constexpr std::size_t kMaxGraphSwitches = 2048, kMaxGraphNics = 131'072;
 
 constexpr double kFastestGraphLink = 1e15;  ///< in bytes per second, the limit of the format

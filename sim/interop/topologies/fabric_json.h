@@ -11,8 +11,9 @@
 
 namespace stepcast {
 
-/// Writes the object, and returns a summary such as "2 leaves of 4 nodes under 1 spine". The hosts
-/// are reordered leaf by leaf. `inherited` is the fabric that the object replaces.
+/// Writes the topology's "fabric" object, and returns a summary such as "2 leaves of 4 nodes under
+/// 1 spine". The hosts are reordered leaf by leaf. `inherited` is the fabric that the object
+/// replaces.
 std::string write_imported_fabric(JsonWriter& json, const WiredNodes& nodes,
                                   const std::optional<JsonValue>& inherited);
 

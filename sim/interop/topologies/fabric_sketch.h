@@ -20,7 +20,7 @@ inline constexpr std::size_t kMaxFabricBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kMaxFabricHosts = 65'536, kMaxFabricSwitches = 16'384;
 
 struct HostPort {
-  std::string name;               ///< "mlx5_0"; empty if the file gives none
+  std::string name;               ///< the adapter, such as "mlx5_0"; may be empty
   std::size_t leaf = 0;           ///< an index into FabricSketch::switches
   double speed = 0;               ///< 0: the link is missing
   std::size_t unknown_speed = 0;  ///< see FabricSketch::unknown_speeds
@@ -45,7 +45,7 @@ struct SwitchSketch {
 
 /// A speed that a file has and that the reader cannot interpret.
 struct UnknownSpeed {
-  std::string text;  ///< "4x???"; empty for a link without a speed
+  std::string text;  ///< the speed as written, such as "4x???"; empty if there is none
   int line = 0;      ///< where it first appears
 };
 

@@ -38,7 +38,8 @@ HostKind kind_of_host(const HostSketch& host, const ExpectedHost& expected) {
   std::map<double, std::size_t> counts;
   for (const HostPort& port : host.ports) ++counts[port.speed];
   HostKind kind{.ports = host.ports.size(), .speed = speed_for_gpus(counts, expected)};
-  // A host may have further ports for storage, and two ports for each NIC.
+  // Extra ports, as for storage, still match the expected count. A host with two ports per NIC is
+  // matched by its total bandwidth instead.
   const bool has_count = kind.ports >= expected.nics && counts[kind.speed] < 2 * expected.nics;
   const bool has_bandwidth = kind.speed * static_cast<double>(counts[kind.speed]) ==
                              expected.speed * static_cast<double>(expected.nics);

@@ -77,7 +77,8 @@ class IbReader {
     return dump_.devices[device].kind == IbDevice::Kind::kSwitch;
   }
 
-  /// An aggregation node is the part of a switch that runs SHARP, and has its system image GUID.
+  /// Returns whether `device` is a host's adapter. SHARP aggregation nodes are also listed as
+  /// adapters, but belong to a switch and share its system image GUID.
   bool is_adapter_of_host(const IbDevice& device) const {
     return device.kind == IbDevice::Kind::kAdapter && !systems_.contains(device.system) &&
            device.description.find("Aggregation Node") == std::string::npos &&

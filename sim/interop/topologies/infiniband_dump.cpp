@@ -150,7 +150,8 @@ class IbParser {
              words[4] + words[5]);
   }
 
-  /// Both ends of a link list it, and one of them may not know its speed.
+  /// Records a link once, although both of its ends list it. The faster entry is kept, since one
+  /// end may not know the speed.
   void add_link(IbLink link, const std::string& speed) {
     const std::size_t times = std::min(speed.find('x'), speed.size());
     if (const auto lanes = number_of<std::uint8_t>(speed.substr(0, times));

@@ -13,7 +13,7 @@ namespace stepcast {
 struct IbDevice {
   enum class Kind : std::uint8_t { kAdapter, kSwitch, kRouter };
   Kind kind = Kind::kAdapter;
-  std::string id;                ///< "H-0002c903004e5a10"
+  std::string id;                ///< the device's ID, such as "H-0002c903004e5a10"
   std::string description = {};  ///< from a map of node names, if the file was written with one
   std::string system = {};       ///< the system image GUID, which the chips of one box share
   std::int64_t ports = 0;        ///< 0 if the file does not state them

@@ -89,7 +89,8 @@ class NcclReader {
     }
   }
 
-  /// NCCL fuses the topologies of hosts that share an NVLink domain, and marks their CPUs.
+  /// Returns the index of the host of `element`. NCCL merges the topologies of hosts that share an
+  /// NVLink domain, and marks each <cpu> with a host_hash.
   std::size_t host_of(pugi::xml_node element) {
     const std::string hash = above(element, "cpu").attribute("host_hash").value();
     const auto known = std::ranges::find(hosts_, hash);
@@ -113,9 +114,9 @@ class NcclReader {
     gpus_.push_back(gpu);
   }
 
-  /// Speeds are in Mb/s; NCCL writes 0 or -1 when it does not know. NICs without a number, and
-  /// those that are parts of a merged one (net="0"), are not used. A NIC that is not a PCI device
-  /// is repeated under every CPU.
+  /// Records the NIC of a <net> element. Speeds are in Mb/s; NCCL writes 0 or -1 when it does not
+  /// know. NICs without a number, and those that are parts of a merged one (net="0"), are not used.
+  /// A NIC that is not a PCI device is repeated under every CPU.
   void add_nic(pugi::xml_node element) {
     if (!element.attribute("dev") || std::string_view(element.attribute("net").value()) == "0")
       return;
@@ -190,7 +191,8 @@ class NcclReader {
                           {{"hosts", std::to_string(hosts)}}));
   }
 
-  /// RCCL names the architecture in gcn, and counts compute units in sm.
+  /// Reads the GPU architecture. RCCL names it in the attribute "gcn", and uses "sm" for the number
+  /// of compute units.
   void read_architecture() {
     const pugi::xml_node first = gpus_.front().element;
     if (first.attribute("gcn") || first.child("xgmi")) {

@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// The GPUs of one host of such a domain, as in NVL72.
+/// The number of GPUs per host (compute tray) in a multi-host NVLink domain, as in NVL72.
 inline constexpr std::int64_t kGpusOfTray = 4;
 
 /// Merges the hosts into NVLink domains of up to `size` hosts, keeping all their ports. Membership

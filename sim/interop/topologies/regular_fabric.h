@@ -13,7 +13,8 @@
 
 namespace stepcast {
 
-/// A sketch whose hosts are nodes and whose ports are NICs, with its switches reduced to levels.
+/// An imported network, ready to be written as a topology: each host of `sketch` is one node, each
+/// port is one NIC, and `levels` groups the switches by tier.
 struct WiredNodes {
   FabricSketch& sketch;
   const SwitchLevels& levels;  ///< with speeds in bytes per second

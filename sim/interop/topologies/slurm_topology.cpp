@@ -202,7 +202,8 @@ class SlurmReader {
     return entry.link_speed > 0 ? entry.link_speed / fastest_.at(entry.height) : 1;
   }
 
-  /// `scontrol` repeats the nodes of a leaf at the switches above it.
+  /// Adds the hosts and their ports. Leaves are read first, because `scontrol` repeats a leaf's
+  /// nodes at the switches above it.
   void add_hosts() {
     std::map<std::string, std::size_t> hosts;
     for (const bool is_leaf : {true, false})

@@ -76,7 +76,7 @@ class LevelFinder {
     return uplinks;
   }
 
-  /// Unites the switches that are above the same group.
+  /// Merges switches into one group if they have downlinks to the same group.
   void unite_peers() {
     std::map<std::size_t, std::size_t> parent_of;
     std::map<std::size_t, bool> has_one_neighbor;
@@ -150,7 +150,7 @@ class LevelFinder {
            std::to_string(usual) + " uplinks (too few to " + abridged_names(spines) + ")";
   }
 
-  /// A cable is slow if most of its level are faster, or if the ports of the hosts are.
+  /// Warns about cables that are slower than most at their level, or than the hosts' ports.
   void warn_of_slow_cables() {
     const auto level_of = [&](const CableSketch& cable) {
       return std::pair(levels_[cable.a] + levels_[cable.b],

@@ -17,8 +17,8 @@ namespace stepcast {
 namespace {
 
 struct SwitchModel {
-  std::string part;        ///< empty if the catalog has none
-  std::int64_t ports = 0;  ///< at the speed of the cables to NICs; 0 if unknown
+  std::string part;        ///< the name in the parts catalog; empty if it has none
+  std::int64_t ports = 0;  ///< port count at the NICs' cable speed; 0 if unknown
   auto operator<=>(const SwitchModel&) const = default;
 };
 

@@ -78,7 +78,8 @@ class AdapterGrouper {
         {name + "#" + std::to_string(sketch_.hosts.size() - named_ + 1), std::move(ports)});
   }
 
-  /// Hosts that share a name have one mlx5_0 each, one mlx5_1, and so on.
+  /// Divides `ports` among hosts that all have the same `name`, assuming that each host has one
+  /// mlx5_0, one mlx5_1, and so on.
   void group_by_adapter_names(const std::string& name, std::vector<HostPort>& ports) {
     std::map<std::string, std::vector<HostPort>, decltype(&is_before_by_numbers)> by_name(
         is_before_by_numbers);
@@ -130,7 +131,8 @@ class AdapterGrouper {
       ports.insert(ports.end(), place.second.begin(), place.second.end());
   }
 
-  /// On a single switch, it does not matter which adapters share a host.
+  /// Groups the adapters into hosts if the fabric has a single switch, where any grouping is
+  /// equivalent.
   bool group_on_one_switch() {
     if (!expected_.is_stated || expected_.nics < 2 || sketch_.switches.size() > 1) return false;
     for (auto& [name, ports] : ports_) {

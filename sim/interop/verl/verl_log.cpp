@@ -44,7 +44,7 @@ class PrintedDictionary {
   explicit PrintedDictionary(const std::string& file)
       : settings_{.config = Config(FlagList(file, {}))} {}
 
-  /// Returns whether the dictionary has ended.
+  /// Reads one line, and returns whether the dictionary has ended.
   bool read(std::string_view text, int line) {
     // Other output interrupts the dictionary, and Ray may break a line between a key and its value.
     const std::size_t first = std::min(text.find_first_not_of(' '), text.size());

@@ -27,7 +27,8 @@ class VerlReader {
  protected:
   /// Reads the model at the first of `keys`, and its adapters.
   void read_model(std::string_view keys);
-  /// Returns --gpus, or else the product of the keys.
+  /// Returns the number of GPUs: --gpus, or else the product of the settings `nodes` and
+  /// `per_node`.
   std::int64_t gpus_of(const char* nodes, const char* per_node, std::int64_t usual_per_node);
   void read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses_keys, std::int64_t gpus);
   void read_megatron(const VerlTrainerKeys& keys, std::int64_t gpus);

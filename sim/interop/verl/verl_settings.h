@@ -13,10 +13,10 @@
 
 namespace stepcast {
 
-/// In `config`, the keys below "actor_rollout_ref." lack that prefix.
+/// The settings of a verl run. In `config`, the keys below "actor_rollout_ref." lack that prefix.
 struct VerlSettings {
   Config config;
-  std::string program = {};      ///< "verl.trainer.main_ppo"; empty for a log
+  std::string program = {};      ///< the module, such as "verl.trainer.main_ppo"; empty for a log
   std::string config_name = {};  ///< Hydra's --config-name, without an extension
   /// For each key whose value only a real run would know, the reason.
   std::map<std::string, std::string, std::less<>> unknown = {};

@@ -1,4 +1,4 @@
-// A conversation in the one form that chat templates take, whatever form the data set has.
+// Converts the conversations of any supported data set into the format that chat templates take.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@ struct ChatTurn {
 
 struct Conversation {
   std::vector<ChatTurn> turns = {};
-  std::string tools = {};  ///< a JSON list, or empty
+  std::string tools = {};  ///< the tool definitions as a JSON list, or empty
   std::int64_t images = 0;
   bool has_other_media = false;  ///< video or audio
 

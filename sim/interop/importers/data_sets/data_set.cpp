@@ -180,7 +180,8 @@ class DataSetReader {
   std::vector<SampleText> sequences_;
   std::vector<WeightedLength> lengths_;  ///< one for each sequence
   std::int64_t conversations_ = 0, max_images_ = 0;
-  double weights_ = 0, images_ = 0;  ///< sums over the records
+  /// Total weight of the records, and weighted sum of their image counts.
+  double weights_ = 0, images_ = 0;
   bool has_text_ = false, has_pairs_ = false, has_other_media_ = false;
   DataSet data_;
 };

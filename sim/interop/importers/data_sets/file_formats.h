@@ -18,8 +18,8 @@ enum class DataFormat : std::uint8_t {
 /// Returns the decompressed text of a file of any size. Throws as InputFile does.
 ByteStream text_of_data_file(const std::string& file);
 
-/// Throws as InputFile does, and an Error that names a format that is not read: kUnsupported for
-/// Parquet and other binary formats, and kInput for a file that holds no data.
+/// Detects the format of `file`. Throws as InputFile does, Error(kUnsupported) for Parquet and
+/// other binary formats, and Error(kInput) for a file that holds no data.
 DataFormat data_format_of(const std::string& file);
 
 }  // namespace stepcast

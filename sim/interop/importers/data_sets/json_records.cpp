@@ -29,7 +29,8 @@ bool is_base64_file(std::string_view text) {
          std::ranges::any_of(text, is_digit);
 }
 
-/// Finds the ends of a file's records by their brackets and quotes, and estimates their text.
+/// Splits a file into records by tracking brackets and quotes, and estimates the size of each
+/// record's training text.
 class RecordSplitter {
  public:
   RecordSplitter(const std::string& file, std::size_t index, RecordSampler& sampler)
@@ -122,7 +123,8 @@ class RecordSplitter {
     is_in_text_field_ = true;
   }
 
-  /// Files that were joined may each begin with the three bytes of a byte order mark.
+  /// Consumes a character between records. Byte order marks are allowed there, since concatenated
+  /// files may each begin with one.
   void skip(char letter) {
     if (letter == (is_in_list_ ? ']' : '['))
       is_in_list_ = !is_in_list_;

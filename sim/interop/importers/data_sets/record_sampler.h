@@ -28,7 +28,8 @@ class RecordSampler {
  private:
   using Numbered = std::pair<std::int64_t, JsonRecord>;
 
-  /// Keeps the records with the smallest keys, within limits on their number and size.
+  /// One stratum of the sample. It keeps the records with the smallest sort keys: at most `most`,
+  /// and as few as `least` if their total size exceeds a limit.
   struct Stratum {
     std::size_t least = 0, most = 0;
     std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();

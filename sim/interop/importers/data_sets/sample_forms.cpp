@@ -138,7 +138,7 @@ class SampleReader {
     sample_.text = finish(std::move(chat));
   }
 
-  /// A record's own reasoning field is trained on as the beginning of the answer.
+  /// Appends the record's answer to `chat`. A separate reasoning field counts as its beginning.
   void append_answer(Conversation& chat) {
     if (const auto answer = fields_.take(record_, kAnswerKeys))
       append_turns(*answer, "assistant", chat, fields_);
@@ -158,6 +158,7 @@ class SampleReader {
     sample_.rejected = side_of_pair(start, fields_.take(record_, kRejectedKeys));
   }
 
+  /// Returns the chosen or rejected sequence of a preference pair: the prompt `chat` and `answer`.
   /// `answer` may also be a whole conversation, or a text that repeats the prompt.
   SampleText side_of_pair(Conversation chat, const std::optional<JsonValue>& answer) {
     if (!answer) return finish(std::move(chat));

@@ -46,7 +46,7 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     run.left_out.push_back(zero_key("overlap_comm") +
                            ": it is off, but the prediction overlaps communication with compute");
   if (!overlaps || plan.zero_stage == 0 || plan.zero_stage == 3) return;
-  // Stage 2 always reduces during the backward pass.
+  // Only stage 1 needs this switch: stage 2 always reduces during the backward pass.
   plan.overlap_grad_reduce = plan.zero_stage == 1;
   if (is_auto)
     run.assumed.push_back(assumption_note("auto_setting",

@@ -1,4 +1,5 @@
-// A fine-tuning run while its files are read, and the readers that fill it.
+// The state that accumulates while a fine-tuning run's files are imported, and the per-framework
+// readers that fill it.
 #pragma once
 
 #include <cmath>
@@ -49,7 +50,8 @@ struct FineTune {
   std::optional<Dtype> precision = {};  ///< empty: the launcher's, or else fp32
   /// The model is loaded in 16 bits. Only FSDP1 and DeepSpeed then add master weights.
   bool loads_16_bits = false;
-  std::int64_t fsdp_version = 2;  ///< The Trainer's default; axolotl's and Accelerate's are 1.
+  /// 2 is the Trainer's default; axolotl and Accelerate default to 1.
+  std::int64_t fsdp_version = 2;
   Distribution distribution = Distribution::kDdp;
   bool shards_within_nodes = false;
   bool has_deepspeed_optimizer = false;  ///< DeepSpeed's optimizer replaces the Trainer's

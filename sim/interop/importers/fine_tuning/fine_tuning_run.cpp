@@ -102,8 +102,9 @@ void finish_numbers(FineTune& tune) {
   if (tune.distribution == Distribution::kDeepspeed) tune.adapters.upcast_frozen = false;
 }
 
-/// Transformers 5 stores a layer's experts as one tensor, which neither PEFT's all-linear nor
-/// bitsandbytes selects. A file that names the modules of an MLP is taken to mean experts too.
+/// Decides whether the adapters apply to MoE experts. Transformers 5 stores a layer's experts as
+/// one tensor, which neither PEFT's all-linear nor bitsandbytes selects. Targets that name MLP
+/// modules explicitly are taken to include the experts.
 void finish_experts(FineTune& tune) {
   const bool names_mlp = std::ranges::any_of(tune.adapters.targets, [](const std::string& target) {
     return is_listed(target, "gate_proj up_proj down_proj gate_up_proj w1 w2 w3 experts.*");

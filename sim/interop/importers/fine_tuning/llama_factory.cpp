@@ -148,7 +148,7 @@ void read_llama_factory(Config& config, FineTune& tune) {
   if (tune.distribution == Distribution::kDeepspeed && tune.run.plan.zero_stage == 3 &&
       tune.has_adapters() && tune.adapters.base_weights == Adapters().base_weights)
     tune.adapters.dtype = StateDtype::kBf16;
-  // Frozen weights keep the checkpoint's dtype, and so do their GEMMs.
+  // Without mixed precision, the frozen base model computes in the checkpoint's dtype.
   if (!tune.precision && tune.has_adapters()) {
     tune.precision = Dtype::kBf16;
     tune.assume("precision",

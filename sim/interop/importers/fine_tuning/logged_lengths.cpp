@@ -68,7 +68,8 @@ std::int64_t logged_gpus(const FineTune& tune) {
   const double replicas = tune.options.logged_work.samples /
                           static_cast<double>(run.plan.micro_batch_size) /
                           static_cast<double>(run.microbatches);
-  // The last batch of an epoch may be smaller, and an epoch's last samples may be dropped.
+  // The inferred number of replicas is only approximately an integer, because an epoch's last batch
+  // may be smaller or dropped.
   constexpr double kTolerance = 0.03, kMaxReplicas = 1 << 16;
   if (replicas > kMaxReplicas || std::abs(replicas - std::round(replicas)) > kTolerance * replicas)
     return 0;

@@ -1,4 +1,5 @@
-// Derives the mean length of a run's samples, and its GPUs, from the work that its log counts.
+// Infers a run's mean sample length and number of GPUs from the FLOP, token and sample counts in
+// its log.
 #pragma once
 
 #include <optional>
@@ -8,7 +9,7 @@
 namespace stepcast {
 
 struct LoggedLength {
-  double mean = 0;  ///< in tokens
+  double mean = 0;  ///< mean sample length in tokens
   bool has_padding = false;
   const char* counter = "";  ///< the logged metric from which `mean` is derived
 };

@@ -12,7 +12,7 @@ namespace {
 constexpr std::string_view kLayerModules[] = {
     "self_attn.q_proj", "self_attn.k_proj", "self_attn.v_proj", "self_attn.o_proj",
     "mlp.gate_proj",    "mlp.up_proj",      "mlp.down_proj"};
-/// The layers of a language model, and those of the text model inside a multimodal one.
+/// The module path prefixes of the layers in a language model and in multimodal models.
 constexpr std::string_view kLayerPrefixes[] = {"model.layers.", "model.language_model.layers.",
                                                "language_model.model.layers."};
 /// The linear modules of the vision towers of Qwen-VL and of CLIP.

@@ -1,5 +1,5 @@
-// Reads runs of which no file has the Trainer's arguments: those of PEFT's adapter_config.json, and
-// of Accelerate's file or a log alone.
+// Imports runs whose Trainer arguments are in no file, because only PEFT's adapter_config.json,
+// Accelerate's config or a log is given.
 #include "sim/interop/importers/fine_tuning/base_model.h"
 #include "sim/interop/importers/fine_tuning/custom_program.h"
 #include "sim/interop/importers/fine_tuning/logged_adapters.h"

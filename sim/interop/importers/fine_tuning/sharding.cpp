@@ -36,7 +36,7 @@ struct ShippedDeepspeedFile {
   std::string_view paths;  ///< space-separated path patterns; see is_listed()
   std::string_view zero_optimization;
 };
-/// The DeepSpeed files that come with axolotl, LLaMA-Factory and ms-swift, in stepcast's spelling.
+/// The ZeRO settings of the DeepSpeed configs that ship with axolotl, LLaMA-Factory and ms-swift.
 constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
     {"*deepspeed_configs/zero1.json", R"("stage": 1, "overlap_comm": true)"},
     {"*deepspeed_configs/zero2.json",

@@ -12,7 +12,8 @@ constexpr ValueRow<std::string_view> kTorchtuneOptimizers[] = {
     {"*.adafactor", "adafactor"},
     {"*.sgd", "sgd"},
 };
-/// CEWithChunkedOutputLoss keeps all logits in 16 bits and casts them piece by piece.
+/// Maps torchtune's loss classes to stepcast's. CEWithChunkedOutputLoss is not kChunked, because it
+/// keeps all logits in 16 bits and only casts them chunk by chunk.
 constexpr ValueRow<Loss> kTorchtuneLosses[] = {
     {"*.linearcrossentropyloss", Loss::kChunked},
     {"*.cewithchunkedoutputloss", Loss::kFused},

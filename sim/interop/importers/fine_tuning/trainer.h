@@ -17,7 +17,8 @@ struct TrainerDialect {
   std::optional<bool> checkpoints = false;
   /// The default of bf16; empty if the framework's reader handles the precision.
   std::optional<bool> bf16 = false;
-  bool freezes_vision_tower = false;  ///< the default for the encoder and the projector
+  /// Whether the vision encoder and projector are frozen by default.
+  bool freezes_vision_tower = false;
 };
 
 /// Reads the batch, the length of the run, the precision, the optimizer, the kernels and the

@@ -10,8 +10,9 @@ struct ModeledOptimizer {
   std::string_view difference = {};  ///< how the model differs from the real optimizer, if at all
 };
 
-/// The names are those of Transformers' OptimizerNames, by value and as logs print them, and of
-/// axolotl's CustomSupportedOptimizers, and LLaMA-Factory's Adam-mini.
+/// Maps optimizer names to the modeled optimizers. It covers Transformers' OptimizerNames (as
+/// values and as logs print them), axolotl's CustomSupportedOptimizers and LLaMA-Factory's
+/// Adam-mini.
 constexpr ValueRow<ModeledOptimizer> kTrainerOptimizers[] = {
     {"adamw_torch_fused adamw_torch adamw_hf adamw_apex_fused adamw_torch_xla "
      "adamw_torch_npu_fused paged_adamw_32bit paged_adamw",

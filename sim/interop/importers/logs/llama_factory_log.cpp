@@ -34,7 +34,8 @@ class LlamaFactoryLogReader final : public LogReader {
     if (!seconds || now.step == 0) return;
     log_.format = LogFormat::kTrainer;
     log_.has_preference_rewards |= line.has("\"rewards/");
-    // The line of an evaluation, and the last one of a run, repeat the step after a pause.
+    // Start a new interval if the step does not advance: evaluations and the end of a run log the
+    // same step again, after time that is not training.
     const bool is_continued = now.step > last_.step && now.seconds >= last_.seconds;
     if (!is_continued || first_.step == 0) {
       end_interval();
@@ -51,12 +52,14 @@ class LlamaFactoryLogReader final : public LogReader {
 
   TrainingLog finish() override {
     end_interval();
-    log_.unusable_reports = 0;  // The first interval begins after the first line.
+    // Timing starts at the first line, so no interval includes the start-up.
+    log_.unusable_reports = 0;
     return std::move(log_);
   }
 
  private:
-  /// The clock has whole seconds, so only an interval of many seconds is accurate.
+  /// The target and minimum lengths of a timing interval, in seconds. The log's clock has whole
+  /// seconds, so shorter intervals would be inaccurate.
   static constexpr double kUsualInterval = 60, kShortestInterval = 10;
 
   struct Reading {

@@ -109,7 +109,8 @@ void compare_logged_settings(const TrainingLog& log, const Scenario& scenario,
                                       "the run has " + logged[i], configured[i]));
 }
 
-/// Options on torchtitan's command line override its file, and only its messages show them.
+/// Compares the scenario with the settings in torchtitan's log messages, which alone reveal
+/// command-line overrides of its config file.
 void compare_titan_messages(const TrainingLog& log, const Scenario& scenario,
                             std::vector<Problem>& problems) {
   const auto logged = [&](const char* key) {

@@ -8,7 +8,8 @@ struct LoggedWork {
   double flops = 0;  ///< from total_flos: 6 x padded tokens x non-embedding parameters
   double padded_tokens = 0, real_tokens = 0;
   double samples = 0;  ///< approximate, since it is derived from the logged throughput
-  /// Transformers before 4.34 counts a byte with two 4-bit weights as one parameter.
+  /// Whether `flops` may count only half of the 4-bit weights. Transformers before 4.34 counts a
+  /// byte with two such weights as one parameter.
   bool may_halve_4_bit_weights = false;
 };
 

@@ -120,11 +120,11 @@ class MegatronLogReader final : public LogReader {
     log_.state(RunFact::kGlobalBatch, report.batch, line.number);
   }
 
-  /// Ranks write at the same time, so one line may hold several reports.
+  /// Reads the memory reports in a line. There may be several, since ranks write concurrently.
   void read_memory(std::string_view text) {
     while (!text.empty()) {
       const std::size_t next = std::min(text.find("[Rank ", 1), text.size());
-      // The bracket shows that the last number is complete.
+      // Include the next report's "[", which shows that this report's last number is complete.
       read_memory_of_rank(text.substr(0, next + 1));
       text.remove_prefix(next);
     }

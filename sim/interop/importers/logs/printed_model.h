@@ -25,7 +25,7 @@ class PrintedModel {
   LoggedModel latest_, trained_;
   std::string name_;                   ///< name of the model that is printed next
   std::string titan_name_;             ///< torchtitan's model name, without the flavor
-  std::string object_;                 ///< the JSON so far
+  std::string object_;                 ///< the model's JSON text collected so far
   std::optional<std::string> labels_;  ///< the printing rank's line prefix, while it prints
   int depth_ = 0;
   bool is_titan_ = false;

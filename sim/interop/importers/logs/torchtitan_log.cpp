@@ -218,7 +218,7 @@ class TorchtitanLogReader final : public LogReader {
     std::int64_t gpus = 1;
     for (std::size_t i = 0; i < names.size(); ++i) {
       mesh[names[i]] = degrees[i];
-      // The experts are distributed over the ranks of the other dimensions.
+      // Expert parallelism reuses the ranks of the other dimensions, so it adds no GPUs.
       if (!is_one_of(names[i], {"ep", "etp"})) gpus *= degrees[i];
       if (gpus < 1 || gpus > (1 << 24)) return;
     }

@@ -103,7 +103,8 @@ std::string titan_config_of(const TitanSizes& sizes) {
   return json.text();
 }
 
-/// Kimi Linear's config.json nests the sizes of KDA, which a dataclass lists with the others.
+/// Returns `arguments` as a config.json whose model_type defaults to `name`. The settings of Kimi
+/// Delta Attention move into the nested object in which Kimi Linear's config.json has them.
 std::string with_model_type(const JsonValue& arguments, const std::string& name) {
   constexpr std::string_view kNestedKeys = "kda_* full_attn_layers";
   JsonWriter json;

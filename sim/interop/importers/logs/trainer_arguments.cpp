@@ -80,7 +80,8 @@ void TrainerArguments::add(const PlainLine& line) {
   const std::string_view text = bare_line(line.text);
   const std::string_view name = text.substr(0, text.find('='));
   if (!is_in_list_) {
-    // The parenthesis that seemed to end the list may have been another process's.
+    // Still accept a missing row: the ")" that seemed to end the list may have been printed by
+    // another process.
     if (first_line_ != 0 && text.ends_with(',') && !values_.contains(std::string(name)) &&
         std::ranges::count(kStepArguments, name) > 0)
       read_rows(text, number);

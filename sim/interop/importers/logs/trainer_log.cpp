@@ -139,7 +139,8 @@ class TrainerLogReader final : public LogReader {
   }
 
  private:
-  /// Each node prints the start of a run, so only a start after training steps is another run.
+  /// Handles a message that starts a run. Every node prints it, so the collected data is discarded
+  /// only if training steps have been seen already.
   void begin_run() {
     if (run_.has_trained) run_ = {};
     run_.bars.clear();
@@ -171,8 +172,8 @@ class TrainerLogReader final : public LogReader {
 
   /// Reads the lines after "Running training". Each ends with its number.
   void read_header(const PlainLine& line) {
-    // A line that ends in digits may have the rest of the last number, after other output. The
-    // Trainer's own lines have an equals sign, or tell of a batch size that it has adjusted.
+    // Discard the previous header number if this line ends in digits, since interleaved output may
+    // have split that number. The Trainer's own lines, with " = " or "batch size", are exempt.
     const std::string_view text = bare_line(line.text);
     if (run_.last_header_line && !line.has(" = ") && !line.has("batch size") &&
         is_rest_of_number(text.substr(text.rfind(' ') + 1)))

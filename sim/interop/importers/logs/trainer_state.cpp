@@ -27,8 +27,9 @@ struct HistoryEntry {
   double tokens = 0;  ///< TRL's count since the start, without padding
 };
 
-/// Returns the step at which the last call of train() began. The Trainer sums only that call's
-/// losses, but divides them by all steps, while the history has the losses of all calls.
+/// Returns the step from which the run was last resumed, or 0. `train_loss` sums only the losses
+/// since then, but is divided by all `steps`, so the step follows from a comparison with the losses
+/// in `history`.
 double resumed_step(const std::vector<HistoryEntry>& history, double train_loss, double steps) {
   std::vector<HistoryEntry> losses = {{.loss = 0}};
   std::ranges::copy_if(history, std::back_inserter(losses), [&](const HistoryEntry& entry) {
@@ -159,7 +160,8 @@ class TrainerStateReader final : public LogReader {
     if (rate == 0 || epochs == 0 || steps != value("max_steps") || micro_batch < 1) return;
     log.epochs = epochs;
     log.samples = std::llround(std::min(rate * runtime / epochs, 1e15));
-    // The rate has three decimals, and the last batch of an epoch may be smaller.
+    // Infer the microbatches per step, but only if the error bound leaves one possible integer. The
+    // rate is rounded to three decimals, and the last batch of an epoch may be smaller.
     const double microbatches = rate * runtime / steps / micro_batch;
     const bool has_whole_epochs = std::abs(epochs - value("num_train_epochs")) <= epochs / steps;
     const double error = microbatches * (0.0005 / rate + (has_whole_epochs ? epochs / steps : 0));

@@ -50,7 +50,7 @@ struct LoggedFact {
 struct LoggedMemory {
   Bytes allocated{0}, reserved{0};
   std::int64_t rank = -1;      ///< -1: unknown
-  bool is_rank_local = false;  ///< `rank` counts the processes of one node.
+  bool is_rank_local = false;  ///< whether `rank` is a node-local rank
   /// Whether the peak was logged after the first step. The optimizer allocates its state only at
   /// the end of that step.
   bool is_of_first_step = false;
@@ -85,17 +85,19 @@ struct TrainingLog {
   std::vector<std::string> megatron_command = {};  ///< the command that a script echoed, if any
   LoggedModel model = {};
   std::string rl_sign = {};            ///< the evidence that the run is RL; empty if there is none
-  std::string torchtitan_config = {};  ///< JSON; empty if it is not logged
+  std::string torchtitan_config = {};  ///< the logged configuration as JSON, or empty
   /// The settings that torchtitan's messages state, by their keys in its configuration.
   std::map<std::string, std::string> torchtitan_settings = {};
-  bool is_config_inferred = false;  ///< `torchtitan_config` consists of `torchtitan_settings`.
+  /// Whether `torchtitan_config` was built from `torchtitan_settings` because the log has no
+  /// configuration.
+  bool is_config_inferred = false;
   /// The Trainer's arguments that affect a step, as `--set` takes them.
   std::map<std::string, std::string> trainer_arguments = {};
   std::map<std::string, std::string> trainer_settings = {};  ///< settings stated by log messages
   bool has_stray_arguments = false;       ///< argument rows appear outside any recognized list
   std::int64_t trainable_parameters = 0;  ///< as the Trainer logs them; 0: not logged
-  /// The Trainer's data set and the length of its run. Each is 0 if it is not known. Only
-  /// trainer_state.json gives `total_steps`.
+  /// The number of samples in the Trainer's data set, and the length of the run. Each is 0 if it is
+  /// unknown. Only trainer_state.json gives `total_steps`.
   std::int64_t samples = 0, total_steps = 0;
   double epochs = 0, epochs_per_step = 0;
   /// Whether a log message shows that activation checkpointing is on, regardless of the arguments.

@@ -84,7 +84,8 @@ constexpr const char* kBrokenRow =
 
 constexpr std::string_view kFooter = "--- end of ";
 
-/// MindSpeed's table has the heading "--- MindSpeed-LLM Arguments ---".
+/// Returns whether `line` opens or closes the argument table. The pattern omits the "a" so that it
+/// also matches "--- MindSpeed-LLM Arguments ---".
 bool is_heading_or_footer(std::string_view line) {
   return line.find("rguments ---") != std::string_view::npos;
 }
@@ -262,7 +263,8 @@ void ArgumentTableReader::reject_last_row(int line, Damage damage) {
 }
 
 void ArgumentTableReader::end_table(bool last_row_may_be_cut) {
-  // The rows are sorted by name, and world_size is among the last in every release.
+  // Use the world_size row to detect a truncated table: the rows are sorted by name, so it is among
+  // the last in every release.
   const auto world_size = std::ranges::find(current_.flags, "--world-size", &Flag::name);
   const bool has_world_size = world_size != current_.flags.end();
   const bool is_confirmed =
@@ -294,7 +296,7 @@ std::optional<ArgumentTable> ArgumentTableReader::finish(bool ends_inside_line) 
 }
 
 std::int64_t announced_world_size(std::string_view line) {
-  // Releases before 2021 continue with "and model-parallel size".
+  // Releases before 2021 follow the number with "and model-parallel size" instead of a comma.
   return std::max(count_after(line, "using world size:", ","),
                   count_after(line, "using world size:", " and"));
 }

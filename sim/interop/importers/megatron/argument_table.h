@@ -16,7 +16,7 @@ namespace stepcast {
 struct ArgumentTable {
   std::vector<Flag> flags = {};
   int first_line = 0;
-  int earlier_tables = 0;  ///< A log has one table for each start of the program.
+  int earlier_tables = 0;  ///< number of earlier tables in the log; each restart prints one
   /// Why the flags cannot be trusted: the table is cut off, or a row that matters is broken. The
   /// flag of that row is left out.
   std::optional<Problem> damage = {};

@@ -19,7 +19,8 @@ std::string transformer_impl(const FlagList& flags) {
   return flag == nullptr || flag->values.empty() ? "" : flag->values.front();
 }
 
-/// Without Transformer Engine, attention is fused only on request.
+/// Returns whether the run uses unfused attention. Without Transformer Engine, attention is fused
+/// only on request.
 bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"})) return true;
   if (run.plan.cp > 1) return false;

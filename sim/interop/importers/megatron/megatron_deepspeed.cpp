@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns nothing for text that is not JSON, as when a script writes unknown values into it.
+/// Returns the settings of the --deepspeed-config file, or nothing if it is unavailable or not
+/// JSON, as when a script writes unknown values into it.
 std::optional<Config> deepspeed_file(FlagList& flags) {
   const auto file = flags.config_files.find(flags.word("--deepspeed-config"));
   if (file == flags.config_files.end() || file->second.find('{') == std::string::npos)

@@ -39,8 +39,8 @@ std::vector<bool> listed_layers(std::string_view text) {
   return layers;
 }
 
-/// Returns whether the MoE layers are leading dense layers and then every n-th layer, and if so
-/// stores that pattern.
+/// Returns whether `moe_layers` consists of leading dense layers and then one MoE layer in every n.
+/// If so, stores that pattern in `experts`.
 bool fit_moe_interval(const std::vector<bool>& moe_layers, Experts& experts) {
   const auto first = std::ranges::find(moe_layers, true);
   if (first == moe_layers.end()) return false;
@@ -76,7 +76,8 @@ void list_moe_layers(const std::vector<bool>& moe_layers, Model& model) {
   }
 }
 
-/// --moe-layer-freq is a list, or N: the first of every N layers has experts.
+/// Reads which layers are MoE layers. --moe-layer-freq is a per-layer list, or a number N that
+/// selects the first of every N layers.
 void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   constexpr const char* kFlag = "--moe-layer-freq";
   Model& model = run.model;
@@ -104,7 +105,7 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   if (!fit_moe_interval(moe_layers, model.experts)) list_moe_layers(moe_layers, model);
 }
 
-/// Returns the number of experts of a token. Before 2024, SwitchMLP had no flag for it.
+/// Returns the router's top-k. Megatron-LM's SwitchMLP had no flag for it before 2024.
 std::int64_t experts_per_token(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--moe-router-topk") || flags.from_settings)
     return flags.whole("--moe-router-topk", 2);

@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// A log prints the dtype of a flag as "torch.bfloat16".
+/// Returns whether a dtype flag has a 16-bit value, such as "bf16" or a log's "torch.bfloat16".
 bool is_16_bits(FlagList& flags, const char* flag) {
   return flags.word(flag, "fp32").ends_with("16");
 }

@@ -65,7 +65,7 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
   const std::string tokenizer = tokenizer_of(flags);
   // -1 is the default of Pai-Megatron-Patch.
   const std::int64_t said = flags.word("--vocab-size") == "-1" ? 0 : flags.whole("--vocab-size", 0);
-  // This tokenizer adds a token that ends documents, except in releases that can name that token.
+  // NullTokenizer adds an end-of-document token, except in releases with a flag for its ID.
   const bool names_eod = flags.has("--null-tokenizer-eod-id");
   const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 && !names_eod ? 1 : 0;
   const std::int64_t padded =

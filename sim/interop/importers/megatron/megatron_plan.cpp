@@ -36,8 +36,8 @@ std::int64_t count_virtual_stages(FlagList& flags, const FrameworkRun& run,
   return std::max<std::int64_t>(slots / (pp * layers), 1);
 }
 
-/// Removes the multi-token prediction layers (m), which a plan has on the last stage without
-/// naming them.
+/// Removes the multi-token prediction layers ("m") from a pipeline layout. stepcast always places
+/// them on the last stage.
 std::string without_mtp_layers(const std::string& layout, FrameworkRun& run) {
   if (layout.find('|', layout.find('m')) != std::string::npos)
     run.left_out.emplace_back(
@@ -233,7 +233,8 @@ std::int64_t bucket_elements_of(FlagList& flags) {
 /// Overrides the stack's padding of the vocabulary, if the run's padding gives another size.
 void read_vocabulary_padding(FlagList& flags, FrameworkRun& run) {
   const std::int64_t usual = Traits().vocab_divisor;
-  // A script may leave the value unknown, since it changes only a few rows.
+  // Use the default if the value could not be evaluated, since it changes the vocabulary only
+  // slightly.
   std::int64_t divisor =
       number_of<std::int32_t>(flags.word("--make-vocab-size-divisible-by")).value_or(usual);
   // These flags give the final size. --no-pad-vocab-size only leaves the padding to the model.

@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Flags whose value names something that the import does not read.
+/// Flags whose value is a path or a name, which may be unknown without stopping the evaluation of
+/// the command.
 constexpr std::string_view kFlagsWithNames =
     "--*-path --*-paths --*-dir --*-file --*-prefix --save --load --pretrained-checkpoint "
     "--tokenizer-model --deepspeed-config --wandb-project --wandb-exp-name --wandb-entity";

@@ -81,7 +81,8 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
                  "= " + name + " is not supported; known: adam, sgd, lamb, muon, ademamix, lion");
 }
 
-/// The variables of the system, of launchers and of libraries, which a fork's code does not define.
+/// Environment variables of the system, launchers and libraries, as opposed to those that may
+/// configure a fork of Megatron-LM.
 constexpr std::string_view kCommonVariables =
     "*PATH *_DIR *_HOME *_ROOT *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
     "*_NUM_THREADS *NODES *_PER_NODE WORLD_SIZE CC CXX LANG LC_* LD_* TZ TMPDIR PYTHON* LOGLEVEL "

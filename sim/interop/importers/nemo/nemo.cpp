@@ -215,7 +215,7 @@ void NemoReader::add_value(std::string_view setting, std::string_view flag) {
 
 void NemoReader::add_core_field(const Flag& setting, std::string_view section) {
   std::string field = setting.name.substr(section.size());
-  // A dump writes a dtype as an object.
+  // A saved config writes a dtype as an object, whose "_target_" holds the dtype's name.
   if (field.ends_with("_dtype._target_")) field.erase(field.find('.'));
   const std::string flag = flag_of_field(field);
   if (is_listed(field, kCoreSwitches)) {

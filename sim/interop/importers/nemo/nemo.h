@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Each throws Error: kInput with every value that can't be parsed, kUnsupported for unsupported
-/// settings that affect the step.
+/// These functions import a NeMo or a Megatron Bridge configuration. They throw Error: kInput with
+/// every value that can't be parsed, kUnsupported for unsupported settings that affect the step.
 FrameworkRun read_nemo_run(FlagList& settings, const FrameworkOptions& options);
 FrameworkRun read_bridge_run(FlagList& settings, const FrameworkOptions& options);
 

@@ -59,7 +59,7 @@ constexpr FieldSettings kTitanSources[] = {
     {"training.global_batch_size",
      "training.global_batch_size training.num_tokens_per_train_step training.local_batch_size"}};
 
-/// Batches have been counted in tokens since 2026.
+/// The keys with which torchtitan has specified batches in tokens since 2026.
 constexpr std::string_view kTokenBatchKeys = "training.max_context_length training.num_tokens_*";
 
 constexpr ValueRow<Dtype> kTitanDtypes[] = {{"bfloat16", Dtype::kBf16}, {"float32", Dtype::kFp32}};
@@ -329,7 +329,7 @@ std::string TorchtitanReader::recompute_by_mode() {
   settings_.require_one_of(kMode, "none full selective");
   std::string mode = lower_case(settings_.word(kMode, "selective"));
   if (mode != "selective") return mode;
-  // The versions that have a model_spec have dropped the option.
+  // Versions with a model_spec have dropped this option, and always select by operator.
   if (settings_.word(kOption, has_model_spec_ ? "op" : "2") == "op") return "by_operator";
   const std::int64_t period = settings_.count(kOption, 2);
   return period == 1 ? "full" : "every " + std::to_string(period);

@@ -22,7 +22,8 @@ StageLayers stages_by_modules(Config& config) {
   return stages;
 }
 
-/// Files before mid-2025 may name the first layer of each stage but the first.
+/// Returns the layers per stage from the split points of a config before mid-2025. Each split point
+/// names the layer that begins a new stage.
 StageLayers stages_by_split_points(Config& config, std::int64_t num_layers) {
   constexpr const char* kPoints = "parallelism.pipeline_parallel_split_points";
   StageLayers stages;

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// A program's defaults count only for these keys, by their names in TRL.
+/// The settings, by their TRL names, whose defaults are taken from a program's source code.
 constexpr std::string_view kDefaultedKeys =
     "model_name_or_path max_length max_seq_length use_peft lora_r lora_alpha lora_dropout "
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
@@ -190,7 +190,8 @@ bool always_checkpoints(const TrainingProgram& program, bool is_quantized) {
          (is_quantized && always_runs(program.code(), "prepare_model_for_kbit_training(model)"));
 }
 
-/// Adds the defaults of a program that reads `given`, and whether it trains adapters, to `file`.
+/// Adds the defaults found in the program's source to `file`, and decides whether the run trains
+/// adapters. `given` holds the explicit arguments, which take precedence.
 void add_program_defaults(const TrainingProgram& program, Config given, RunFile& file,
                           std::vector<Note>& assumed) {
   add_trl_names(given);

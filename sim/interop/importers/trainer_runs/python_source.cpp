@@ -52,7 +52,7 @@ std::vector<std::string> python_literal(std::string_view text) {
     return split_at(text.substr(0, text.find(']')), "[,\"'");
   if (text.starts_with('"') || text.starts_with('\'')) {
     const std::size_t end = end_of_python_string(text, 0, text.substr(0, 1));
-    // A string may begin a conditional expression.
+    // Reject a string that only begins a longer expression, such as `"a" if x else "b"`.
     if (end < text.size() && text[end] != ',' && text[end] != ')') return {};
     return split_at(text.substr(0, end), "\"'");
   }

@@ -17,7 +17,7 @@ namespace stepcast {
 namespace {
 
 constexpr const char* kBatchSizeFlag = "--per-device-train-batch-size";
-/// Programs with one of these flags train.
+/// The flags that identify a command as a training command.
 constexpr std::string_view kTrainingFlags =
     "--per-device-train-batch-size --gradient-accumulation-steps --num-train-epochs --do-train";
 constexpr std::string_view kTrainingTools = "trl llamafactory-cli lmf axolotl tune swift";
@@ -25,14 +25,15 @@ constexpr std::string_view kTrainingVerbs = "train run sft pt rlhf dpo grpo rloo
 constexpr std::string_view kProcessLaunchers =
     "torchrun deepspeed accelerate torch.distributed.* accelerate.commands.launch mpirun mpiexec";
 constexpr std::string_view kConfigKeys = "config config_file config_path";
-/// The readers use these keys, although a pattern of harmless ones matches them.
+/// Keys that affect the run, although they match a pattern of harmless keys.
 constexpr std::string_view kKeysThatMatter =
     "lora_* *_in_4bit quantization_* double_quantization freeze_* *_train_samples "
     "accelerator_config.";
-/// A name is often enough to find a model or a file, even if its folder is unknown.
+/// Keys whose value may be partly unknown, because a name is often enough to find a model or a file
+/// without its folder.
 constexpr std::string_view kKeysWithNames =
     "model model_name* model_id base_model deepspeed config dataset* template image_folder";
-/// An unknown word after a switch may be another flag.
+/// Harmless keys that need no value, so that an unknown word after them may be another flag.
 constexpr std::string_view kHarmlessSwitches =
     "do_* overwrite_* use_* trust_remote_code push_to_hub plot_loss";
 
@@ -98,7 +99,8 @@ bool is_training_call(const shell::Invocation& call, const shell::Unknowns& unkn
           has_program(std::span(words).subspan(program), "*.yaml *.yml"));
 }
 
-/// Appends a setting. JSON becomes several, and None is null, which has no values.
+/// Appends `flag` to `arguments` as the setting `key`. A JSON object is flattened into several
+/// settings, and None becomes a setting without values.
 void add_argument(const std::string& key, const Flag& flag, const std::string& file,
                   std::vector<Flag>& arguments) {
   Flag argument{.name = key, .line = flag.line, .written_as = flag.written_as};
@@ -148,7 +150,8 @@ class TrainingCallReader {
         words_(call.words),
         program_(index_of_program(words_)) {}
 
-  /// `settings` replace arguments. Appends the unknown words that matter to `problems`.
+  /// Parses the command. `settings` override its arguments. Words that could not be evaluated and
+  /// may change the run are reported in `problems`.
   TrainingCommand read(const std::map<std::string, std::string>& settings,
                        std::vector<Problem>& problems) && {
     command_.line = call_.line;
@@ -187,7 +190,7 @@ class TrainingCallReader {
     return number_of<std::uint16_t>(text).value_or(0);
   }
 
-  /// `tune run` takes torchrun's options, and then the recipe, which --config follows.
+  /// Treats `tune run OPTIONS RECIPE --config ...` as torchrun with RECIPE as its program.
   void move_past_recipe() {
     const auto config = std::ranges::find_if(
         words_, [](const shell::Field& word) { return shell::flag_name(word.text) == "--config"; });
@@ -353,6 +356,7 @@ shell::EvaluatedScript evaluated_for_training(const std::string& text, const std
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 
+/// Decides whether an ms-swift command runs in one process, and whether it splits the model.
 /// ms-swift starts NPROC_PER_NODE processes, or else one, and splits the model of each over any
 /// further visible GPUs. The script may set that variable to an unknown value.
 void settle_swift_processes(std::string_view script, TrainingCommand& command) {

@@ -12,7 +12,7 @@ namespace {
 
 constexpr const char* kWandbMetadata = "wandb-metadata.json";
 
-/// Each setting of config.yaml is a map whose key "value" has the value.
+/// Reads the config.yaml of Weights & Biases, which wraps each setting as {value: ...}.
 Config wandb_settings(const std::string& file) {
   if (file.empty()) return Config(FlagList(file, {}));
   const FlagList written = read_settings(read_text_file(file, kMaxRunFileBytes), file, {});

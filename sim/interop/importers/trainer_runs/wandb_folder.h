@@ -13,7 +13,7 @@ namespace stepcast {
 struct WandbRun {
   std::string folder;                ///< the folder that contains wandb-metadata.json
   std::vector<std::string> command;  ///< the program and its arguments
-  std::string gpu;                   ///< empty: not recorded
+  std::string gpu;                   ///< the GPU's name; empty: not recorded
   std::int64_t num_gpus = 0;         ///< 0: not recorded
   bool is_gpu_count_assumed =
       true;       ///< `num_gpus` is what the machines have, not what the run used.
@@ -32,7 +32,7 @@ struct WandbRun {
 /// folder above that. Otherwise returns "".
 std::string wandb_files_folder(const std::string& path);
 
-/// Throws Error(kInput) if a file is malformed.
+/// Reads the Weights & Biases run in `folder`. Throws Error(kInput) if a file is malformed.
 WandbRun read_wandb_run(const std::string& folder);
 
 }  // namespace stepcast
