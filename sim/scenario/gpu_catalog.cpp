@@ -59,9 +59,9 @@ GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
     catalog.push_back(std::move(naming));
   }
   std::ranges::sort(catalog, {}, [](const DeviceNaming& naming) {
-    return std::tuple(naming.variant_order, std::string_view(naming.device));
+    return std::tuple(!is_shipped_device(naming.device), naming.variant_order,
+                      std::string_view(naming.device));
   });
-  std::ranges::stable_partition(catalog, is_shipped_device, &DeviceNaming::device);
   return catalog;
 }
 
