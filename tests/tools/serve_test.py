@@ -163,8 +163,9 @@ class GuardTest(ServerCase):
             return {key if key == "num_gpus" else f"plan.{key}": value for key, value in pairs}
         plan = {"pp": 2, "virtual_stages": 2, "schedule": "interleaved", "zero_stage": 1,
                 "overlap_grad_reduce": True, "overlap_param_gather": True, "bucket_size": "40 MB"}
-        job = self.finish("predict", fields={**SMALL, "gpus": "4", "global-batch-size": "40",
-                                             "plan": json.dumps(plan)})["job"]
+        question = {**SMALL, "gpus": "4", "global-batch-size": "40", "plan": json.dumps(plan)}
+        saved = self.finish("choose-plan", fields=question)["job"]
+        job = self.finish("predict", after=saved)["job"]
         no_pipeline = "virtual_stages=1 schedule=one_f_one_b"
         no_overlap = "overlap_grad_reduce=false overlap_param_gather=false bucket_size=null"
         for edits, followed in (("recompute=full", ""), ("pp=1", no_pipeline), ("tp=4", f"pp=1 {no_pipeline}"),
@@ -175,7 +176,8 @@ class GuardTest(ServerCase):
                                 ("offload=weights", f"zero_stage=3 {no_overlap} pp=1 {no_pipeline}")):
             with self.subTest(edits):
                 self.assertEqual(self.ask("repair", job=job, fields=fields(edits))["followed"], fields(followed))
-                self.assertEqual(self.finish("predict", after=job, fields=fields(f"{edits} {followed}"))["message"], "")
+                predicted = self.finish("predict", after=saved, fields=fields(f"{edits} {followed}"))
+                self.assertEqual(predicted["message"], "")
         for edits in ("tp=0", "tp=many", "num_gpus=0", "unknown=1"):
             self.assertIn("followed", self.ask("repair", job=job, fields=fields(edits)))
         self.assertIn("must be a name", self.ask("repair", job=job, fields=fields("schedule=mine.csv"))["error"])

@@ -1,7 +1,8 @@
 // The repair is a local search. A move changes one field, and has a cost that says how much it
 // would surprise the user. descend() repeats the cheapest move that reduces the violations. Some
 // repairs begin with a move that does not: zero_stage 3 allows offloaded weights, but excludes the
-// overlap settings. So every move is tried as the first one, and the best descent wins.
+// overlap settings. So every move is tried as the first one, and the best descent wins. This
+// repeats while it helps.
 #include "tools/cli/serve/plan_repair.h"
 
 #include <algorithm>
@@ -43,7 +44,10 @@ struct PlanMove {
 struct PlanViolations {
   std::int64_t excess_factor = 1;  ///< the factor of tp * cp * pp that does not divide the GPUs
   bool has_uneven_batch = false;
-  std::size_t problems = 0;
+  std::size_t problems = 0;  ///< from check_plan()
+  /// The problems from read_plan(), such as a bucket_size without buckets. They count last, since
+  /// removing the field solves them.
+  std::size_t rejected_fields = 0;
   auto operator<=>(const PlanViolations&) const = default;
 };
 
@@ -147,20 +151,31 @@ class PlanRepair {
 
  private:
   PlanSettings best_repair() {
-    const RepairAttempt unchanged{.violations = apply({})};
-    RepairAttempt best = unchanged;
-    for (const PlanMove& move : moves_after({})) {
+    RepairAttempt attempt{.violations = apply({})};
+    while (attempt.violations != PlanViolations()) {
+      RepairAttempt next = best_descent(attempt);
+      if (next.violations == attempt.violations) return attempt.followed;
+      attempt = std::move(next);
+    }
+    suit_framework(attempt.followed);
+    return attempt.followed;
+  }
+
+  /// Tries every move from `start` as the first one of a descent. Returns the attempt with the
+  /// fewest violations, and the cheapest of those.
+  RepairAttempt best_descent(const RepairAttempt& start) {
+    RepairAttempt best = start;
+    for (const PlanMove& move : moves_after(start.followed)) {
       // Once a repair is complete, only a cheaper one can be better.
       const std::int64_t cost_limit = best.violations == PlanViolations()
                                           ? best.cost
                                           : std::numeric_limits<std::int64_t>::max();
-      if (move.cost >= cost_limit) break;
-      RepairAttempt attempt = descend(moved(unchanged, move), cost_limit);
+      if (start.cost + move.cost >= cost_limit) break;
+      RepairAttempt attempt = descend(moved(start, move), cost_limit);
       if (std::pair(attempt.violations, attempt.cost) < std::pair(best.violations, best.cost))
         best = std::move(attempt);
     }
-    if (best.violations == PlanViolations()) suit_framework(best.followed);
-    return best.followed;
+    return best;
   }
 
   RepairAttempt descend(RepairAttempt attempt, std::int64_t cost_limit) {
@@ -231,7 +246,8 @@ class PlanRepair {
     if (scenario_.num_gpus % replica != 0)
       return {.excess_factor = replica / std::gcd(replica, scenario_.num_gpus)};
     return {.has_uneven_batch = !batch_divides(plan, scenario_.training),
-            .problems = problems.all().size() + plan_problems(scenario_, plan).size()};
+            .problems = plan_problems(scenario_, plan).size(),
+            .rejected_fields = problems.all().size()};
   }
 
   /// Returns the moves that may follow the settings `followed`, the cheapest first.
