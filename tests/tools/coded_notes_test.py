@@ -38,9 +38,9 @@ class CodedNotes(unittest.TestCase):
         self.assertEqual(notes["model_of_size"]["fields"]["size"], "1b")
 
     def test_a_result_has_the_code_of_each_warning(self) -> None:
-        job = "--model gpt2-small --topology h100 --gpus 24 --tp 3 --network roce"
+        job = "--model gpt2-small --topology h100 --gpus 24 --tp 3 --seq-len 768 --network roce"
         for command in ("predict", "memory"):
-            notes = self.result_notes(f"{command} {job}")
+            notes = self.result_notes(f"{command} {job} --set placement.gpus_per_node=8")
             self.assertEqual(notes["groups_straddle_nodes"]["fields"], {"path": "plan.tp", "degree": "3"})
             self.assertEqual("lossless_fabric" in notes, command == "predict")
 
