@@ -148,7 +148,7 @@ class Refitting(unittest.TestCase):
                               f"{infiniband} all_to_all_base", "topologies/networks/nccl-efa.json by_node_efficiency")
 
     def test_4_shared_constants(self) -> None:
-        self.keep_runs("torchao-float8", "torchao-nocompile", "torchtitan-qwen14b", each=2)
+        self.keep_runs("torchao-nocompile", "torchtune-flags", each=3)
         self.step(3)  # Both steps write to nccl-efa.
         self.plant(place := "scenarios/stacks/pytorch.json costs.gemm_efficiency", 0.6)
         self.assertNotIn("nccl-efa", self.step(4))
