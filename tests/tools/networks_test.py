@@ -116,11 +116,14 @@ class Networks(unittest.TestCase):
         self.assertAlmostEqual(self.answer(*question, "--measured", "run.json")["expected_step_time_s"] /
                                calibrated["step_time_s"], 1, delta=0.02)
 
-    def test_the_note_of_a_profile_is_shown_once(self) -> None:
+    def test_the_note_of_any_profile_is_shown(self) -> None:
+        shipped = pathlib.Path(__file__).resolve().parents[2] / "topologies/networks/nccl-ib.json"
         for note, is_in_short_answer in ("timed on Mondays", False), ("links are 3.0 times slower", True):
-            question = ["predict", "job.json", "--gpus", "16", "--set", f"topology.network_profile.note={note}"]
+            self.write("net.json", {**json.loads(shipped.read_text()), "note": note})
+            question = ["predict", "job.json", "--gpus", "16", "--set", "network_profile=./net.json"]
             self.assertEqual(note in self.run_command(*question), is_in_short_answer)
-            self.assertEqual(self.run_command(*question, "--verbose").count(note), 1)
+            # --verbose prints the short answer, and then the details.
+            self.assertEqual(self.run_command(*question, "--verbose").count(note), 1 + is_in_short_answer)
             self.assertEqual(self.answer(*question, "--report", "page.html")["network_profile_note"], note)
             self.assertIn(note, (self.folder / "page.html").read_text())
 
