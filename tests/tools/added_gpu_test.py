@@ -134,10 +134,10 @@ class OtherGpus(WithAHome):
 
     def test_malformed_files_affect_no_other_gpu(self) -> None:
         self.write("home/topologies/devices/Truncated.json", '{"aliases": [')
-        for fields in ({"aliases": "x9"}, {"aliases": ["8"]}, {"usual_cluster": ""}, {"usual_cluster": "../x"},
-                       {"form_factors": ["oem"]}, {"desktop": "desk"}):
-            file = self.add_device({**DEVICE, "name": "A0", **fields})
-            self.assertIn(next(iter(fields)), self.said(f"check {file}", 3))
+        for key, value in (("aliases", "x9"), ("aliases", ["8"]), ("usual_cluster", ""), ("usual_cluster", "../x"),
+                           ("form_factors", ["oem"]), ("desktop", "desk")):
+            file = self.add_device({**DEVICE, "name": "A0", key: value})
+            self.assertIn(key, self.said(f"check {file}", 3))
         self.assertEqual([self.cluster("h100"), self.cluster("g900")], ["dgx-h100", "falcon-pod"])
 
     def test_copies_without_the_optional_fields_give_the_same_scenario(self) -> None:
