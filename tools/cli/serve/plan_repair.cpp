@@ -129,10 +129,13 @@ std::vector<std::string> idle_fields_of(const Scenario& scenario) {
 
 class PlanRepair {
  public:
-  /// `stated` is the "plan" object of the file from which `scenario` was loaded.
-  PlanRepair(Scenario scenario, const JsonValue& stated, const std::vector<PlanEdit>& edits)
+  /// `first` is the scenario before the edits, and `stated` the "plan" object of its file.
+  /// `scenario` has the edits outside the plan.
+  PlanRepair(const Scenario& first, Scenario scenario, const JsonValue& stated,
+             const std::vector<PlanEdit>& edits)
       : scenario_(std::move(scenario)),
-        first_(scenario_.plan),
+        first_(first.plan),
+        first_objections_(reasons_not_to_run(first.software.framework, first, first.plan)),
         stack_balance_(scenario_.traits.stage_balance),
         edits_(edits) {
     for (const std::string& key : stated.keys())
@@ -200,15 +203,16 @@ class PlanRepair {
   /// Adjusts a valid plan that the scenario's framework cannot run. Only switches are changed: the
   /// plan can be predicted anyway, so a larger change is not justified.
   void suit_framework(PlanSettings& followed) {
-    const auto count_objections = [&] {
-      return reasons_not_to_run(scenario_.software.framework, scenario_, scenario_.plan).size();
+    // An objection that the first plan also has is not caused by the edits, so it does not count.
+    const auto is_new = [&](const Problem& problem) {
+      return std::ranges::count(first_objections_, problem.path, &Problem::path) == 0;
     };
-    // If the framework could not run the original plan either, show the effect of the edit alone.
-    if (plan_problems(scenario_, first_).empty() &&
-        !reasons_not_to_run(scenario_.software.framework, scenario_, first_).empty())
-      return;
+    const auto count_objections = [&] {
+      return std::ranges::count_if(
+          reasons_not_to_run(scenario_.software.framework, scenario_, scenario_.plan), is_new);
+    };
     apply(followed);
-    std::size_t objections = count_objections();
+    auto objections = count_objections();
     for (const PlanMove& move : moves_after(followed)) {
       if (objections == 0 || move.cost >= kSettingCost) return;
       PlanSettings tried = followed;
@@ -309,6 +313,7 @@ class PlanRepair {
 
   Scenario scenario_;  ///< has the plan and the GPU count of the last apply()
   const Plan first_;   ///< the plan before the edits
+  const std::vector<Problem> first_objections_;  ///< why the framework cannot run `first_`
   const StageBalance stack_balance_;
   const std::vector<PlanEdit>& edits_;
   std::map<std::string, JsonValue> edited_;  ///< the stated fields after the edits, by path
@@ -328,7 +333,8 @@ RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& e
     if (edit.path == "num_gpus" || edit.path.starts_with("training."))
       changes.push_back(edit.path + "=" + edit.value);
   try {
-    return PlanRepair(load_changed_open_scenario(file, library, changes).scenario, *stated, edits)
+    return PlanRepair(load_scenario(file, library),
+                      load_changed_open_scenario(file, library, changes).scenario, *stated, edits)
         .run();
   } catch (const Error&) {
     if (edits.empty()) throw;
