@@ -173,7 +173,7 @@ class GuardTest(ServerCase):
                                 ("schedule=zb_v virtual_stages=3", "schedule=interleaved"),
                                 ("pp=5", "num_gpus=5 stage_balance=balanced"),  # The model has 12 layers.
                                 ("overlap_grad_reduce=false", "overlap_param_gather=false bucket_size=null"),
-                                ("offload=weights", f"zero_stage=3 {no_overlap} pp=1 {no_pipeline}")):
+                                ("offload=weights recompute=full", f"zero_stage=3 {no_overlap} pp=1 {no_pipeline}")):
             with self.subTest(edits):
                 self.assertEqual(self.ask("repair", job=job, fields=fields(edits))["followed"], fields(followed))
                 predicted = self.finish("predict", after=saved, fields=fields(f"{edits} {followed}"))

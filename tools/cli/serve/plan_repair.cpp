@@ -154,25 +154,31 @@ class PlanRepair {
 
  private:
   PlanSettings best_repair() {
+    // A descent is greedy, and would undo an edit that a longer repair can keep.
+    RepairAttempt attempt = repair_below(kUndoCost);
+    if (attempt.violations != PlanViolations() && edits_.size() > 1)
+      attempt = repair_below(std::numeric_limits<std::int64_t>::max());
+    if (attempt.violations == PlanViolations()) suit_framework(attempt.followed);
+    return attempt.followed;
+  }
+
+  RepairAttempt repair_below(std::int64_t cost_limit) {
     RepairAttempt attempt{.violations = apply({})};
     while (attempt.violations != PlanViolations()) {
-      RepairAttempt next = best_descent(attempt);
-      if (next.violations == attempt.violations) return attempt.followed;
+      RepairAttempt next = best_descent(attempt, cost_limit);
+      if (next.violations == attempt.violations) break;
       attempt = std::move(next);
     }
-    suit_framework(attempt.followed);
-    return attempt.followed;
+    return attempt;
   }
 
   /// Tries every move from `start` as the first one of a descent. Returns the attempt with the
   /// fewest violations, and the cheapest of those.
-  RepairAttempt best_descent(const RepairAttempt& start) {
+  RepairAttempt best_descent(const RepairAttempt& start, std::int64_t cost_limit) {
     RepairAttempt best = start;
     for (const PlanMove& move : moves_after(start.followed)) {
       // Once a repair is complete, only a cheaper one can be better.
-      const std::int64_t cost_limit = best.violations == PlanViolations()
-                                          ? best.cost
-                                          : std::numeric_limits<std::int64_t>::max();
+      if (best.violations == PlanViolations()) cost_limit = best.cost;
       if (start.cost + move.cost >= cost_limit) break;
       RepairAttempt attempt = descend(moved(start, move), cost_limit);
       if (std::pair(attempt.violations, attempt.cost) < std::pair(best.violations, best.cost))
@@ -298,7 +304,10 @@ class PlanRepair {
     add("plan.cp", kDegreeCost, lower_divisors(plan.cp));
     add("plan.pp", kDegreeCost, lower_divisors(plan.pp));
     // The schedule that the user has chosen may need a pipeline, or an even number of stages.
-    if (plan.pp % 2 != 0 && is_listed(edits_.back().path, "plan.schedule plan.virtual_stages"))
+    const bool edits_schedule = std::ranges::any_of(edits_, [](const PlanEdit& edit) {
+      return is_listed(edit.path, "plan.schedule plan.virtual_stages");
+    });
+    if (plan.pp % 2 != 0 && edits_schedule)
       add("plan.pp", kDegreeCost, {std::to_string(plan.pp + 1)});
     add("plan.tp", kDegreeCost, lower_divisors(plan.tp));
     if (scenario_.num_gpus % gpus_of_replica(plan) != 0)
