@@ -1,4 +1,5 @@
-// A captured script with the edits that have been made so far.
+// The recorded training step of a PyTorch script, with the suggested edits that have been applied
+// to it so far.
 #pragma once
 
 #include <optional>
@@ -11,8 +12,9 @@ namespace stepcast::advice {
 
 class EditedScript {
  public:
-  /// Reads the record in `file` for the GPUs of `scenario`. The scenario must outlive this object
-  /// and its copies, and its device profile must have no measured operator times.
+  /// Loads the record in `file`, and adapts it to the number of GPUs in `scenario`. The scenario
+  /// must outlive this object and its copies, and its device profile must have no measured operator
+  /// times.
   EditedScript(const Scenario& scenario, const std::string& file);
 
   const EditableStep& first_rank() const { return ranks_.front(); }
@@ -21,7 +23,8 @@ class EditedScript {
   std::optional<Finding> find(const Rule& rule, const Report& report) const;
   /// Rewrites every rank in which `rule` finds something, and returns false if there is none.
   bool apply(const Rule& rule, const Report& report);
-  /// Returns the scenario of the edited script. Throws what with_record() throws.
+  /// Returns the scenario that simulates the edited script. Errors of with_record() propagate to
+  /// the caller.
   Scenario scenario(const Report& report) const;
   /// Returns Report::busy_time of the edited script, faster than a full prediction would.
   Seconds busy_time(const Report& report) const;

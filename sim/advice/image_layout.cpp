@@ -24,7 +24,8 @@ void use_channels_last(EditableStep& step) {
     return tensor.shape.size() == 4 && tensor.layout == TensorLayout::kContiguous &&
            tensor.shape[1] > 1 && (tensor.shape[2] > 1 || tensor.shape[3] > 1);
   };
-  std::map<std::uint32_t, std::vector<std::int64_t>> converted;  // the shapes, by allocation
+  // Maps the allocation of each converted output to the output's shape.
+  std::map<std::uint32_t, std::vector<std::int64_t>> converted;
   for (const Position at : step.operators()) {
     const RecordedOperator& op = step.op(at);
     const auto is_converted = [&](const RecordedTensor& tensor) {

@@ -1,4 +1,4 @@
-// What rules need to know about recorded operators and their tensors.
+// Helpers with which the advice rules classify recorded operators and their tensors.
 #pragma once
 
 #include <cstdint>
@@ -39,10 +39,12 @@ void for_each_tensor(Operator& op, Visit visit) {
 
 bool is_fp32(const RecordedTensor& tensor);
 bool is_half(const RecordedTensor& tensor);
-/// Returns a floating-point tensor with another dtype, in the same allocation.
+/// Returns the floating-point `tensor` with its dtype set to `dtype` and its size in bytes scaled
+/// to match. The allocation ID is unchanged.
 RecordedTensor with_dtype(RecordedTensor tensor, Dtype dtype);
 
-/// Return the two matrices of a GEMM, without its bias.
+/// left_of() and right_of() return the matrix operands of a GEMM. These are its last two inputs,
+/// since a bias comes first.
 inline const RecordedTensor& left_of(const RecordedOperator& gemm) {
   return gemm.inputs.rbegin()[1];
 }
@@ -51,7 +53,8 @@ inline const RecordedTensor& right_of(const RecordedOperator& gemm) { return gem
 /// Returns the compute capability of the captured GPU, or 0 for a CPU.
 int capability_of(const RankHeader& header);
 
-/// Returns the forward operator that scaled_dot_product_attention chooses for a query.
+/// Returns the name of the forward operator to which scaled_dot_product_attention dispatches for
+/// the tensor `query` on the captured device.
 std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
                                bool has_mask);
 

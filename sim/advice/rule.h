@@ -1,6 +1,6 @@
-// A rule detects one kind of waste in a recorded step, words the edit, and rewrites the step to
-// what the edited script would record. The build registers each file of rules/: NAME.cpp defines
-// `Rule NAME_rule()`.
+// A rule detects one kind of inefficiency in a recorded training step and describes an edit to the
+// script that removes it. It may also rewrite the step as the edited script would have recorded it.
+// The build registers each file in rules/: NAME.cpp must define `Rule NAME_rule()`.
 #pragma once
 
 #include <cstdint>
@@ -34,17 +34,18 @@ struct Finding {
 /// The order in which rules are tried. An edit of an earlier stage is preferred.
 enum class Stage : std::uint8_t {
   kSpeed,
-  kCompiler,  ///< rewritten after all other edits, since a compiler sees the edited script
+  kCompiler,  ///< applied after all other edits, since torch.compile compiles the edited script
   kMemory,    ///< tried only while the job does not fit into GPU memory
-  kRemark,    ///< a remark on the step that remains after all other edits
+  kRemark,    ///< advice about a problem that remains after all other edits
 };
 
 struct Rule {
-  /// Looks for the rule's kind of waste in `step`, whose prediction is `report`. The report's
-  /// memory figures are up to date only for rules of Stage::kMemory and later.
+  /// Looks for the rule's inefficiency in `step`. `report` is the prediction for that step; its
+  /// memory usage is up to date only for rules of Stage::kMemory and later.
   std::optional<Finding> (*find)(const EditableStep& step, const Report& report) = nullptr;
   Stage stage = Stage::kSpeed;
-  /// Another rule, to whose edit this rule offers a smaller alternative.
+  /// If set, the name of another rule. When that rule's edit is suggested, this rule's edit is
+  /// listed as a less invasive alternative, such as TF32 instead of autocast.
   std::string_view alternative_to = {};
   bool needs_gpu = true;
   std::string_view name = {};  ///< the name of the rule's source file
@@ -71,12 +72,13 @@ bool is_in_library(const EditableStep& step, std::uint32_t source);
 /// compiled code nor fused attention supports.
 bool has_double_backward(const EditableStep& step);
 
-/// The importance of source lines, such as a count of calls or bytes. The key is the line's index
-/// in the record's string table.
+/// Maps source lines to a score by which they are ranked, such as a count of calls or bytes. The
+/// key is the line's index in the record's string table.
 using SourceWeights = std::map<std::uint32_t, double>;
 std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights);
 std::vector<SourceLocation> optimizer_sources(const EditableStep& step);
-/// Returns the lines that have allocated many weights, by moving a model or by wrapping it.
+/// Returns the source lines that allocated most of the weights, such as a call that moves the model
+/// to the GPU or wraps it. The line with the most bytes comes first.
 std::vector<SourceLocation> placement_sources(const EditableStep& step);
 
 /// Returns the fraction of the forward pass's FLOPs in the operators for which `counts` is true.
@@ -87,7 +89,8 @@ double share_of_flops(const EditableStep& step,
 Bytes model_state(const EditableStep& step);
 
 inline bool lacks_memory(const Report& report) { return report.fit >= Fit::kMayFit; }
-/// Returns the bytes of a category at the peak of the most loaded rank.
+/// Returns the bytes that buffers of `category` occupy at peak memory usage, on the rank with the
+/// highest peak.
 Bytes at_peak(const Report& report, BufferCategory category);
 
 }  // namespace stepcast::advice

@@ -1,4 +1,4 @@
-// Writes a value of a parsed JSON document unchanged.
+// Copies a value from a parsed JSON document to a JsonWriter.
 #pragma once
 
 #include "sim/base/json_document.h"

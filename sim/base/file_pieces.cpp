@@ -29,12 +29,13 @@ namespace {
 /// second. Syncing a large file only at the end could block for minutes.
 constexpr std::uint64_t kSyncedAtOnce = std::uint64_t{128} << 20;
 
-/// Gives a temporary file, which `mkostemp` makes private, the mode and group of the file that it
-/// replaces, or the mode of any new file. Returns false on failure, with errno set.
+/// Gives the temporary `file` the mode and group of `target`, or the default mode for new files if
+/// `target` does not exist. This is needed because mkostemp() creates files that only their owner
+/// can access. Returns false on failure, with errno set.
 bool set_permissions(const Descriptor& file, const std::string& target) {
   if (struct stat old{}; ::stat(target.c_str(), &old) == 0) {
-    // Only a member of the old file's group may assign that group. If that fails, the new file's
-    // group gets no more permissions than all other users had.
+    // fchown() fails if the user is not in the old file's group. The new file then has a different
+    // group, so limit its group permissions to the old file's permissions for "others".
     const bool keeps_group = ::fchown(file.number(), static_cast<uid_t>(-1), old.st_gid) == 0;
     const mode_t allowed = keeps_group ? 0777 : 0707 | (old.st_mode & 07) << 3;
     return ::fchmod(file.number(), old.st_mode & allowed) == 0;
@@ -53,8 +54,8 @@ void sync_folder_of(const std::string& path) {
   if (file.is_open()) ::fsync(file.number());
 }
 
-/// Returns the path that the temporary file will replace, or "" if `path` must be written in place.
-/// Renaming over a device would replace the device itself.
+/// Returns the path that the temporary file will be renamed to. Returns "" for a device or pipe,
+/// which must be written in place because a rename would replace the device node itself.
 std::string target_of(const std::string& path) {
   require_not_an_input(path);
   std::error_code ignored;
@@ -115,7 +116,8 @@ void ReplacingFile::commit() {
   sync_folder_of(target_);
 }
 
-/// O_NONBLOCK: opening a pipe must not wait for a writer; it is refused just below.
+/// Opens with O_NONBLOCK so that a named pipe is rejected below, instead of blocking until a writer
+/// connects.
 RegularFile::RegularFile(const std::string& path)
     : path_(path), file_(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)) {
   if (!file_.is_open()) fail(path_, "cannot open", errno);

@@ -61,7 +61,8 @@ class ReplacingFile {
   std::uint64_t unsynced_ = 0;  ///< bytes that were written since the last sync
 };
 
-/// A regular file that is open for reading. Throws Error(kIo), also for folders, pipes and devices.
+/// A regular file that is open for reading. The constructor throws Error(kIo) if the path cannot be
+/// opened or is a folder, pipe or device. Read errors also throw Error(kIo).
 class RegularFile {
  public:
   explicit RegularFile(const std::string& path);
@@ -69,7 +70,8 @@ class RegularFile {
   std::uint64_t size() const { return size_; }
   /// Fills `bytes` with the data at `offset`. Reading past the end of the file is an error.
   void read(std::uint64_t offset, std::span<std::byte> bytes) const;
-  /// Reads on from where the previous call stopped. Returns the number of bytes, 0 at the end.
+  /// Reads sequentially into `bytes`, continuing from the previous call. Returns the number of
+  /// bytes read, or 0 at the end of the file.
   std::size_t read_next(std::span<std::byte> bytes);
 
  private:

@@ -15,7 +15,8 @@ namespace {
 
 using FileIdentity = std::pair<dev_t, ino_t>;
 
-/// Returns nothing unless `path` is a regular file: writing to a device or a pipe destroys no data.
+/// Returns the device and inode of `path`, or nullopt if it is not a regular file. Devices and
+/// pipes need no protection, since writing to them destroys no data.
 std::optional<FileIdentity> identity_of(const std::string& path) {
   struct stat facts {};
   if (::stat(path.c_str(), &facts) != 0 || !S_ISREG(facts.st_mode)) return std::nullopt;
@@ -73,7 +74,8 @@ void require_not_an_input(const std::string& path) {
   const std::optional<FileIdentity> file = identity_of(path);
   if (!file || guarded_files->is_updated(*file)) return;
   const auto input = guarded_files->inputs.find(*file);
-  // The inode of an input that has been deleted may belong to a new file by now.
+  // Check that the input's path still has this inode, because the inode of a deleted input may have
+  // been reused for a new file.
   if (input != guarded_files->inputs.end() && identity_of(input->second) == file)
     throw OutputIsInput(path, input->second);
 }

@@ -1,9 +1,9 @@
-// Keeps a command from overwriting a file that it reads.
+// Prevents a command from overwriting a file that it reads.
 //
-// The readers of sim/base report every file to note_input(), and the writers ask
-// require_not_an_input() first, so a command is protected without code of its own. Files are
-// compared by device and inode, which covers symbolic links, hard links and other spellings of a
-// path. All functions are thread-safe, and do nothing unless an InputGuard exists.
+// The file readers in sim/base call note_input(), and the file writers call require_not_an_input(),
+// so every command is protected automatically. Files are compared by device and inode, which covers
+// symbolic links, hard links and other spellings of a path. All functions are thread-safe, and do
+// nothing unless an InputGuard exists.
 #pragma once
 
 #include <memory>
@@ -12,9 +12,9 @@
 
 namespace stepcast {
 
-/// The exception thrown when a command would overwrite one of its input files. It does not derive
-/// from Error, because parsers that collect the errors of referenced files would report it as an
-/// error in a file, or continue.
+/// The exception thrown when a command would overwrite one of its input files. It deliberately does
+/// not derive from Error: parsers catch Error while they read referenced files, and would misreport
+/// this exception as a problem in such a file, or carry on.
 class OutputIsInput : public std::runtime_error {
  public:
   OutputIsInput(const std::string& output, const std::string& input);

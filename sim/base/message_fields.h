@@ -1,4 +1,5 @@
-// The values that a message names, for programs that must not parse its sentence.
+// The values mentioned in an error or warning, as name-value pairs, so that programs need not parse
+// the message text.
 #pragma once
 
 #include <string>

@@ -1,4 +1,5 @@
-// Notes and problems as JSON, with their codes (tools/manual/json-output.md).
+// Writes notes (assumptions and warnings) and problems (errors) as JSON, with their
+// machine-readable codes. See tools/manual/json-output.md.
 #pragma once
 
 #include <span>
@@ -13,10 +14,12 @@ namespace stepcast {
 /// Writes the member `key`, a list of objects with "kind", "code", "text", "fields" and "option".
 void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
 
-/// Writes the members "warnings", a list of texts, and "coded_notes".
+/// Writes `warnings` as two JSON members: "warnings" lists only their texts, and "coded_notes" has
+/// the format of write_coded_notes().
 void write_warnings(JsonWriter& json, std::span<const Note> warnings);
 
-/// Writes the members "code", "related", "fields" and "remedies" into the open object of a problem.
+/// Writes the "code", "related", "fields" and "remedies" of `problem` into the JSON object that
+/// `json` has open.
 void write_problem_values(JsonWriter& json, const Problem& problem);
 
 /// Writes the member `key`, a list of objects with "file", "line", "column", "path", "text" and the

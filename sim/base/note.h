@@ -1,10 +1,10 @@
-// An assumption or a warning that accompanies a result. Programs decide by its kind, code and
-// fields; its text is only for people, and may be reworded in any release.
+// An assumption or a warning that accompanies a result. Programs should rely only on its kind, code
+// and fields; its text is for people, and may be reworded in any release.
 //
 //   assumption_note("default_gpu_count", "assuming 8 GPUs", {{"num_gpus", "8"}}, "--gpus")
 //
-// A code that only users read is a literal where the note is made. One that stepcast itself
-// compares is a constant in the header of the file that makes the note.
+// A note's code is normally a string literal at the call site. If stepcast itself checks for the
+// code, it is a named constant in the header of the file that creates the note.
 #pragma once
 
 #include <cstdint>
@@ -30,23 +30,24 @@ struct Note {
   std::string code = {};  ///< identifies the note; in snake_case, and stable between releases
   std::string text = {};  ///< the message, without a final line break
   MessageFields fields = {};
-  std::string option = {};   ///< the flag that replaces an assumption, such as "--gpus"; or empty
-  bool is_omission = false;  ///< The warning is about an input that was left out.
+  std::string option = {};   ///< the flag that overrides the assumption, such as "--gpus"; or empty
+  bool is_omission = false;  ///< whether the note warns that an input was not used
 
   bool operator==(const Note&) const = default;
 };
 
-/// Receives each note as it arises, so that the notes before an error are not lost.
+/// A callback that receives each note as soon as it is created, so that notes are not lost if an
+/// error is thrown later.
 using NoteListener = std::function<void(const Note&)>;
 
-/// These return a note of each kind.
+/// These functions create a note of kind kAssumption, kSource and kWarning, respectively.
 Note assumption_note(std::string_view code, std::string text, MessageFields fields = {},
                      std::string option = {});
 Note source_note(std::string_view code, std::string text, MessageFields fields = {});
 Note warning_note(std::string_view code, std::string text, MessageFields fields = {});
 /// Returns the warning that an input was not used. Its text is "left out: " and `what`.
 Note omission_note(std::string_view code, const std::string& what, MessageFields fields = {});
-/// Returns a problem that does not stop the command as a warning. Its path becomes a field.
+/// Converts a non-fatal problem to a warning. Problem::path becomes one of the note's fields.
 Note warning_note(const Problem& problem);
 
 /// Returns `note` with `prefix` before its text.

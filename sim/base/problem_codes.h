@@ -1,5 +1,5 @@
-// The values of Problem::code that several files set or compare. tools/manual/json-output.md lists
-// them for users, so a released code keeps its meaning.
+// The values of Problem::code that are used in more than one file. They are documented for users in
+// tools/manual/json-output.md, so the meaning of a released code must not change.
 #pragma once
 
 #include <string_view>
@@ -10,13 +10,14 @@ inline constexpr std::string_view kMissing = "missing";  ///< A required field i
 inline constexpr std::string_view kUnknownKey = "unknown_key";
 /// A value has the wrong type or unit, or is outside its range.
 inline constexpr std::string_view kBadValue = "bad_value";
-/// Two features exclude each other. Problem::related has the field of the second one.
+/// Two features cannot be combined. Problem::related names the field that enables the other
+/// feature.
 inline constexpr std::string_view kIncompatible = "incompatible";
-/// The layers do not divide evenly among the pipeline stages. The field "rule" has the message
-/// without its fix.
+/// The layers do not divide evenly among the pipeline stages. The problem's "rule" field holds the
+/// error message without the suggested fix.
 inline constexpr std::string_view kUnevenStages = "uneven_stages";
-/// Marks the advice, such as the nearest feasible plan, that follows the errors of a plan that
-/// cannot run.
+/// The entry is not an error but advice, such as the nearest feasible plan. It follows the errors
+/// of a plan that cannot run.
 inline constexpr std::string_view kNearestPlan = "nearest_plan";
 inline constexpr std::string_view kOutOfMemory = "out_of_memory";
 inline constexpr std::string_view kOutOfHostMemory = "out_of_host_memory";

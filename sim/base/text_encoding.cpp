@@ -56,8 +56,8 @@ std::string from_utf16(std::string_view bytes, ByteOrder order, const std::strin
 }
 
 struct TextEncoding {
-  std::size_t mark = 0;                 ///< bytes of the byte order mark
-  std::optional<ByteOrder> utf16 = {};  ///< none: UTF-8
+  std::size_t mark = 0;                 ///< the length of the byte order mark in bytes
+  std::optional<ByteOrder> utf16 = {};  ///< the UTF-16 byte order, or nullopt for UTF-8
 };
 
 /// Recognizes the encoding by the first four bytes of `head`.
@@ -77,7 +77,7 @@ TextEncoding encoding_of(std::string_view head, const std::string& file) {
   return {};
 }
 
-/// Removes the byte order marks at the starts of lines, where files were joined.
+/// Removes the byte order marks that concatenating files leaves at the starts of lines.
 std::string without_inner_marks(std::string text) {
   constexpr std::string_view kMarkedLine = "\n\xEF\xBB\xBF";
   std::size_t kept = text.find(kMarkedLine);

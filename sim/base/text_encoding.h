@@ -19,8 +19,8 @@ std::string utf8_text(std::string bytes, const std::string& file);
 /// Returns a stream that converts `bytes` to UTF-8 as utf8_text() does, and throws the same errors.
 ByteStream utf8_stream(ByteStream bytes);
 
-/// Returns `text` with a line feed as the end of each line: without the carriage returns before
-/// line feeds, or with line feeds in their place if `text` has none.
+/// Normalizes line endings to LF by removing the CRs before each LF. If `text` has no LF at all,
+/// each CR becomes an LF.
 std::string with_line_feeds(std::string text);
 
 /// Returns the offset of the first byte that is not valid UTF-8, as in files saved in a Windows

@@ -1,4 +1,4 @@
-// The version of stepcast. The same version reproduces a prediction.
+// The version of stepcast. To reproduce a prediction, use the version that made it.
 #pragma once
 
 #include <string_view>
@@ -8,8 +8,8 @@ namespace stepcast {
 /// Returns the version number, such as "0.6.0".
 std::string_view stepcast_version();
 
-/// The version numbers that earlier releases hashed into the keys of study stores, latest first. A
-/// study also looks up results under these versions.
+/// The versions of earlier releases, newest first. A study's stored results are keyed by a hash
+/// that includes the version, so lookups also try these versions.
 inline constexpr std::string_view kEarlierVersions[] = {"0.1.0"};
 
 }  // namespace stepcast

@@ -22,8 +22,8 @@ constexpr std::string_view kSlowNodeCauses =
     "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or links are "
     "down or narrow (nvidia-smi topo -m, nvidia-smi nvlink -s)";
 
-/// Returns the intra-node or the inter-node samples with the largest message sizes: the last three
-/// doublings of each sweep.
+/// Returns the intra-node or inter-node samples whose message size is at least kLargeMessage, and
+/// at least 1/8 of the largest size in their sweep.
 Samples largest_messages(const Samples& samples, bool between_nodes) {
   std::map<std::string, std::int64_t> largest;
   for (const CollectiveSample* sample : samples)
@@ -57,7 +57,8 @@ NetworkProfile with_bandwidth(NetworkProfile profile, bool between_nodes, double
   return profile;
 }
 
-/// Finds by bisection the factor on the links' bandwidth at which the profile matches the samples.
+/// Returns the factor by which the profile's link bandwidth must be scaled so that its predictions
+/// match `samples`. Uses bisection.
 double delivered_share(const Samples& samples, const NetworkProfile& profile, bool between_nodes) {
   double low = 1e-4, high = 1;
   for (int halving = 0; halving < 16; ++halving) {
@@ -68,8 +69,8 @@ double delivered_share(const Samples& samples, const NetworkProfile& profile, bo
   return high;
 }
 
-/// Formats a slowdown: "4.2 times slower". Every finding must use this wording, by which a stored
-/// profile is recognized as that of a slow network.
+/// Formats a slowdown as "4.2 times slower". Every slowdown warning must use this wording, because
+/// a saved profile is recognized as that of a slow network by finding kSlowFabricMark in its note.
 std::string marked_slowdown(double slowdown) {
   return printed("%.1f ", slowdown) + kSlowFabricMark;
 }
@@ -91,7 +92,8 @@ std::vector<Note> slow_collectives(const Samples& samples, const NetworkProfile&
   return warnings;
 }
 
-/// Returns a warning for each log that is slow although another log of its collective is not.
+/// Returns a warning for each slow nccl-tests log, provided that another log of the same collective
+/// has the expected speed.
 std::vector<Note> slow_logs(const Samples& samples, const NetworkProfile& profile) {
   std::vector<Note> warnings;
   std::map<BenchOp, std::map<std::string, Samples>> logs;

@@ -1,5 +1,6 @@
-// Detects a network that is far slower than its topology states. The priors of a calibration allow
-// only small changes, so the bandwidth that all collectives share is scaled before the fit.
+// Detects a network whose measured bandwidth is far below that in its topology description. The
+// calibration's priors allow only small corrections, so the bandwidth of such a network is scaled
+// down for all collectives before the fit.
 #pragma once
 
 #include <string_view>
@@ -14,9 +15,9 @@ inline constexpr std::string_view kSlowNetworkCauses =
     "Usual causes: NCCL uses sockets or too few NICs (see NET/ with NCCL_DEBUG=INFO), GPUDirect "
     "RDMA is off, or a link runs below its rate (ibstat)";
 
-/// Lowers the intra-node and inter-node bandwidths of `profile` to match the large messages of
-/// `samples`, if those are slower than on any healthy machine. Returns a warning for each
-/// shortfall, and appends the finding to the profile's note.
+/// Lowers the intra-node or inter-node bandwidth of `profile` if the large messages in `samples`
+/// are much slower than a healthy network would deliver them. Returns a warning for each slowdown
+/// found, and appends its text to `profile.note`.
 std::vector<Note> learn_shortfalls(const std::vector<const CollectiveSample*>& samples,
                                    NetworkProfile& profile);
 

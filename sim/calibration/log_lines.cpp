@@ -9,7 +9,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMaxReturns = 16;  ///< carriage returns to search for a following line feed
+/// A run of CRs followed by an LF counts as one line ending if the LF is within this many
+/// characters.
+constexpr std::size_t kMaxReturns = 16;
 
 bool is_rank_digit(char c) { return c >= '0' && c <= '9'; }
 
@@ -34,7 +36,7 @@ std::string task_in(std::string_view label) {
 
 Label label_of(std::string_view line) {
   if (line.starts_with('[')) {
-    if (const std::size_t tag = line.find(">:"); tag < 96)  // false for npos, too
+    if (const std::size_t tag = line.find(">:"); tag < 96)  // also false if ">:" is absent
       return {.length = tag + 2, .task = task_in(line.substr(0, tag))};
     std::size_t at = 1;
     while (at < line.size() && is_rank_digit(line[at])) ++at;
@@ -84,7 +86,8 @@ std::vector<LogLine> log_lines(std::string bytes, const std::string& file) {
     const std::size_t end = std::min(rest.find_first_of("\r\n"), rest.size());
     std::string_view line = rest.substr(0, end);
     rest.remove_prefix(end);
-    // Terminals write CR CR LF where the program wrote CR LF.
+    // Treat several CRs followed by an LF as one line ending, because terminals write CR CR LF
+    // where the program wrote CR LF.
     const std::size_t returns =
         std::min(rest.substr(0, kMaxReturns).find_first_not_of('\r'), rest.size());
     const bool is_line_feed = returns < rest.size() && rest[returns] == '\n';

@@ -1,4 +1,4 @@
-// Scenarios with measured step times, as the rows of a fit.
+// Loads scenarios that have a measured step time, for use as data points in a calibration fit.
 #pragma once
 
 #include <span>
@@ -13,20 +13,26 @@ namespace stepcast {
 
 struct MeasuredRun {
   Scenario scenario;
-  StepRow row;  ///< has the step time, and the columns by which a fit selects and groups rows
-  /// The scenario's software stack: a shipped name, or JSON that refers only to shipped files.
+  /// The measured step time, and the attributes by which a fit selects and groups runs.
+  StepRow row;
+  /// The scenario's software stack: the name of a built-in stack, or JSON that refers only to
+  /// built-in files.
   std::string stack;
 };
 
 struct MeasuredRuns {
   std::vector<MeasuredRun> runs;
-  std::vector<std::pair<std::string, std::string>> skipped;  ///< file, reason
+  /// The name of each skipped file, and the reason.
+  std::vector<std::pair<std::string, std::string>> skipped;
 };
 
-/// Loads the scenarios in `paths`, which are files or folders. A scenario keeps its overrides of
-/// stack options, unless `stack` is not empty and names a different base stack. Skips scenarios
-/// without a measured step time, and those whose stack differs from the first scenario's. Throws
-/// the errors of load_scenario(), except for files in folders, which are skipped.
+/// Loads the scenarios in `paths`, which are files or folders, and skips those without a measured
+/// step time. If `stack` is empty, scenarios whose software stack differs from the first scenario's
+/// are skipped too. Otherwise, a scenario with a different base stack is loaded with `stack`
+/// instead, and loses its overrides of stack options.
+///
+/// A file that cannot be loaded is skipped if it was found in a folder. For a file named directly,
+/// the error of load_scenario() propagates.
 MeasuredRuns read_measured_runs(std::span<const std::string> paths, const Library& library,
                                 const std::string& stack);
 

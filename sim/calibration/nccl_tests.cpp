@@ -15,7 +15,8 @@ namespace {
 
 constexpr std::size_t kMaxLogBytes = 100u << 20;
 
-/// The names of collectives in the names of programs and log files, without underscores.
+/// Maps the name of a collective, as it appears in executable and log file names but without
+/// underscores, to its operation.
 constexpr std::array<std::pair<std::string_view, BenchOp>, 7> kPrograms{{
     {"allreduce", BenchOp::kAllReduce},
     {"allgather", BenchOp::kAllGather},
@@ -96,14 +97,16 @@ std::string names_of(const std::vector<BenchOp>& ops) {
   return names.empty() ? "no operation" : names;
 }
 
-/// Returns the operation that the user, the log or the file name states, in this order.
+/// Returns the operation that the user specified, or else the one named in the log, or else the one
+/// in the file name.
 std::optional<BenchOp> stated_op(const FoundRun& found, const NcclTestsHints& hints,
                                  std::optional<BenchOp> by_file) {
   return hints.op ? hints.op : found.program ? found.program->op : by_file;
 }
 
-/// Returns the collective that the user, the log or the file name states, if the log's bandwidths
-/// are consistent with it. Otherwise sets `why` to the problem.
+/// Determines which collective a run measured: the one that stated_op() returns, or else the only
+/// one that matches the log's busbw / algbw. Sets `why` to an error message if the collective is
+/// unknown or contradicts that ratio.
 std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hints,
                                  std::optional<BenchOp> by_file, std::int64_t members,
                                  std::string& why) {
@@ -138,8 +141,9 @@ std::optional<BenchOp> op_by_file(const std::string& file, const std::vector<Fou
 /// Returns the members of each communicator group, as positions in the list of ranks sorted by
 /// host. Returns an empty list if all ranks are in one group.
 std::vector<std::vector<std::int64_t>> groups_of(const std::vector<FoundRun::Rank>& ranks) {
-  std::map<std::string_view, std::size_t> hosts;              // numbered as they appear
-  std::vector<std::pair<std::size_t, std::int64_t>> by_host;  // host, group
+  // Maps each host name to its index, in order of first appearance.
+  std::map<std::string_view, std::size_t> hosts;
+  std::vector<std::pair<std::size_t, std::int64_t>> by_host;  // each rank's host index and group
   by_host.reserve(ranks.size());
   for (const FoundRun::Rank& rank : ranks)
     by_host.emplace_back(hosts.try_emplace(rank.host, hosts.size()).first->second, rank.group);

@@ -1,5 +1,5 @@
-// The JSON of nccl-tests (-J). `config.devices` has one entry for each process, which ran
-// config.nthreads x config.ngpus ranks.
+// Parses the JSON output of nccl-tests (-J). `config.devices` has one entry per process, and each
+// process runs config.nthreads x config.ngpus ranks.
 #include <algorithm>
 #include <set>
 
@@ -36,7 +36,7 @@ void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& p
     problems.push_back(result.problem("must hold size and out_of_place.time, both numbers"));
     return;
   }
-  // Nccl-tests reports size 0 if there are fewer elements than ranks.
+  // Skip results of size 0, which nccl-tests reports if there are fewer elements than ranks.
   if (*size->as_integer() == 0) return;
   if (*size->as_integer() < 0 || *time->as_number() <= 0) {
     problems.push_back(time->problem("= " + time->excerpt() + " must be microseconds above 0"));
@@ -70,7 +70,7 @@ void read_devices(const JsonValue& root, FoundRun& run, std::vector<Problem>& pr
           "lists too few devices: the list may imply at most " + std::to_string(kMaxUnlistedRanks) +
           " further ranks; check nthreads and ngpus"));
   } else {
-    devices = at(root, "devices");  // an entry for each rank
+    devices = at(root, "devices");  // This top-level list has one entry per rank.
   }
   if (!devices) return;
   std::set<std::pair<std::string, std::int64_t>> processes;

@@ -11,15 +11,18 @@
 namespace stepcast {
 namespace {
 
-constexpr double kBandwidthRounding = 0.0051;  // GB/s; nccl-tests prints hundredths
+// An upper bound on the rounding error of a printed bandwidth, in GB/s. nccl-tests prints two
+// decimals.
+constexpr double kBandwidthRounding = 0.0051;
 
 struct RankRange {
   std::int64_t least = 1, most = kMaxUnlistedRanks;
   bool operator==(const RankRange&) const = default;
 };
 
-/// Returns the numbers of ranks n that the run's bandwidths allow: busbw / algbw is (n - 1) / n, or
-/// twice that for an all-reduce. Returns all numbers if the ratio does not determine n.
+/// Returns the range of rank counts n that is consistent with the run's bandwidths: busbw / algbw
+/// is (n - 1) / n, or twice that for an all-reduce. Returns the full range if the ratio does not
+/// determine n.
 RankRange ranks_by_bandwidth(const FoundRun& run, std::optional<BenchOp> op) {
   if (run.algbw < kLeastPreciseAlgbw || (!op && run.busbw == run.algbw)) return {};
   if (!op) op = run.busbw > run.algbw ? BenchOp::kAllReduce : BenchOp::kAllGather;
@@ -34,8 +37,9 @@ RankRange ranks_by_bandwidth(const FoundRun& run, std::optional<BenchOp> op) {
   return is_of_op ? range : RankRange{};
 }
 
-/// Returns whether the listed ranks fit hosts with `per_host` consecutive ranks each. A rank's
-/// device is its index on the host, or 0 if each process sees one GPU.
+/// Returns whether `ranks` is consistent with a layout in which each host runs `per_host`
+/// consecutive ranks. A rank's device must be its local index on the host, or 0 (as when each
+/// process sees only one GPU).
 bool fills_hosts_of(const std::vector<FoundRun::Rank>& ranks, std::int64_t per_host) {
   std::map<std::string_view, std::int64_t> blocks;
   std::map<std::int64_t, std::string_view> hosts;
@@ -47,8 +51,9 @@ bool fills_hosts_of(const std::vector<FoundRun::Rank>& ranks, std::int64_t per_h
   });
 }
 
-/// Returns the numbers of ranks in `range` that the listed ranks allow, each with its possible
-/// numbers of hosts. Lists only enough of them to show whether there is more than one.
+/// Returns the job sizes in `range` that are consistent with the listed `ranks`, as a map from the
+/// total rank count to the possible host counts. The map is not exhaustive: it has only enough
+/// entries to show whether the job size is ambiguous.
 std::map<std::int64_t, std::set<std::int64_t>> layouts_in(const std::vector<FoundRun::Rank>& ranks,
                                                           RankRange range) {
   std::map<std::int64_t, std::set<std::int64_t>> layouts;
@@ -75,8 +80,9 @@ RunSize size_of_run(const FoundRun& run, const NcclTestsHints& hints, std::optio
   const std::int64_t numbered = std::max(listed, run.ranks.back().number + 1);
   RankRange range = groups.size() > 1 ? RankRange{} : ranks_by_bandwidth(run, op);
   if (range.most < numbered) range = {};
-  // Assume that the last listed rank is the highest one, unless busbw / algbw implies more ranks,
-  // or the list ends in "..." and that ratio does not determine their number.
+  // Assume that the last listed rank is the job's highest rank, with two exceptions: (1) busbw /
+  // algbw implies more ranks; (2) the list ends in "..." and busbw / algbw says nothing about the
+  // rank count.
   const bool may_go_on = run.ranks_end_with_ellipsis && range == RankRange{};
   if (range.least <= numbered && !may_go_on) range.most = numbered;
   range.least = std::max(range.least, numbered);

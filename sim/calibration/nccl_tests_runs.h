@@ -10,8 +10,10 @@ namespace stepcast {
 struct NamedProgram {
   std::string name;
   std::optional<BenchOp> op;  ///< nullopt if the operation is not supported
-  Problem place = {};         ///< where the log names it; has no message
-  bool is_title = false;      ///< the line named the operation, not the program: weak evidence
+  Problem place = {};         ///< the name's location in the log; the message is empty
+  /// Whether the name comes from a heading such as "=== all_gather ===", which is less reliable
+  /// than the name of an executable.
+  bool is_title = false;
 };
 
 /// Returns the nccl-tests executable that a log line names: "./build/all_reduce_perf -b 8",
@@ -28,8 +30,8 @@ std::optional<NamedProgram> title_in(std::string_view line);
 /// these limits a few lines could expand to gigabytes.
 inline constexpr std::int64_t kMaxRanksPerProcess = 256, kMaxUnlistedRanks = 1'000'000;
 
-/// Below this algbw in GB/s, the printed bandwidths have too few digits for their ratio to be of
-/// use.
+/// Below this algbw in GB/s, the printed bandwidths have too few significant digits to infer the
+/// collective or the rank count from busbw / algbw.
 inline constexpr double kLeastPreciseAlgbw = 2;
 
 /// Returns whether one process can have `threads` threads with `gpus` GPUs each.
@@ -43,7 +45,8 @@ struct FoundRun {
     std::string host;
     std::int64_t group = 0;
     std::string gpu = {};  ///< the GPU's name, such as "NVIDIA H100 80GB HBM3"
-    /// The rank and GPU index in the text log; 0 for JSON, which lists all ranks.
+    /// `number` is the rank, and `device` is its GPU index, as printed in a text log. They serve to
+    /// infer omitted ranks, so both stay 0 for a JSON log, which lists all ranks.
     std::int64_t number = 0, device = 0;
   };
   int line = 0;  ///< first line of the run; 0 for JSON
@@ -66,7 +69,9 @@ struct FoundRun {
 
 struct RunSize {
   std::int64_t ranks = 0, hosts = 0;
-  std::string missing = {};  ///< what the user must add if the log does not determine the numbers
+  /// An error message that tells the user what to supply if the log does not determine both counts;
+  /// otherwise empty.
+  std::string missing = {};
 };
 
 /// Returns the numbers of ranks and hosts of `run`, whose list of ranks may be abridged. `op` is

@@ -54,8 +54,8 @@ bool cut_message(std::vector<std::string>& words) {
     words.clear();
     return true;
   }
-  // Recover the value that is joined to the host name: the root (-1 or one digit), or #wrong (0 or
-  // N/A).
+  // The message's host name directly follows the row's last value, without a space. Recover that
+  // value, which is the root (-1 or one digit) or #wrong (0 or N/A).
   std::string figure = source->starts_with("-1") ? "-1" : source->starts_with("N/A") ? "N/A" : "";
   if (figure.empty() && (*source)[0] >= '0' && (*source)[0] <= '9') figure = source->substr(0, 1);
   words.erase(source, words.end());
@@ -75,7 +75,9 @@ class TaskReader {
     std::vector<std::string> words = words_of(line.text);
     const bool was_cut = cut_message(words);
     if (words.empty()) return;
-    // nccl-tests itself prints "..." for the last ranks of a process with many GPUs.
+    // An ellipsis after a rank line means that the rank list was abridged, but only at a process
+    // boundary. Within a process that has many GPUs, nccl-tests itself prints "..." for the last
+    // ranks.
     if (std::exchange(follows_rank_, false) && is_ellipsis(line.text))
       run_.ranks_end_with_ellipsis = !is_inside_process();
     const std::size_t hash = line.text.find('#');
@@ -230,8 +232,8 @@ class TaskReader {
   }
 
   /// Removes the message that a launcher appends to a row when it kills the run: "... sum
-  /// -1slurmstepd: error: ...". A single word between numbers is kept, since it is a malformed
-  /// value.
+  /// -1slurmstepd: error: ...". A single non-numeric field between numbers is kept, because it is a
+  /// malformed value and not such a message.
   void drop_remark() {
     constexpr std::size_t kRedop = 3;
     const auto is_text = [&](std::size_t i) {
@@ -257,8 +259,8 @@ class TaskReader {
     problems_.push_back({.file = file_, .line = row_line_, .message = std::move(message)});
   }
 
-  /// Returns the number in a column of the current row, or 0: published tables may omit the last
-  /// columns.
+  /// Returns the number in `column` of the current row, or 0 if the column is missing or not
+  /// numeric. Published tables may omit the last columns.
   double figure_at(std::size_t column) const {
     return column < row_.size() ? number_of<double>(row_[column]).value_or(0) : 0;
   }
@@ -276,10 +278,10 @@ class TaskReader {
     return time > 0 && row_.size() < std::min(time + 4, std::max(columns_.size(), last_row_));
   }
 
-  /// Returns the index of the time column, which algbw, busbw and #wrong follow, or 0 if the line
-  /// is not a result row. Uses the header, else the previous row, else the usual layout: size count
-  /// type [redop] [root], four or eight out-of-place columns, and optionally as many in-place
-  /// columns.
+  /// Returns the index of the current row's time column, or 0 if the line is not a result row. The
+  /// time is followed by algbw, busbw and #wrong. The index comes from the header if possible, or
+  /// else from the previous row. Failing both, the usual layout is assumed: size count type [redop]
+  /// [root], four or eight out-of-place columns, and optionally as many in-place columns.
   std::size_t time_column() const {
     if (named_time() && columns_.size() == row_.size()) return *named_time();
     if (last_time_ > 0 && row_.size() < last_row_) return last_time_;
@@ -314,7 +316,8 @@ class TaskReader {
     last_time_ = first;
     last_row_ = std::max(last_row_, row_.size());
     const std::int64_t size = number_of<std::int64_t>(row_[0]).value_or(0);
-    if (size == 0) return;  // fewer elements than ranks: nccl-tests times nothing
+    // Skip rows of size 0, which nccl-tests prints if there are fewer elements than ranks.
+    if (size == 0) return;
     const auto time = number_of<double>(row_[first]);
     if (!time || !(*time > 0) || *time > 1e12)
       return reject("time = " + row_[first] + " must be microseconds above 0; remove the line");
@@ -337,14 +340,17 @@ class TaskReader {
   std::vector<std::string> row_;      ///< the fields of the current row that have been read
   int row_line_ = 0;
   std::size_t last_row_ = 0,
-              last_time_ = 0;  ///< the longest row's number of fields, and its time column
+              last_time_ = 0;  ///< the longest row's field count; the last row's time column index
   std::optional<Problem>
-      cut_row_;  ///< set if the previous row was truncated, an error unless it is the last
-  std::int64_t per_process_ = 0;  ///< ranks of a process; 0: the parameters were not read yet
-  bool follows_rank_ = false;     ///< the previous line was a rank line
-  /// Whether nccl-tests itself has printed its name, which takes precedence over an echoed command.
+      cut_row_;  ///< the error for a truncated row; it is fatal only if another row follows
+  /// The number of ranks per process; 0 until the "nThread" header line has been read.
+  std::int64_t per_process_ = 0;
+  bool follows_rank_ = false;  ///< the previous line was a rank line
+  /// Whether the executable's name came from nccl-tests' own "test starting" line. If so, a name in
+  /// an echoed shell command does not override it.
   bool says_program_ = false;
-  std::optional<NamedProgram> next_program_;  ///< named by a command after the current table
+  /// The next run's executable, if a command after the current table has named it.
+  std::optional<NamedProgram> next_program_;
 };
 
 }  // namespace

@@ -19,7 +19,7 @@
 namespace stepcast {
 namespace {
 
-/// The parallelism that the captured ranks show.
+/// The parallelism degrees and techniques inferred from the recorded ranks.
 struct Degrees {
   std::int64_t ranks = 1, stages = 1;
   std::array<std::int64_t, std::size(kGroupRoleNames)> by_role{1, 1, 1, 1, 1};
@@ -48,9 +48,11 @@ Degrees degrees_of(const Record& record) {
                                transfer->kind == CollectiveKind::kAllGather &&
                                transfer->size >= kLeastPayload;
   }
-  // An all-gather alone does not imply sharded weights: a contrastive loss gathers activations.
+  // Also require sharded optimizer state, because an all-gather alone does not imply sharded
+  // weights: a contrastive loss, for example, gathers activations.
   degrees.gathers_weights &= shards_state(rank);
-  // The ranks of a context-parallel ring are captured one by one too, but are not pipeline stages.
+  // There is normally one recorded rank per pipeline stage. With context parallelism but no
+  // pipeline, the recorded ranks are the members of a CP ring instead, so there is one stage.
   if (degrees.of(GroupRole::kContext) > 1 && degrees.of(GroupRole::kPipeline) == 1)
     degrees.stages = 1;
   return degrees;
@@ -117,7 +119,8 @@ void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch sta
   facts.regime.micro_batch_size = static_cast<double>(std::max<std::int64_t>(header.samples, 1));
 }
 
-/// Returns how the batch was counted and which steps were seen, for the user to check.
+/// Returns the report entry that says how the batch size was determined and which steps the capture
+/// observed, so that the user can check both.
 FeatureFacts counting_of(const RankHeader& header, StatedBatch stated) {
   const std::string source = stated.tokens + stated.samples > 0 ? "" : header.batch_source;
   std::string text = source.empty() ? "" : source + " on each GPU; ";
@@ -130,14 +133,15 @@ FeatureFacts counting_of(const RankHeader& header, StatedBatch stated) {
       .lines = {{"counted", text}}};
 }
 
-/// The FLOPs of one rank. Each array has the count with and without the attention scores that a
-/// causal mask hides.
+/// The FLOPs of one rank. In `forward` and `backward`, element 0 counts all attention scores, and
+/// element 1 excludes the scores that a causal mask hides.
 struct RankFlops {
   std::array<double, 2> forward{}, backward{};
   std::map<Dtype, double> by_dtype;
 
-  /// Returns the model FLOPs. The backward pass counts at most twice the forward pass, since a
-  /// compiled one may include recomputation that the record does not label.
+  /// Returns the model FLOPs; `mask` is the index into both arrays. The backward FLOPs are capped
+  /// at twice the forward FLOPs, because a compiled backward pass may include recomputation that
+  /// the record does not label.
   Flops of_model(std::size_t mask) const {
     return Flops(forward[mask] + std::min(backward[mask], 2 * forward[mask]));
   }
@@ -151,7 +155,8 @@ RankFlops flops_of_rank(const RankRecord& rank) {
     const auto* const op = std::get_if<RecordedOperator>(&entry);
     if (!op || op->phase > Phase::kBackward) continue;
     for (Kernel kernel : kernels.of(*op)) {
-      // One of the five GEMMs in fused attention's backward pass only recomputes the scores.
+      // Count only four of the five GEMMs in fused attention's backward pass, since the fifth
+      // recomputes the scores.
       const double share = kernel.kind == KernelKind::kFlashAttentionBackward ? 0.8 : 1;
       auto& sum = op->phase == Phase::kForward ? sums.forward : sums.backward;
       sum[1] += share * flops_of(kernel).value();
@@ -199,7 +204,8 @@ void add_model(const Record& record, const Degrees& degrees, StepFacts& facts) {
   facts.regime.model = facts.model = first.model.empty() ? "a captured script" : first.model;
   facts.regime.parameters = static_cast<double>(std::max<std::int64_t>(facts.parameters, 1));
   facts.regime.adapters = 10 * facts.trainable_parameters < facts.parameters ? 1 : 0;
-  // A checkpoint is taken to hold the trained weights in fp32, with Adam's two moments.
+  // Assume that a checkpoint stores 12 bytes per trainable parameter: the weight and Adam's two
+  // moments, all in fp32.
   facts.checkpoint_bytes = 12 * static_cast<double>(facts.trainable_parameters);
 }
 
@@ -252,7 +258,8 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
     facts.features.front().lines.emplace_back("stand-ins", first.stand_ins);
   }
   if (first.steps > 0) facts.features.push_back(counting_of(first, stated));
-  // The script decides whether MoE dispatch overlaps, so reports must not suggest a setting for it.
+  // Set this flag so that reports do not suggest the plan setting that overlaps MoE dispatch. For a
+  // captured script, only the script controls that overlap.
   facts.overlaps_expert_dispatch = true;
   return facts;
 }

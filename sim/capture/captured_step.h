@@ -1,4 +1,4 @@
-// Turns a record into the step that is predicted.
+// Converts the record of a captured PyTorch script to a training step that can be simulated.
 #pragma once
 
 #include <string>
@@ -9,18 +9,21 @@
 
 namespace stepcast {
 
-/// The size of the global batch as the user states it. A count of 0 is taken from the record.
+/// The global batch size that the user specified, in tokens and in samples. If a field is 0, the
+/// recorded value is used.
 struct StatedBatch {
   double tokens = 0, samples = 0;
 };
 
-/// Returns the step of `record`. `regime` describes the cluster, and `timed` has the operators
-/// that were measured on its device. Throws Error: kInput if the ranks'
-/// programs do not fit together, and kUnsupported if they cannot be extended to all ranks.
+/// Builds the step to simulate from `record`. `regime` describes the cluster, and `timed` has the
+/// operator times measured on the cluster's device. Throws Error(kInput) if the recorded ranks'
+/// programs are inconsistent with each other, and Error(kUnsupported) if they cannot be extended to
+/// the ranks that were not recorded.
 RecordedStep captured_step(Record record, StatedBatch stated, Regime regime,
                            const TimedOperators& timed = {});
 
-/// Returns the attention kernel of the record's first attention, such as "cuDNN", or "".
+/// Returns the backend of the first attention operator in `record`, such as "cuDNN", or "" if there
+/// is none.
 std::string captured_attention(const Record& record);
 
 }  // namespace stepcast

@@ -11,8 +11,8 @@ namespace {
 
 using enum TrafficRule::Reads;
 
-/// The first row that lists an operator's name, without "aten." and a final "_", applies. The
-/// passes follow the kernels in aten/src/ATen/native/cuda and cuDNN.
+/// The memory traffic rule of each operator. The first row that matches bare_operator_name()
+/// applies. The pass counts are those of the kernels in aten/src/ATen/native/cuda and cuDNN.
 constexpr TrafficRule kTrafficRules[] = {
     {"empty empty_* new_empty* resize set detach", "other", kNoKernel},
     {"inductor.*", "compiled"},
@@ -59,8 +59,9 @@ double distinct_bytes(std::span<const RecordedTensor> tensors) {
   return sum;
 }
 
-/// Returns whether all tensors of `op`, except scalars, have the same shape and layout. Otherwise,
-/// the kernel computes an offset for each element, or reduces, which takes longer.
+/// Returns whether all tensors of `op`, except scalars, have the same shape and layout. If they do
+/// not, the kernel is slower, because it must compute an offset for each element or perform a
+/// reduction.
 bool has_one_layout(const RecordedOperator& op) {
   if (op.outputs.empty() || op.outputs[0].layout == TensorLayout::kStrided) return false;
   return std::ranges::all_of(op.inputs, [&](const RecordedTensor& input) {

@@ -10,26 +10,30 @@
 
 namespace stepcast {
 
-/// How an operator touches its tensors.
+/// Describes which of its tensors an operator reads and writes, and how often.
 struct TrafficRule {
   enum class Reads : std::uint8_t {
     kAll,
     kAllButFirst,  ///< The operator overwrites its first argument, or uses only its shape.
     kGathered,     ///< The operator reads as many bytes of its first argument as it writes.
-    kScattered,  ///< The operator updates as much of its first argument as it reads of the others.
-    kNothing,    ///< The operator fills its result, and reads almost nothing.
-    kIntoLast,   ///< The operator copies its other arguments into a slice of its last.
+    /// The operator updates only a region of its first argument, as large as its other arguments.
+    kScattered,
+    kNothing,   ///< The operator fills its result, and reads almost nothing.
+    kIntoLast,  ///< The operator copies its other arguments into a slice of its last.
     kNoKernel,
   };
-  std::string_view names;  ///< space-separated patterns for bare_operator_name()
+  /// space-separated wildcard patterns, matched against bare_operator_name().
+  std::string_view names;
   std::string_view report_class;
   Reads reads = Reads::kAll;
   double passes = 1;  ///< how many times the operator reads its inputs
-  /// PyTorch vectorizes such an operator if all its tensors have the same shape and layout.
+  /// Whether the operator is elementwise. PyTorch vectorizes such an operator if all its tensors
+  /// have the same shape and layout.
   bool is_pointwise = true;
 };
 
-/// Returns the name of an operator without "aten." and a final "_", as the tables of rules have it.
+/// Strips the prefix "aten." and a trailing "_" from an operator name: "aten.add_" becomes "add".
+/// The rule tables use this form.
 std::string_view bare_operator_name(std::string_view name);
 
 /// Returns the rule for an operator such as "aten.add_".

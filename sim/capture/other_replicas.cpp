@@ -60,7 +60,8 @@ bool move_group(RecordedGroup& group, const ReplicaAxis& axis, std::int64_t new_
   return true;
 }
 
-/// Returns the group over which the state is sharded, or null.
+/// Returns the process group over which the optimizer state is sharded, or null if it is not
+/// sharded.
 const RecordedGroup* shard_group(const RankRecord& rank) {
   const RecordedGroup* shards = nullptr;
   std::int64_t tp = 1;
@@ -103,7 +104,8 @@ bool move_rank(RankRecord& rank, const ReplicaAxis& axis, std::int64_t new_size)
   for (StepEntry& entry : rank.step)
     if (auto* transfer = std::get_if<RecordedTransfer>(&entry); transfer && transfer->peer >= 0)
       transfer->peer = moved(transfer->peer);
-  std::erase_if(rank.step, [&](const StepEntry& entry) {  // A single replica has no peers.
+  // With a single replica, drop the transfers whose group now has only one rank.
+  std::erase_if(rank.step, [&](const StepEntry& entry) {
     const auto* const transfer = std::get_if<RecordedTransfer>(&entry);
     return new_size == 1 && transfer && rank.groups[transfer->group].ranks.size() == 1;
   });

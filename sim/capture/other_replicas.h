@@ -1,4 +1,5 @@
-// Extends a record to another number of data-parallel replicas. Each keeps its batch.
+// Adapts the record of a captured script to a different number of data-parallel replicas. The batch
+// size per replica stays the same.
 #pragma once
 
 #include <cstdint>
@@ -8,17 +9,18 @@
 
 namespace stepcast {
 
-/// Collectives below this size carry losses and flags, often over all ranks, and so do not show how
-/// the model is parallelized.
+/// Collectives below this size are ignored when inferring how a model is parallelized. They carry
+/// losses and flags, often across all ranks.
 inline constexpr Bytes kLeastPayload(1 << 16);
 
-/// Returns whether the replicas shard the optimizer's state, so that their number changes memory.
+/// Returns whether the optimizer state is sharded across data-parallel replicas, in which case
+/// memory per rank depends on the number of replicas.
 bool shards_state(const RankRecord& rank);
 
-/// Changes the ranks and groups of `record` to those of a job of `ranks` ranks, and rescales each
-/// rank's part of the optimizer step. Memory stays as it was captured. If the record does not
-/// determine what the script does on that many ranks, it is left unchanged and the reason is
-/// returned.
+/// Renumbers the ranks and process groups of `record` for a job of `ranks` ranks, and rescales each
+/// rank's share of the optimizer step. Memory usage stays as it was captured. Returns "" on
+/// success. If the script's behavior on that many ranks cannot be inferred, leaves `record`
+/// unchanged and returns the reason.
 std::string change_replicas(Record& record, std::int64_t ranks);
 
 }  // namespace stepcast

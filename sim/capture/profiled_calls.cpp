@@ -13,8 +13,9 @@ namespace {
 
 using DistinctCalls = std::map<std::string, DistinctCall>;
 
-/// The RMS log errors of the first predictions of fully profiled steps on CPUs: for the steps whose
-/// replayed operators agreed with a real step, and for all steps (tools/manual/capture.md).
+/// The RMS log errors of blind predictions of CPU steps whose operators had all been timed
+/// (tools/manual/capture.md). kSigmaOfCheckedReplay covers the steps whose operator timings agreed
+/// with a real step, and kSigmaOfReplayOnCpus covers all steps.
 constexpr double kSigmaOfCheckedReplay = 0.13, kSigmaOfReplayOnCpus = 0.33;
 
 bool is_cpu_core(const Device& device) { return device.generation == "cpu"; }
@@ -39,16 +40,19 @@ bool multiplies_fp32(const DistinctCall& call) {
   });
 }
 
-/// Returns the time of the call's FLOPs at the peak rate.
+/// Returns a lower bound on the call's time: its FLOPs divided by the device's peak FLOP/s.
 Seconds least_arithmetic_time(const DistinctCall& call, const Device& device) {
-  // RTX cards boost far beyond the clock of their datasheet, and other GPUs hardly.
+  // Allow for clocks above the datasheet value. RTX cards boost far beyond it, and other GPUs only
+  // slightly.
   const double boost = device.name.find("RTX") == std::string::npos ? 1.05 : 1.25;
-  // Winograd's F(4x4, 3x3) needs a quarter of the multiplications [Lavin and Gray 2016].
+  // A convolution may use Winograd's F(4x4, 3x3), which needs only a quarter of the multiplications
+  // [Lavin and Gray 2016].
   const double saving = calls_convolution(call) ? 4 : 1;
   Seconds time;
   for (const Kernel& kernel : call.kernels) {
     FlopsPerSec peak = device.peak(kernel.dtype);
-    // Attention in fp32 runs on tensor cores under any setting.
+    // Use at least the TF32 peak for attention, because fp32 attention runs on tensor cores even if
+    // TF32 is disabled.
     if (calls_attention(call)) peak = std::max(peak, device.peak_tf32);
     if (has_matrix_arithmetic(kernel) && peak > FlopsPerSec{})
       time += flops_of(kernel) / (peak * boost * saving);
@@ -56,8 +60,9 @@ Seconds least_arithmetic_time(const DistinctCall& call, const Device& device) {
   return time;
 }
 
-/// Returns the time to move the call's largest tensor once, as far as the call touches it and the
-/// L2 cache cannot hold it. Other tensors may be views of the same memory.
+/// Returns a lower bound on the call's time from the memory bandwidth. Only the largest tensor is
+/// counted, because the other tensors may be views of the same memory. Its size is capped at the
+/// bytes that the call accesses, and the size of the L2 cache is then subtracted.
 Seconds least_memory_time(const RecordedOperator& op, const DistinctCall& call,
                           const Device& device) {
   constexpr Bytes kLargestCache(128 << 20);
@@ -76,10 +81,11 @@ DistinctCall call_of(const RecordedOperator& op, const std::string& name, Record
   try {
     call.kernels = kernels.of(op);
     call.launched = kernels.launched(op).kernels;
-  } catch (const Error&) {  // recorded_program() reports it with its line.
+  } catch (const Error&) {  // recorded_program() reports this error with its line number.
     return call;
   }
-  // The rates of a CPU core are typical values, not upper limits, so they give no bound.
+  // Set no lower bound on a CPU, whose FLOP/s and bandwidth are typical values and not upper
+  // limits.
   if (!is_cpu_core(device))
     call.least_time =
         std::max(least_arithmetic_time(call, device), least_memory_time(op, call, device));
@@ -146,7 +152,8 @@ void weigh_replay_checks(const DistinctCalls& calls, const Device& device,
   const double all = agreed + unchecked + contradicted;
   if (all == 0) return;
   result.agreed_share = agreed / all;
-  // The errors of unchecked replays have been measured on CPUs, and on no GPU.
+  // Timings that were not checked against a real step reduce the uncertainty only on CPUs, because
+  // their accuracy has not been measured on any GPU.
   if (is_cpu_core(device)) result.unchecked_cpu_share = unchecked / all;
   result.contradicted_share = contradicted / all;
   if (contradicted > 0) result.contradiction /= contradicted;

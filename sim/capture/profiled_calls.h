@@ -1,5 +1,5 @@
-// Decides which measured operator times of a device profile apply to a record, and how far they
-// narrow the prediction interval (tools/manual/capture.md, "Timing it on one GPU").
+// Decides which of a device profile's measured operator times apply to a captured script, and how
+// much they reduce the prediction's uncertainty (tools/manual/capture.md, "Timing it on one GPU").
 #pragma once
 
 #include <array>
@@ -20,16 +20,20 @@ namespace stepcast {
 struct DistinctCall {
   std::string name;             ///< the operator's name, such as "aten.mm"
   std::vector<Kernel> kernels;  ///< the call's work as device-independent kernels
-  /// The kernels that it launches, whose cost models give its time.
+  /// The kernels that the call launches on the captured device. Their cost models give the call's
+  /// predicted time.
   std::vector<Kernel> launched = {};
-  Seconds least_time;      ///< the lower bound from the device's peak rates; 0 on a CPU
-  std::int64_t count = 0;  ///< the number of calls in the predicted step of all captured ranks
+  /// A lower bound on the call's time, from the device's peak FLOP/s and memory bandwidth; 0 on a
+  /// CPU.
+  Seconds least_time;
+  std::int64_t count = 0;  ///< the number of such calls in the step, summed over the captured ranks
 };
 
-/// Returns the calls that launch kernels, by their keys.
+/// Returns the distinct operator calls of `record` that launch kernels, indexed by call key
+/// (RankRecord::call_keys).
 std::map<std::string, DistinctCall> distinct_calls(const Record& record, const Device& device);
 
-/// A setting of PyTorch that selects other kernels for the same call.
+/// A PyTorch setting, such as TF32, that changes which kernels an operator call launches.
 struct KernelSetting {
   /// The setting's name in a record's header and in a device profile's provenance.
   std::string_view key;
@@ -54,21 +58,26 @@ bool replay_agrees(double ratio, const Device& device);
 std::string replay_ratio_text(double ratio);
 
 struct ProfiledCalls {
-  TimedOperators timed = {};  ///< the profile's operators, without impossible times
+  /// The profile's operator times, except those below DistinctCall::least_time.
+  TimedOperators timed = {};
   std::vector<Note> warnings = {};
-  /// Fractions of the record's measured kernel time: the one that agrees with a traced real step,
-  /// the one that disagrees with it, and the one that was timed on a CPU without such a check.
+  /// Fractions of the record's profiled kernel time. `agreed_share` comes from timings that agree
+  /// with the trace of a real step, and `contradicted_share` from timings that disagree with it.
+  /// `unchecked_cpu_share` comes from CPU timings that were not compared with a real step.
   double agreed_share = 0, contradicted_share = 0, unchecked_cpu_share = 0;
-  double contradiction = 0;  ///< the mean |log(replay_ratio)| within `contradicted_share`
+  /// The time-weighted mean of |log(replay_ratio)| over the timings that disagree with the real
+  /// step.
+  double contradiction = 0;
 
-  /// Returns the relative sigma of a step that has `sigma` without the profile, if the timed
-  /// operators take `profiled_share` of its kernel time.
+  /// Returns the relative standard deviation of the predicted step time, adjusted for the measured
+  /// operator times. `sigma` is its value without them, and `profiled_share` is the fraction of the
+  /// step's kernel time that they cover.
   double step_sigma(double sigma, double profiled_share) const;
 };
 
-/// Returns the measured operator times of `profile` that apply to `record`; none if the profile was
-/// not timed on `device`. Throws Error(kInput) if it has timed a call under a PyTorch setting that
-/// selects another kernel.
+/// Returns the measured operator times of `profile` that apply to `record`, or an empty result if
+/// the profile was not measured on `device`. Throws Error(kInput) if the profile and the record
+/// differ in a PyTorch setting that changes the kernel of a timed call.
 ProfiledCalls profiled_calls(const Record& record, const Device& device,
                              const DeviceProfile& profile);
 

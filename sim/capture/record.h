@@ -1,4 +1,5 @@
-// The record of a captured training script (tools/manual/capture-format.md).
+// The in-memory form of a record: the operators, allocations and communication that `stepcast
+// capture` saved from a training script (tools/manual/capture-format.md).
 #pragma once
 
 #include <cstdint>
@@ -23,11 +24,11 @@ enum class TensorLayout : std::uint8_t { kContiguous, kChannelsLast, kTransposed
 
 struct RecordedTensor {
   std::uint32_t allocation = kNone;  ///< kNone if the tensor is on the host, or empty
-  Dtype dtype{};                     ///< fp32 for types that stepcast has no rates for
+  Dtype dtype{};  ///< kFp32 for any type that stepcast does not model, such as integers and fp64
   bool is_floating = false;
   TensorLayout layout{};
   std::vector<std::int64_t> shape;
-  double bytes = 0;  ///< the size of its distinct elements; a broadcast dimension counts once
+  double bytes = 0;  ///< the tensor's size in memory; broadcast elements count once
 
   double elements() const {
     double product = 1;
@@ -38,7 +39,8 @@ struct RecordedTensor {
 
 struct RecordedOperator {
   std::uint32_t name = 0, module = 0;  ///< indices into the string table, for RankRecord::text()
-  /// Its line in the user's code, for RankRecord::location(); 0 if unknown.
+  /// The script line that called the operator, as an index for RankRecord::location(); 0 if
+  /// unknown.
   std::uint32_t source = 0;
   std::uint32_t stream = 0;
   Phase phase{};
@@ -47,11 +49,12 @@ struct RecordedOperator {
   std::vector<RecordedTensor> inputs, outputs;
   std::vector<std::pair<std::string, std::vector<std::int64_t>>> arguments;
 
-  /// Returns element `index` of an argument, or its last if it has fewer, or else `otherwise`.
+  /// Returns element `index` of the integer argument `key`, or the argument's last element if
+  /// `index` is out of range. Returns `otherwise` if the operator has no such argument.
   std::int64_t argument(std::string_view key, std::int64_t otherwise, std::size_t index = 0) const;
 };
 
-/// A collective, or a message to or from `peer`.
+/// A collective, or a point-to-point send to or receive from `peer`.
 struct RecordedTransfer {
   std::uint32_t number = 0, group = 0, stream = 0;
   ChannelKind way{};
@@ -63,13 +66,16 @@ struct RecordedTransfer {
   std::uint32_t source = 0;
 };
 
-/// A call that orders streams, or makes the CPU wait.
+/// A synchronization call, which records an event, makes a stream wait, or makes the CPU wait for
+/// the GPU.
 struct StreamCall {
   enum class Kind : std::uint8_t { kRecord, kWait, kJoin, kSyncStream, kSyncEvent, kSyncDevice };
   Kind kind{};
   std::uint32_t stream = 0;
   std::uint32_t number = 0;  ///< the ID of the event, or of the transfer that the stream waits for
-  std::uint32_t source = 0;  ///< as RecordedOperator::source; set only if the CPU waits
+  /// The script line of the call, as an index for RankRecord::location(). It is set only for calls
+  /// that block the CPU.
+  std::uint32_t source = 0;
 };
 
 using StepEntry = std::variant<RecordedOperator, RecordedTransfer, StreamCall, AllocatorCall>;
@@ -83,12 +89,12 @@ struct RecordedGroup {
   std::vector<Rank> ranks;
 };
 
-/// The codes of the recorder's warnings that the advice depends on.
+/// The codes of the capture warnings that the rules in sim/advice check for.
 inline constexpr const char* kCudaGraphsCode = "cuda_graphs_not_captured";
 inline constexpr const char* kMemoryGrowthCode = "memory_growth";
 
-/// Describes one captured rank. `samples`, `tokens` and `seq_len` are those of this rank in the
-/// predicted step, and 0 if unknown.
+/// Describes one captured rank. `samples`, `tokens` and `seq_len` describe the data that this rank
+/// processes in the predicted step, and are 0 if unknown.
 struct RankHeader {
   Rank rank = 0;
   std::int64_t ranks = 0;
@@ -97,10 +103,13 @@ struct RankHeader {
   std::int64_t samples = 0, tokens = 0, seq_len = 0;
   bool tf32_matmul = false, tf32_convolution = false, cudnn_benchmark = false;
   std::vector<Note> warnings;
-  /// Texts for the user: how the batch was counted, and why that count may be wrong.
+  /// Messages for the user: `batch_source` says how the batch size was determined, and
+  /// `batch_doubt` says why it may be wrong.
   std::string batch_source = {}, batch_doubt = {};
-  std::int64_t steps = 0;   ///< optimizer steps that the capture saw; 0 if the record does not say
-  std::int64_t period = 1;  ///< the number of optimizer steps in the predicted step
+  std::int64_t steps = 0;  ///< the number of optimizer steps observed; 0 if not recorded
+  /// The number of optimizer steps after which the script's work repeats. The predicted step covers
+  /// one such period.
+  std::int64_t period = 1;
   bool parameters_are_per_rank = false;
   bool has_double_backward = false;  ///< A backward pass has create_graph=True.
   /// The compute capability that the script saw, or 0 if it is the default for `generation` and
@@ -115,14 +124,18 @@ struct RecordedOptimizer {
   SourceLocation source;  ///< the line that constructs it
 };
 
-/// The source lines and facts that advice needs to suggest edits. Older records lack them.
+/// The source lines and other facts that the rules in sim/advice need to suggest edits to the
+/// script. They are empty for older records.
 struct EditSites {
-  std::vector<SourceLocation> model_calls;  ///< the largest trained model first
+  /// The lines that call a model, starting with the call of the largest trained model.
+  std::vector<SourceLocation> model_calls;
   std::vector<RecordedOptimizer> optimizers;
   std::string loader_without_workers;
   SourceLocation empty_cache;     ///< the last call of empty_cache() in the predicted step
   std::optional<double> padding;  ///< the share of zeros in the models' `attention_mask`
-  bool lacks_sdpa = false;        ///< A model of Transformers rejects attn_implementation="sdpa".
+  /// Whether the script has a Hugging Face Transformers model that does not support
+  /// attn_implementation="sdpa".
+  bool lacks_sdpa = false;
 };
 
 struct RankRecord {
@@ -130,10 +143,12 @@ struct RankRecord {
   EditSites sites;
   std::vector<RecordedGroup> groups;
   AllocationLog memory;
-  std::vector<StepEntry> step;  ///< the predicted step, in the order of issue
-  /// The key of each distinct call, under which a device profile stores its time.
+  std::vector<StepEntry> step;  ///< the predicted step's entries, in the order they were issued
+  /// One key for each distinct operator call (operator and arguments). A device profile stores the
+  /// call's measured time under this key.
   std::vector<std::string> call_keys;
-  /// Scales the optimizer's work if the job has another number of shards than the capture had.
+  /// The factor on this rank's optimizer work. It is not 1 if the optimizer state is sharded over a
+  /// different number of ranks than in the capture.
   double update_share = 1;
 
   const std::string& text(std::uint32_t index) const { return memory.texts[index]; }
@@ -145,11 +160,11 @@ struct RankRecord {
 
 struct Record {
   std::string file;
-  std::vector<RankRecord> ranks;  ///< in rising order, from rank 0
+  std::vector<RankRecord> ranks;  ///< the captured ranks in ascending order, starting with rank 0
 };
 
-/// Reads the text of a record. Throws Error with `file` and the line: kUnsupported for a later
-/// format, and otherwise kInput.
+/// Parses the text of a record. Throws Error(kUnsupported) if it has a newer format version, and
+/// Error(kInput), with `file` and the line number, if it is malformed.
 Record parse_record(std::string_view text, const std::string& file);
 
 }  // namespace stepcast

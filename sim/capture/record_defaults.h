@@ -1,14 +1,17 @@
-// Supplies what a record leaves out, and corrects what an earlier recorder got wrong.
+// Fills in values that a record omits, and corrects known errors in records from earlier releases.
 #pragma once
 
 #include "sim/capture/record.h"
 
 namespace stepcast {
 
-/// Completes a record in two ways. A copy to or from the host that lacks the argument `pinned`
-/// counts as pinned, unless the CPU waits for it. And release d5d8a3f8 recorded cuDNN's attention
-/// on every GPU from Hopper on; its records get the kernel that PyTorch 2.10 chooses, and a
-/// warning.
+/// Applies two fixes to `record`:
+///
+/// 1. A copy to or from the host without a `pinned` argument is marked as pageable if the CPU waits
+/// for it, and as pinned otherwise.
+///
+/// 2. Release d5d8a3f8 recorded cuDNN attention on Hopper and all later GPUs. In its records, that
+/// operator is replaced by the one that PyTorch 2.10 chooses, and a warning is added.
 void complete_record(Record& record);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Reads a record. All of its numbers and references are checked here.
+// Parses the record of a captured script, and validates all of its numbers and indices.
 #include <algorithm>
 #include <span>
 
@@ -111,7 +111,7 @@ class RecordReader {
     return static_cast<std::size_t>(found - words.begin());
   }
 
-  /// Parses a storage number, which counts from 1, as an allocation index. Returns kNone for 0.
+  /// Converts a record's 1-based storage ID to a 0-based allocation index. Returns kNone for ID 0.
   std::uint32_t allocation_in(std::string_view text, std::int64_t least) {
     const std::int64_t count = std::ssize(rank().memory.allocations);
     return static_cast<std::uint32_t>(number_in(text, "a storage", least, count) - 1);
@@ -143,8 +143,9 @@ class RecordReader {
     if (!waits || place_ == Place::kInStep) add_to_step(call);
   }
 
-  /// Returns the source line of the step's next wait, collective or call of empty_cache, or 0. The
-  /// header lists these lines in order.
+  /// Returns the source location of the step's next CPU wait, collective or empty_cache() call, or
+  /// 0 if it is unknown. The header's "sources" field lists these locations in order, and each call
+  /// consumes one.
   std::uint32_t next_source() {
     if (place_ != Place::kInStep || unread_sources_.empty()) return 0;
     return source_in(take_until(' ', unread_sources_));
@@ -185,7 +186,7 @@ class RecordReader {
     if (has_control_characters(text)) reject_damaged("a text has control characters");
     if (text.size() <= kLongestText) return std::string(text);
     std::size_t end = kLongestText;
-    while (end > 0 && (text[end] & 0xc0) == 0x80) --end;  // A UTF-8 sequence stays whole.
+    while (end > 0 && (text[end] & 0xc0) == 0x80) --end;  // Do not split a UTF-8 character.
     return std::string(text.substr(0, end)) + "...";
   }
 
@@ -213,7 +214,8 @@ class RecordReader {
     allocated_ = 0;
   }
 
-  /// Unknown keys are ignored, so that a recorder may add some within a format.
+  /// Reads a rank's JSON header. Unknown keys are ignored, so that a newer recorder can add keys
+  /// without changing the format version.
   void read_header_fields(const JsonValue& root, RankRecord& into) {
     Problems problems;
     Fields fields(root, problems);
@@ -266,8 +268,8 @@ class RecordReader {
     return warnings;
   }
 
-  /// Returns the code of a warning in a record without `warning_codes`. The marks are words of the
-  /// recorders that wrote such records, and thus part of the format.
+  /// Infers a warning's code from its text, for older records without `warning_codes`. The phrases
+  /// below are those that the older recorders wrote, so they must not change.
   static std::string derived_code(const std::string& warning) {
     constexpr std::string_view kCudaGraphsMark = "CUDA graphs";
     constexpr std::string_view kMemoryGrowthMark = "each step keeps";
@@ -303,7 +305,8 @@ class RecordReader {
     rank().groups.push_back(std::move(group));
   }
 
-  /// Reads the key of a `call` line. The description after it is only for `stepcast profile`.
+  /// Reads the key of a `call` line, and skips the description after it, which only `stepcast
+  /// profile` uses.
   void read_call() {
     rank().call_keys.push_back(checked(word()));
     rest_ = {};
@@ -377,7 +380,7 @@ class RecordReader {
         op.source = source_in(next.substr(7));
         continue;
       }
-      // Only `stepcast profile` needs the storage offsets of tensors.
+      // Skip the tensors' storage offsets, which only `stepcast profile` needs.
       if (next.starts_with("at=")) continue;
       auto& values = op.arguments.emplace_back(take_until('=', next), 0).second;
       do values.push_back(number_in(take_until(',', next), "an integer", INT64_MIN, INT64_MAX));
@@ -420,10 +423,10 @@ class RecordReader {
     return {kRecord, stream(), event};
   }
 
-  std::string_view text_, rest_;  // what remains of the file and of the line
+  std::string_view text_, rest_;  // the unread text of the file and of the current line
   int line_ = 0;
   Record record_;
-  // These describe the rank that is being read.
+  // The following members hold the state of the rank that is being read.
   Place place_ = Place::kBeforeStep;
   std::string sources_;
   std::string_view unread_sources_;

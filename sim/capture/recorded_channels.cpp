@@ -7,8 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Each channel needs one of a program's kMaxStreams streams. The rest are left for compute, the
-/// CPU's waits and a few side streams.
+/// The limit on communication channels. It is below kMaxStreams because each channel needs its own
+/// stream, and a program also needs streams for compute, CPU waits and a few side streams.
 constexpr std::size_t kMaxRecordedChannels = 24;
 
 constexpr std::string_view kLinesOfRoles[] = {

@@ -18,7 +18,8 @@ class RecordedChannels {
 
   /// Returns the channels (communicators and point-to-point directions) that all programs share.
   const std::vector<ChannelRow>& rows() const { return rows_; }
-  /// Returns the channel of a transfer of the captured rank `program`.
+  /// Returns the channel that `transfer` uses. `program` is the index of the transfer's rank in
+  /// Record::ranks.
   Channel of(std::size_t program, const RecordedTransfer& transfer) const;
   /// Fills in the ranks and process groups of `job`. Throws Error(kUnsupported) if the captured
   /// ranks' groups and peers cannot be repeated across all ranks.
@@ -38,7 +39,8 @@ class RecordedChannels {
   /// For each channel: the offsets of a group's ranks from its first rank, or the offset of the
   /// peer.
   std::vector<std::vector<std::int64_t>> distances_;
-  std::vector<std::map<Use, Channel>> channels_;  // indexed by program
+  // For each captured rank, the channel of each group or peer that it communicates with.
+  std::vector<std::map<Use, Channel>> channels_;
 };
 
 }  // namespace stepcast

@@ -17,7 +17,8 @@ Kernel timed_kernel(OperatorWork work, const TimedOperator& timed, double share)
   return operator_kernel(work);
 }
 
-/// Returns the class and the FLOPs of one kernel that represents all `kernels` of `op`.
+/// Merges all `kernels` of `op` into the work of a single kernel. The FLOPs are summed, and the
+/// report class and dtype are those of the first kernel.
 OperatorWork joined_work(const RecordedOperator& op, const std::vector<Kernel>& kernels) {
   OperatorWork work{.report_class = info(kernels.front().kind).report_class,
                     .dtype = kernels.front().dtype,

@@ -17,8 +17,8 @@ struct ShapedOperator;
 
 struct LaunchedKernels {
   std::vector<Kernel> kernels;
-  /// The operator's CPU time beyond one launch for each of `kernels`, in multiples of a launch's
-  /// time.
+  /// The operator's additional CPU time, beyond one launch per element of `kernels`. The unit is
+  /// the CPU time of one kernel launch.
   double further_launches = 0;
 };
 
@@ -30,11 +30,14 @@ class RecordedKernels {
   /// Returns the work of `op` as device-independent kernels. Throws Error(kInput), without file and
   /// line, if the tensors are invalid for that operator.
   std::vector<Kernel> of(const RecordedOperator& op);
-  /// Returns the kernels that PyTorch launches for `op` on the rank's device, or one kernel with
-  /// the measured time if the operator was timed. Call it in the order of the step. Throws as of().
+  /// Returns the kernels that PyTorch launches for `op` on the rank's device, or a single kernel
+  /// with the measured time if the operator was profiled. Operators must be passed in execution
+  /// order, because the CPU time depends on the previous operator's module. Throws the same errors
+  /// as of().
   LaunchedKernels launched(const RecordedOperator& op);
-  /// Returns a collective as a kernel with its measured time, if a profile has timed it on CPU
-  /// ranks, where it occupies the rank's own core.
+  /// If the device profile has a measured time for the collective `transfer`, returns a compute
+  /// kernel of that duration; otherwise nullopt. Such times come from CPU ranks, where a collective
+  /// runs on the same core as the computation.
   std::optional<Kernel> as_timed(const RecordedTransfer& transfer) const;
 
  private:
@@ -49,16 +52,18 @@ class RecordedKernels {
 
   const RankRecord& rank_;
   const TimedOperators& timed_;
-  std::vector<Rule> rules_;   // a cache, by the index of the operator's name in the string table
+  // Caches the rules of each operator, indexed by RecordedOperator::name.
+  std::vector<Rule> rules_;
   std::uint32_t module_ = 0;  // the module of the operator that was launched last
 };
 
-/// Returns the name under which profiles know the fused attention of the operator `name`, such as
-/// "cuDNN", or "" for the memory-efficient kernel and for any other operator.
+/// Returns the name that device profiles use for the attention backend of the operator `name`:
+/// "cuDNN", "FA2" or "FA3". Returns "" for the memory-efficient backend, and for operators other
+/// than fused attention.
 std::string_view attention_implementation_of(std::string_view name);
 
-/// Returns whether the operator `name` is timed by its bytes although its arithmetic may take
-/// longer, as that of an unknown extension may.
+/// Returns whether the operator `name` may be compute-bound although its time is estimated from
+/// memory traffic alone. An operator from an unknown extension is an example.
 bool has_uncounted_arithmetic(std::string_view name);
 
 }  // namespace stepcast

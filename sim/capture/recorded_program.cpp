@@ -17,8 +17,8 @@ namespace {
 /// for each block.
 constexpr std::size_t kOpsPerBlock = 256;
 
-/// A set of dependencies: for each stream, 1 + the position of the op that must have ended, or 0
-/// for none.
+/// A set of dependencies, indexed by stream. Each element is the 1-based position in the program of
+/// the last op on that stream to wait for, or 0 if there is none.
 using OpsToAwait = std::array<std::uint32_t, kMaxStreams>;
 
 void merge(const OpsToAwait& from, OpsToAwait& into) {
@@ -34,7 +34,8 @@ std::uint32_t busiest_stream(const RankRecord& rank) {
       ->first;
 }
 
-/// Returns the first number in the path of a module, or -1.
+/// Returns the layer index, which is the first number in a module path: 3 for "layers.3.mlp".
+/// Returns -1 if there is none.
 std::int16_t layer_of(std::string_view module) {
   int layer = -1;
   for (std::size_t at = 0; at < module.size() && layer < 3000; ++at) {
@@ -82,7 +83,8 @@ class RecordedProgramWriter {
         if (call->kind == StreamCall::Kind::kJoin) joined_.insert(call->number);
         synchronizes |= call->kind >= StreamCall::Kind::kSyncStream;
       }
-    // A CPU that never waits for the GPU prepares the next step while this one runs.
+    // Add the per-step CPU overhead only if the script synchronizes with the GPU. Otherwise the
+    // overhead is hidden, because the CPU prepares the next step while the GPU runs this one.
     if (synchronizes) append(0, HostWork{.what = HostTask::kStep});
     declare_earlier_buffers();
     for (const StepEntry& entry : rank_.step) std::visit(*this, entry);
@@ -128,8 +130,8 @@ class RecordedProgramWriter {
     for (const std::uint32_t allocation : transfer.written) writers_[allocation] = transfer.number;
   }
 
-  /// Translates a synchronization call. Events and transfers of earlier steps have ended, and add
-  /// no dependency.
+  /// Translates a synchronization call into dependencies between ops. A wait for an event or
+  /// transfer of an earlier step adds no dependency, since that work has already finished.
   void operator()(const StreamCall& call) {
     using enum StreamCall::Kind;
     if (call.kind == kSyncDevice)
@@ -204,8 +206,9 @@ class RecordedProgramWriter {
     return op.signals = static_cast<EventId>(program_.events.size() - 1);
   }
 
-  /// Declares the buffers that are alive when the step begins. A buffer that crosses only one
-  /// boundary of the step is treated as allocated at the step's start, or as freed at its end.
+  /// Declares the buffers that are live when the step begins. Those that also outlive the step are
+  /// resident. A buffer that is freed during the step is treated as allocated at the step's start.
+  /// (Likewise, write() frees at the step's end any buffer that the step allocates and keeps.)
   void declare_earlier_buffers() {
     const AllocationLog& log = rank_.memory;
     std::vector<std::size_t> freed_at(buffers_.size(), log.calls.size());
@@ -262,9 +265,11 @@ class RecordedProgramWriter {
   std::size_t host_stream_ = 0;
   std::uint32_t collective_name_ = 0;
   double owed_launches_ = 0;
-  /// By stream: what its next op must wait for, and what its last op has waited for.
+  /// Both arrays are indexed by stream. `awaited_` holds the dependencies of the stream's next op,
+  /// and `reached_` those that its earlier ops have already waited for.
   std::array<OpsToAwait, kMaxStreams> awaited_{}, reached_{};
-  // The ops that a wait for an event or a transfer depends on, keyed by its ID in the record.
+  // For each recorded event ID and transfer ID, the ops that must finish before a wait on it
+  // returns.
   std::map<std::uint32_t, OpsToAwait> events_, transfers_;
   std::set<std::uint32_t> joined_;  // the transfers that a stream waits for
   // Maps an allocation to the transfer that writes it, if no stream explicitly waits for that

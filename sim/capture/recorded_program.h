@@ -1,5 +1,6 @@
-// Writes the program of one captured rank. Its CUDA streams and events become those of the program,
-// so the engine finds the overlap that the script has arranged.
+// Converts the record of one captured rank to a program for the simulator. The recorded CUDA
+// streams and events are preserved, so the simulation reproduces the script's overlap of compute
+// and communication.
 #pragma once
 
 #include <cstddef>
@@ -10,8 +11,8 @@
 
 namespace stepcast {
 
-/// Returns the program of `record.ranks[index]`. Throws Error(kInput) for an operator whose tensors
-/// do not fit its name.
+/// Returns the program of `record.ranks[index]`. Throws Error(kInput) if an operator has the wrong
+/// number of tensors or invalid shapes.
 Program recorded_program(const Record& record, std::size_t index, const RecordedChannels& channels,
                          const TimedOperators& timed);
 

@@ -61,8 +61,9 @@ Kernels product(const RecordedOperator& op, KernelKind kind, Dtype dtype, Produc
   return {{.kind = kind, .dtype = dtype, .dims = {d.m, d.n, d.k, d.batch > 1 ? d.batch : 0}}};
 }
 
-/// Returns whether a GEMM is a forward pass, an input gradient or a weight gradient. Autograd
-/// computes the last from the transposed gradient of the output.
+/// Classifies a GEMM as forward, input gradient or weight gradient. A backward GEMM with a
+/// transposed left operand is a weight gradient, which autograd computes from the transposed output
+/// gradient.
 KernelKind gemm_kind(const RecordedOperator& op, bool is_transposed) {
   if (op.phase != Phase::kBackward) return KernelKind::kGemmForward;
   return is_transposed ? KernelKind::kGemmWgrad : KernelKind::kGemmDgrad;
@@ -76,8 +77,8 @@ Kernels recorded_gemm(const RecordedOperator& op, const RankHeader& header, std:
                  {a.shape[0], b.shape[1], a.shape[1] * packed, 1});
 }
 
-/// Returns the kernels of a batched GEMM. With a batch of one, it is a linear layer that was
-/// written with einsum, and does not count as attention.
+/// Returns the kernels of a batched GEMM. A batch size of 1 is taken to be a linear layer written
+/// with einsum, so it is classified as a plain GEMM and not as attention.
 Kernels recorded_batched_gemm(const RecordedOperator& op, const RankHeader& header,
                               std::size_t first) {
   const RecordedTensor &a = input_of(op, first, 3, 3), &b = input_of(op, first + 1, 3, 3);
@@ -105,8 +106,9 @@ Kernels recorded_grouped_gemm(const RecordedOperator& op, const RankHeader& head
                  arithmetic_dtype(a, header.tf32_matmul), d);
 }
 
-/// Returns the batch, heads, tokens and head size of an input of attention. Packed sequences count
-/// as if all were as long as the longest, which an argument states for `side`, "q" or "k".
+/// Returns {batch, heads, tokens, head size} for input `index` of an attention operator. Packed
+/// variable-length sequences are treated as if each had the maximum length. That length is the
+/// argument max_<side> or max_seqlen_<side>, where `side` is "q" or "k".
 std::array<std::int64_t, 4> attention_shape(const RecordedOperator& op, std::size_t index,
                                             bool has_heads_first, const std::string& side) {
   const auto& shape = input_of(op, index, has_heads_first ? 4 : 3, 4).shape;
@@ -138,8 +140,10 @@ Kernels recorded_attention(const RecordedOperator& op, const RankHeader&, std::s
                     value_dim == head_dim ? 0 : value_dim, window}}};
 }
 
-/// Returns a two-dimensional convolution with the FLOPs and the results of one from `x` to `y`.
-/// Depth counts as more images and a taller window, and dilation and padding are left out.
+/// Returns a 2-D convolution with the same FLOPs and output size as the recorded convolution from
+/// `x` to `y`. The depth of a 3-D convolution is folded into the batch size and the filter height.
+/// Dilation is ignored, and padding is kept only for a 2-D convolution whose output size it
+/// reproduces.
 ConvolutionDims equivalent_convolution(const RecordedOperator& op, const RecordedTensor& x,
                                        const RecordedTensor& weight, const RecordedTensor& y) {
   const std::size_t axes = weight.shape.size() - 2;

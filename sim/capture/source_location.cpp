@@ -7,7 +7,8 @@ bool SourceLocation::has_path(std::string_view part) const {
 }
 
 SourceLocation parse_source_location(const std::string& text) {
-  // Part of the record format. The recorder writes it as LIBRARY_MARK of call_site.py.
+  // This separator is part of the record format, and must match LIBRARY_MARK in the recorder's
+  // call_site.py.
   constexpr std::string_view kLibraryMark = " (in ";
   const std::size_t mark = text.find(kLibraryMark);
   const std::string own = text.substr(0, mark);

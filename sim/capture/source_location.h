@@ -1,4 +1,4 @@
-// A line of the captured script, as a record names it (tools/manual/capture-format.md).
+// A source location in a captured script, parsed from a record (tools/manual/capture-format.md).
 #pragma once
 
 #include <string>
@@ -9,7 +9,8 @@ namespace stepcast {
 struct SourceLocation {
   std::string text = {};  ///< as stored: "train.py:43 (in timm/layers.py:7)"; empty if unknown
   std::string file = {}, line = {};  ///< "train.py" and "43"
-  /// The library file that this line has called, which the user cannot edit: "timm/layers.py".
+  /// If the script's line called into a library, which the user cannot edit, the library's file:
+  /// "timm/layers.py". Otherwise empty.
   std::string library_file = {};
 
   bool is_in_library() const { return !library_file.empty(); }
@@ -17,7 +18,8 @@ struct SourceLocation {
   bool has_path(std::string_view part) const;
 };
 
-/// Parses "FILE:LINE" or "FILE:LINE (in FILE:LINE)". Any other text becomes the file.
+/// Parses "FILE:LINE" or "FILE:LINE (in FILE:LINE)". Text without a line number is stored as the
+/// file name.
 SourceLocation parse_source_location(const std::string& text);
 
 }  // namespace stepcast

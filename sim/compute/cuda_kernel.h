@@ -1,5 +1,6 @@
-// The classes of kernels that PyTorch, cuBLAS and cuDNN launch, other than the GEMMs, attention and
-// convolutions of the catalog. sim/capture/cuda chooses them, and sim/cost times them.
+// The classes of CUDA kernels that PyTorch, cuBLAS and cuDNN launch, other than the standard GEMM,
+// attention and convolution kernels in kernels.h. sim/capture/cuda chooses the classes for each
+// operator, and sim/cost predicts their times.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +27,7 @@ enum class CudaKernel : std::uint8_t {
   kWarpSoftmax,      ///< A warp keeps a row in registers.
   kBlockSoftmax,     ///< A thread block keeps a row in shared memory.
   kRereadSoftmax,    ///< A thread block reads a row again for each pass.
-  kSoftmaxBackward,  ///< for rows that are too long for a warp
+  kSoftmaxBackward,  ///< softmax backward, for rows that are too long for one warp
   kLayerNorm,
   kLayerNormBackward,
   kChannelNorm,       ///< batch and group norms, with a thread block for each channel or group
@@ -53,7 +54,8 @@ enum class CudaKernel : std::uint8_t {
   kPageableCopy,
 };
 
-/// The names of the classes that have a fitted model, from kVectorized on.
+/// The names of the kernel classes that have a fitted time model, in the order of CudaKernel from
+/// kVectorized to kLayoutConversion.
 inline constexpr std::string_view kCudaKernelNames[] = {"vectorized",
                                                         "transcendental",
                                                         "unrolled",

@@ -14,13 +14,15 @@ double product_of(std::initializer_list<std::int64_t> factors) {
   return product;
 }
 
-/// The work of a kernel. Traffic is split into elements of its dtype and 4-byte scores or indices.
+/// The FLOPs and memory traffic of a kernel. `elements` counts the values moved in the kernel's
+/// dtype, and `words` counts the 4-byte scores or indices.
 struct MixerWork {
   double flops = 0, elements = 0, words = 0;
 };
 
-/// Forward reads the inputs and writes the output. Backward reads the inputs and the gradient of
-/// the output, writes the gradients of the inputs, and has two GEMMs for each one of forward.
+/// Returns the work of `kernel`, given the FLOPs and the input and output element counts of its
+/// forward pass. A backward kernel has twice the FLOPs; it reads the inputs and the output
+/// gradient, and writes the input gradients.
 MixerWork in_pass(const Kernel& kernel, double flops, double inputs, double outputs) {
   const double times = info(kernel.kind).pass == KernelPass::kForward ? 1 : 2;
   return {.flops = times * flops, .elements = times * inputs + outputs};
@@ -39,10 +41,11 @@ MixerWork scan_work(const Kernel& kernel, bool delta_rule) {
   const double keys = product_of({d.key_heads, d.key_dim});
   const double values = product_of({d.value_heads, d.value_dim});
   const double states = product_of({d.value_heads, d.key_dim, d.value_dim});
-  // The delta rule has three GEMMs with the state, and five within a chunk: k k', q k' and the
-  // transformed keys; the transformed values and the output [Yang et al. 2024, Gated Delta
-  // Networks]. Mamba-2 has two with the state, C B' for each group, and the output within a chunk
-  // [Dao and Gu 2024, Transformers are SSMs].
+  // Count the FLOPs per token. The delta rule has three GEMMs with the state and five within a
+  // chunk. Of these five, three scale with key_dim (K K^T, Q K^T and the transformed keys), and two
+  // with value_dim (the transformed values and the output) [Yang et al. 2024, Gated Delta
+  // Networks]. Mamba-2 has two GEMMs with the state and two within a chunk: C B^T for each group,
+  // and the output [Dao and Gu 2024, Transformers are SSMs].
   const double flops = delta_rule ? 6 * states + product_of({2, kDeltaRuleChunk, d.value_heads,
                                                              3 * d.key_dim + 2 * d.value_dim})
                                   : 4 * states + 2 * kMambaChunk * (keys + values);

@@ -20,12 +20,14 @@ inline KernelDims to_dims(const CausalConvDims& d) {
   return {d.batch, d.seq, d.channels, d.window};
 }
 
-/// A recurrence over whole sequences with a (key_dim, value_dim) state for each value head.
-/// Consecutive value heads share a key head. In Mamba-2, the key heads are the groups, key_dim is
-/// the state size and value_dim is the head dimension.
+/// The dimensions of a recurrent scan (delta rule or Mamba-2), which keeps a (key_dim, value_dim)
+/// state for each value head. Consecutive value heads share a key head. In Mamba-2, the key heads
+/// are the groups, key_dim is the state size and value_dim is the head dimension.
 struct ScanDims {
   std::int64_t batch = 0, seq = 0, key_heads = 0, value_heads = 0, key_dim = 0, value_dim = 0;
-  std::int64_t decays = 1;  ///< The decay rates per token and value head: 1, or key_dim in KDA.
+  /// The number of decay factors per token and value head: 1, or key_dim in Kimi Delta Attention
+  /// (KDA).
+  std::int64_t decays = 1;
 };
 inline ScanDims scan_dims(const Kernel& kernel) {
   const auto& d = kernel.dims;
@@ -38,18 +40,22 @@ inline KernelDims to_dims(const ScanDims& d) {
 /// The chunk length, in tokens, of the GPU kernels of the delta rule and of Mamba-2.
 inline constexpr std::int64_t kDeltaRuleChunk = 64, kMambaChunk = 128;
 
-/// The dimensions of sparse attention's kernels. All are causal, and the last query sees the last
-/// key. All heads share one key of head_dim, whose first value_dim elements are the value. The
-/// indexer's kernels use its head count and no value_dim; choose_keys has no heads or head_dim.
+/// The dimensions of the sparse attention kernels. All of these kernels are causal, with the last
+/// query aligned to the last key. All heads share one key vector of head_dim elements per token,
+/// whose first value_dim elements also serve as the value.
+///
+/// For the kernels of the indexer, which scores the keys, `heads` is the indexer's head count and
+/// `value_dim` is unused. The key selection kernel (choose_keys) uses neither `heads` nor
+/// `head_dim`.
 struct SparseDims {
   std::int64_t batch = 0, queries = 0, keys = 0;
-  std::int64_t chosen = 0;  ///< The keys that each query attends to.
+  std::int64_t chosen = 0;  ///< the number of keys that each query attends to
   std::int64_t heads = 0, head_dim = 0, value_dim = 0;
 
-  /// Returns the number of pairs of a query and a key that is not after it.
+  /// Returns the number of (query, key) pairs that the causal mask allows.
   double causal_pairs() const;
-  /// Returns the number of (query, chosen key) pairs. Early queries count in full, although they
-  /// see fewer keys.
+  /// Returns the number of (query, selected key) pairs. Every query counts min(chosen, keys) keys,
+  /// even an early query for which the causal mask allows fewer.
   double chosen_pairs() const;
 };
 inline SparseDims sparse_dims(const Kernel& kernel) {
@@ -60,8 +66,8 @@ inline KernelDims to_dims(const SparseDims& d) {
   return {d.batch, d.queries, d.keys, d.chosen, d.heads, d.head_dim, d.value_dim};
 }
 
-/// Implement flops_of() and bytes_of() for this family. Scans count the GEMMs of their chunked
-/// algorithms, and twice as many backward.
+/// These functions implement flops_of() and bytes_of() for KernelFamily::kMixer. A scan's FLOPs are
+/// those of the GEMMs in its chunked algorithm; its backward pass has twice as many.
 Flops mixer_flops(const Kernel& kernel);
 Bytes mixer_bytes(const Kernel& kernel);
 

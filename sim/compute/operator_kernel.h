@@ -1,6 +1,7 @@
-// A kernel for any operator that the catalogue (kernels.h) does not have. Its work is stated
-// instead of derived from a shape. It can be timed and reported, but not launched. The op that runs
-// it holds its name and the buffers that it reads and writes (Compute in program/program.h).
+// A generic kernel for operators that have no kernel kind of their own in kernels.h. Its FLOPs and
+// bytes are given explicitly instead of being derived from a shape. It can be simulated and
+// reported, but not executed. Its name and buffers are stored in the Compute op that runs it
+// (program/program.h).
 #pragma once
 
 #include <cstdint>
@@ -13,18 +14,21 @@ namespace stepcast {
 
 struct OperatorWork {
   std::string_view report_class = "other";  ///< such as "gemm", "norm" or "elementwise"
-  Dtype dtype = Dtype::kBf16;               ///< selects the peak rate for `flops`
+  Dtype dtype = Dtype::kBf16;               ///< selects the device's peak FLOP/s
   std::int64_t flops = 0;
   Bytes bytes{0};  ///< the traffic to device memory
   KernelPass pass = KernelPass::kForward;
-  std::int64_t measured_ns = 0;  ///< its duration on any device; 0: the cost model times the work
-  bool is_streaming = false;     ///< The kernel only reads and writes contiguous vectors.
-  std::int64_t issue_ns = 0;     ///< measured CPU time of the launch; 0: the stack's default
+  /// The measured duration, which is used regardless of the device. If 0, the cost model predicts
+  /// the duration.
+  std::int64_t measured_ns = 0;
+  bool is_streaming = false;  ///< The kernel only reads and writes contiguous vectors.
+  /// The measured CPU time of the launch. If 0, the software stack's default launch time is used.
+  std::int64_t issue_ns = 0;
   /// The class of CUDA kernel. The members below are used only if the class is known.
   CudaKernel cuda_kernel{};
-  std::int64_t accesses = 0;  ///< the loads and stores of all threads, in elements
-  std::int64_t blocks = 0;    ///< thread blocks; 0: enough for every SM
-  std::int64_t launches = 1;  ///< The work is divided among this many kernels in a row.
+  std::int64_t accesses = 0;  ///< the number of elements loaded and stored by all threads
+  std::int64_t blocks = 0;    ///< the number of thread blocks; 0 means enough to fill all SMs
+  std::int64_t launches = 1;  ///< the number of consecutive kernel launches that share the work
 };
 
 /// Returns the kernel that does `work`. An unknown report class counts as "other".

@@ -1,5 +1,5 @@
-// FP8 and FP4 formats with scales, as GEMMs read them: the size of a quantized tensor and the
-// memory traffic of a cast. scaled_numbers.cpp lists the scaling recipes.
+// Describes the scaled FP8 and FP4 formats of GEMM inputs, and computes the size of a quantized
+// tensor and the memory traffic of quantizing it. scaled_numbers.cpp lists the scaling recipes.
 #pragma once
 
 #include <cstdint>

@@ -12,13 +12,15 @@ namespace {
 /// Memory-bound kernels draw this share of the power limit: 0.60 to 0.79 on A40, L40, H200, B200
 /// and GB200 [gpu-benches; aiconfigurator].
 constexpr double kMemoryBoundPower = 0.7;
-/// The boost clock takes no GEMM beyond this share of the peak [estimate-train-time, A100].
+/// The highest fraction of the peak FLOP/s that a GEMM reaches at the boost clock
+/// [estimate-train-time, A100].
 constexpr double kMaxBoostedEfficiency = 0.96;
 constexpr std::int64_t kAttentionTile = 128;
 
-/// Returns how much faster than sustained a GEMM runs. The power limit acts on the mean over many
-/// kernels. Power grows with about the square of the clock, so a GEMM at the boost clock draws
-/// (1 + burst_gain)^2 times the limit.
+/// Returns the speedup of GEMMs over their sustained throughput when they run for the fraction
+/// `load` of the time. The GPU limits the mean power over many kernels, so memory-bound kernels
+/// leave headroom for a higher clock. Power grows with about the square of the clock, so a GEMM at
+/// the full boost clock draws (1 + burst_gain)^2 times the limit.
 double boost_of(const GemmModel& model, double load) {
   const double burst = 1 + model.burst_gain;
   const double power = load * burst * burst + (1 - load) * kMemoryBoundPower;
@@ -26,7 +28,8 @@ double boost_of(const GemmModel& model, double load) {
                                 kMaxBoostedEfficiency / model.efficiency));
 }
 
-/// Before Ampere, SDPA runs its memory-efficient kernel, of which no profile has a measurement.
+/// Adds an assumed fp16 attention model if `profile` has none. On GPUs before Ampere, PyTorch's
+/// SDPA runs its memory-efficient kernel, for which no profile has measurements.
 void assume_attention_in_fp16(DeviceProfile& profile) {
   std::vector<AttentionModel>& models = profile.attention[static_cast<std::size_t>(Dtype::kFp16)];
   if (models.empty())
@@ -39,9 +42,10 @@ void assume_attention_in_fp16(DeviceProfile& profile) {
                       .relative_sigma = 0.5});
 }
 
-/// Caps each kernel's fixed overhead at twice that of a 16-bit GEMM. Some published timings include
-/// the CPU's launch time, which a capture counts separately. The timings of 16-bit GEMMs replay
-/// CUDA graphs, so their overhead is the GPU's alone.
+/// Caps the fixed overhead of the GEMM and attention models at twice `of_gemm`, the overhead of a
+/// 16-bit GEMM. Some published timings include the CPU's launch time, which a captured step already
+/// counts separately. 16-bit GEMMs serve as the reference because they were timed with CUDA graphs,
+/// so their overhead includes no CPU time.
 void limit_overheads(DeviceProfile& profile, Seconds of_gemm) {
   const Seconds most = of_gemm * 2.0;
   for (std::optional<GemmModel>& gemm : profile.gemm)

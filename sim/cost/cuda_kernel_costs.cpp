@@ -19,9 +19,10 @@ struct Sms {
   double count = 0, hertz = 0;
 };
 
-/// Derives the boost clock from the FP32 peak. An SM has 64 FP32 lanes up to the A100, whose tensor
-/// cores are 16 times as fast as those, and 128 on the other Ampere GPUs and all later ones. A
-/// device that does not state its SMs or that peak gets the clock of a typical GPU.
+/// Returns the SM count and the boost clock of `device`. The clock is derived from the peak FP32
+/// FLOP/s: an SM has 64 FP32 lanes up to the A100, and 128 on other Ampere GPUs and all later ones.
+/// The A100 is recognized by its tensor core peak, which is 16 times its FP32 peak. If the SM count
+/// or the FP32 peak is unknown, values of a typical GPU are assumed.
 Sms sms_of(const Device& device) {
   constexpr double kTypicalHertz = 1.7e9, kTypicalBytesPerClock = 12;
   const std::int64_t capability = find_generation(device.generation).lowest_capability;
@@ -35,7 +36,7 @@ Sms sms_of(const Device& device) {
   return {count, clocks / count};
 }
 
-/// Returns the bandwidth that error correction leaves for data.
+/// Returns the memory bandwidth available for data, which is lower on GPUs with inline ECC.
 BytesPerSec usable_bandwidth(const Device& device) {
   static const JsonValue kEcc = kCudaKernelsJson[0].parsed().member("inline_ecc").value();
   static const std::string kDevices = kEcc.member("devices").value().as_string().value();
@@ -43,10 +44,11 @@ BytesPerSec usable_bandwidth(const Device& device) {
   return device.memory_bandwidth * (is_listed(device.name, kDevices) ? kShare : 1);
 }
 
-/// Returns the time of a kernel's memory traffic, part of which hits the L2 cache. Operands of up
-/// to half the cache's size are assumed to be cached, and none at twice its size. ReLU and addition
-/// on an H100 reach 1.7, 1.3 and 1.0 times the memory bandwidth at 24, 48 and 96 MB [TrioSim;
-/// Vidur]. GPUs with GDDR memory gain more, since the cache's bandwidth scales with the SMs.
+/// Returns the time of a kernel's memory traffic, part of which hits the L2 cache. Traffic of up to
+/// half the cache size is assumed to hit entirely, and the hit rate falls to zero at twice the
+/// cache size. For reference, ReLU and addition on an H100 reach 1.7, 1.3 and 1.0 times the memory
+/// bandwidth at 24, 48 and 96 MB [TrioSim; Vidur]. GPUs with GDDR memory gain more from the cache,
+/// since its bandwidth scales with the SM count.
 Seconds memory_time(const OperatorWork& work, const Device& device, const Sms& sms) {
   constexpr double kCachedBytesPerClock = 16;
   const BytesPerSec cache_rate = std::max(
@@ -63,7 +65,8 @@ IdealTimes ideal_times(const OperatorWork& work, const Device& device, const Dev
   const Sms sms = sms_of(device);
   const auto blocks = static_cast<double>(work.blocks);
   const double busy = blocks > 0 ? std::min(blocks, sms.count) : sms.count;
-  // The stack's efficiency (fitted, or lowered to model a slow GPU) scales every limit of a kernel.
+  // Apply the software stack's efficiency factor to every term except the launch latency. The
+  // factor is either fitted, or lowered to model a slow GPU.
   const double efficiency = work.flops == 0                    ? stack.memory_efficiency
                             : work.report_class == "attention" ? stack.attention_efficiency
                                                                : stack.gemm_efficiency;

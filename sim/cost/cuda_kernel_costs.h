@@ -1,11 +1,12 @@
-// The times of the kernels in sim/compute/cuda_kernel.h. A kernel is limited by the largest of four
-// times, which are joined by their 4-norm:
+// Predicts the times of the kernels in sim/compute/cuda_kernel.h. A kernel's time is the 4-norm (a
+// smooth maximum) of four limits:
 //   memory        bytes / (bandwidth_share * bandwidth)
-//   arithmetic    FLOPs / (gemm_share * rate of a large GEMM)
+//   arithmetic    FLOPs / (gemm_share * FLOP/s of a large GEMM)
 //   instructions  accesses * access_clocks / (SMs * clock)
 //   one block     bytes / blocks * block_clocks / clock
-// Each launch adds latency_clocks / clock. The figures are shares and clocks, so one model serves
-// all GPUs. They are in topologies/generations/cuda_kernels.json, which the build embeds.
+// Each launch adds latency_clocks / clock. The parameters are fractions and clock cycle counts, so
+// one set serves all GPUs. They are in topologies/generations/cuda_kernels.json, which the build
+// embeds.
 #pragma once
 
 #include <string_view>
@@ -35,7 +36,8 @@ struct IdealTimes {
   Seconds memory{}, arithmetic{}, instructions{}, block{}, latency{};
 };
 
-/// Throws Error(kUnsupported) if `device` has no peak rate for the work's dtype.
+/// Returns the terms of the time of `work` on `device`, before the fitted parameters are applied.
+/// Throws Error(kUnsupported) if `device` has no peak FLOP/s for the work's dtype.
 IdealTimes ideal_times(const OperatorWork& work, const Device& device, const DeviceProfile& profile,
                        const StackProfile& stack);
 

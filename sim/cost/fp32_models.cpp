@@ -5,7 +5,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the model of a 16-bit dtype, graded as a stand-in for TF32 on the same tensor cores.
+/// Returns the bf16 model, or else the fp16 model, as a substitute for TF32, which runs on the same
+/// tensor cores. The result is marked Grade::kAssumed, and its uncertainty is at least kLeastSigma.
 template <typename Model>
 std::optional<Model> tf32_from_16_bits(const std::array<std::optional<Model>, kNumDtypes>& models) {
   constexpr double kLeastSigma = 0.15;
@@ -23,9 +24,9 @@ std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device
                                       Dtype dtype) {
   if (dtype == Dtype::kTf32) return tf32_from_16_bits(profile.gemm);
   if (dtype != Dtype::kFp32) return std::nullopt;
-  // The parameters are the medians of the FP32 fits of P100, V100, A100 and H100. Only the
-  // efficiency is set below their 0.80 to 0.93, since most other GPUs have a smaller power budget
-  // per FP32 unit.
+  // The parameters are the medians of the FP32 fits for P100, V100, A100 and H100. The exception is
+  // `efficiency`: it is set below the 0.80 to 0.93 of those GPUs, since most other GPUs have a
+  // smaller power budget per FP32 unit.
   GemmModel model{.efficiency = 0.7,
                   .memory_efficiency = 0.8,
                   .k0 = 70,
@@ -51,15 +52,18 @@ std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile
                             .relative_sigma = 0.45};
   if (dtype != Dtype::kTf32) return std::nullopt;
   std::optional<ConvolutionModel> model = tf32_from_16_bits(profile.convolution);
-  if (model) model->memory_efficiency /= 3;  // cuDNN converts the layout before and after.
+  // Triple the memory time, because cuDNN converts the tensor layout before and after the
+  // convolution.
+  if (model) model->memory_efficiency /= 3;
   return model;
 }
 
 std::optional<AttentionModel> assumed_attention(const DeviceProfile& profile, const Device& device,
                                                 Dtype dtype) {
   if (size_of(dtype) != 4 || device.peak(dtype).value() <= 0) return std::nullopt;
-  // The memory-efficient kernel is written for Ampere, like FlashAttention-2, and loses as much
-  // efficiency on later GPUs. FlashAttention-2's efficiency is therefore an upper limit.
+  // Cap the efficiency at that of FlashAttention-2 on this GPU. Both kernels were written for
+  // Ampere, so the memory-efficient kernel loses as much efficiency on later GPUs as
+  // FlashAttention-2 does.
   double efficiency = 0.45;
   if (const AttentionModel* flash = find_attention(profile, Dtype::kBf16, "FA2"))
     efficiency = std::min(efficiency, flash->efficiency.front());

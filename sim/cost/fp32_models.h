@@ -1,4 +1,5 @@
-// Kernel models for FP32 and TF32 on a GPU whose profile has none. All are graded assumed.
+// Fallback time models of FP32 and TF32 kernels, for a GPU whose profile has none. They are marked
+// Grade::kAssumed, since they were not measured on that GPU.
 #pragma once
 
 #include <optional>
@@ -15,7 +16,8 @@ std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device
 
 std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile, Dtype dtype);
 
-/// Returns the model of SDPA's memory-efficient kernel, since FlashAttention needs 16 bits.
+/// Returns a model of the memory-efficient kernel of PyTorch's SDPA, which runs FP32 attention
+/// because FlashAttention requires 16-bit inputs.
 std::optional<AttentionModel> assumed_attention(const DeviceProfile& profile, const Device& device,
                                                 Dtype dtype);
 

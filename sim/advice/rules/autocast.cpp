@@ -94,7 +94,8 @@ class Autocaster {
     input = std::move(copy);
   }
 
-  /// Lets `op` compute `output` in `dtype`, and casts it afterwards.
+  /// Makes `op` write to a new tensor of type `dtype`, and inserts a cast from that tensor to the
+  /// original `output` after `op`.
   void cast_output(const RecordedOperator& op, RecordedTensor& output, Dtype dtype) {
     RecordedTensor computed = step_.new_tensor(with_dtype(output, dtype), op);
     step_.insert_after(at_, step_.new_operator("aten._to_copy", op, {computed}, {output}));
@@ -221,7 +222,8 @@ class Autocaster {
     promote(op);
   }
 
-  /// Applies PyTorch's type promotion, in which a scalar tensor does not count.
+  /// Applies PyTorch's type promotion: the outputs of `op` become 16-bit if it has a 16-bit input
+  /// and no fp32 input. Zero-dimensional fp32 inputs are ignored.
   void promote(RecordedOperator& op) {
     if (is_in_place(op) || std::ranges::none_of(op.inputs, is_half)) return;
     if (step_.is(op, kMixedNorms)) return halve_output(op, op.outputs[0]);
@@ -231,8 +233,9 @@ class Autocaster {
       for (RecordedTensor& output : op.outputs) halve_output(op, output);
   }
 
-  /// For an operand that a forward GEMM saves, describes the GEMM's other operand. The backward
-  /// pass computes the gradient of that operand from the saved one.
+  /// Stored for each operand that a forward GEMM saves; the backward pass uses the saved operand to
+  /// compute the gradient of the other operand. `is_fp32` is true if the other operand was fp32
+  /// before autocast. `own_copy` is the allocation that holds the saved operand in 16 bits.
   struct Partner {
     bool is_fp32;
     std::uint32_t own_copy;
@@ -242,9 +245,10 @@ class Autocaster {
   const Dataflow flow_;
   Dtype half_;
   Position at_ = 0;
-  // All of these are indexed by allocation.
+  // The keys of the following sets and maps are allocation IDs.
   std::set<std::uint32_t> halved_, made_in_half_, cached_weights_;
-  // The fp32 results of 16-bit inputs. The value is true if the input was cast to fp32 first.
+  // The outputs of operators that autocast runs in fp32 although they have a 16-bit input. The
+  // value is true if a separate kernel first casts that input to fp32.
   std::map<std::uint32_t, bool> widened_;
   std::map<std::uint32_t, std::uint32_t> copies_;
   std::map<std::uint32_t, std::vector<Partner>> partners_;
@@ -273,7 +277,8 @@ void add_loss_scaler(EditableStep& step) {
 
 std::optional<Finding> find_autocast(const EditableStep& step, const Report&) {
   const int capability = capability_of(step.header());
-  // A few fp32 GEMMs in a script with mixed precision are deliberate.
+  // Require more than half of the FLOPs to be in fp32, because a script that already uses mixed
+  // precision may deliberately keep a few GEMMs in fp32.
   if (capability < 70 ||
       share_of_flops(step, [](const RecordedOperator& op) { return is_fp32(op.inputs[1]); }) <= 0.5)
     return {};

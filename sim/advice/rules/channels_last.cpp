@@ -8,8 +8,9 @@
 namespace stepcast::advice {
 namespace {
 
-/// Returns whether the step has an operator that converts channels_last tensors back: GroupNorm,
-/// reflection padding or InstanceNorm. The last is recorded as a batch norm over a single sample.
+/// Returns whether the step has an operator that converts channels_last tensors back to NCHW:
+/// GroupNorm, reflection padding or InstanceNorm. InstanceNorm is recorded as a batch norm over a
+/// single sample.
 bool converts_back(const EditableStep& step) {
   return std::ranges::any_of(step.operators(), [&](Position at) {
     const RecordedOperator& op = step.op(at);
@@ -23,7 +24,7 @@ std::optional<Finding> find_channels_last(const EditableStep& step, const Report
   const auto is_transposed = [&](const RecordedOperator& op) {
     return is_channels_first(step, op) && (is_half(op.inputs[1]) || step.header().tf32_convolution);
   };
-  // Inductor chooses the format itself.
+  // Skip compiled steps, because Inductor chooses the memory format itself.
   if (!step.has("convolution") || step.has("inductor.*") ||
       share_of_flops(step, is_transposed) < 0.25)
     return {};

@@ -12,7 +12,8 @@
 namespace stepcast::advice {
 namespace {
 
-/// Returns "layers.3" for "layers.3.mlp.0" at depth 1, or "" if the path has fewer indices.
+/// Returns the prefix of the module path up to and including its `depth`-th numeric component, such
+/// as "layers.3" for "layers.3.mlp.0" at depth 1. Returns "" if there are fewer numeric components.
 std::string block_of(const std::string& module, int depth) {
   std::string path;
   for (const std::string& name : split_at(module, ".")) {
@@ -99,7 +100,8 @@ class BlockRecomputer {
     step_.insert_before(*backward_.begin(), std::move(op));
   }
 
-  /// Frees autocast's 16-bit `copy` of a weight at the end of the forward pass, as its cache does.
+  /// Keeps `copy`, the 16-bit copy of a weight, allocated until the end of the forward pass, as
+  /// autocast's weight cache does.
   void keep_cached(const RecordedTensor& copy) {
     if (forward_end_ == kNone)
       forward_end_ = *std::find_if(
@@ -111,7 +113,7 @@ class BlockRecomputer {
   EditableStep& step_;
   const Dataflow& flow_;
   const std::vector<Position>& operators_;
-  std::set<Position> backward_;  // the operators that read what the block has saved
+  std::set<Position> backward_;  // the backward operators that read the block's saved activations
   Position last_saved_ = 0, forward_end_ = kNone;
   // Maps an activation's allocation to that of its recomputed copy.
   std::map<std::uint32_t, std::uint32_t> copies_;

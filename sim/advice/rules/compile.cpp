@@ -1,6 +1,6 @@
 // Suggests torch.compile for a model that runs eagerly. The rewrite imitates Inductor: connected
-// operators between two library calls become one kernel, which moves only the tensors that enter
-// and leave it.
+// operators between two library calls (such as GEMMs) are fused into one kernel, whose intermediate
+// results cause no memory traffic.
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -50,8 +50,8 @@ class Fuser {
  private:
   using Tensors = std::map<std::uint32_t, RecordedTensor>;  // keyed by allocation
 
-  /// Marks `op` as part of the compiled graph. Compiled code calls no modules, and allocates the
-  /// results of its GEMMs itself.
+  /// Makes `op` look as if it had been recorded in a compiled graph: it has no module path, and a
+  /// GEMM's output is allocated by aten.empty_strided.
   void move_into_graph(RecordedOperator& op) {
     op.module = 0;
     if (step_.kind(op) == OperatorKind::kGemm)
@@ -59,8 +59,9 @@ class Fuser {
           step_.text_of("aten.empty_strided");
   }
 
-  /// Returns whether an operator belongs to the model, and not to the loss or the optimizer. The
-  /// backward pass enters the model with the first operator that reads one of the model's tensors.
+  /// Returns whether an operator belongs to the model, and not to the loss or the optimizer. A
+  /// backward pass is attributed to the loss until the first operator that uses tensor cores or
+  /// reads a tensor written by the model.
   bool belongs_to_model(Position at) {
     const RecordedOperator& op = step_.op(at);
     if (op.phase == Phase::kRecompute) return true;
@@ -77,7 +78,7 @@ class Fuser {
   }
 
   /// Returns whether Inductor can fuse `op`. Gradient accumulation and DDP's copies of gradients
-  /// run outside the compiled graph.
+  /// are not fusable, because they run outside the compiled graph.
   bool is_fusable(const RecordedOperator& op) const {
     if (step_.kind(op) < OperatorKind::kEmpty) return false;
     const RecordedTensor& output = op.outputs[0];
@@ -86,8 +87,8 @@ class Fuser {
             !step_.holds(output, BufferCategory::kGradients));
   }
 
-  /// Fuses an operator with the groups of operators that compute its inputs, unless another kernel
-  /// needs a group's results earlier.
+  /// Merges the operator at `at` with the fusion groups that compute its inputs. A group stays
+  /// separate if an operator outside it reads one of its results before `at`.
   void join(Position at, Position run_begin) {
     constexpr std::size_t kLargestGroup = 64;  // Inductor's max_fusion_size
     std::vector<Position> members = {at};
@@ -143,8 +144,9 @@ class Fuser {
     }
   }
 
-  /// Adds the results that a fused kernel must write for the operator at `at` to `outputs`. Those
-  /// that only fused operators of the backward pass read go to `saved` instead.
+  /// Adds to `outputs` the results of the operator at `at` that its fused kernel must write to
+  /// memory. A result that is read only by fused backward operators is added to `saved` instead,
+  /// since it could be recomputed.
   void add_outputs(Position at, Tensors& outputs, Tensors& saved) const {
     const RecordedOperator& op = step_.op(at);
     for (const RecordedTensor& output : op.outputs) {
@@ -205,7 +207,9 @@ class Fuser {
   std::vector<Position> group_of_;
   std::vector<bool> is_in_model_;
   std::map<std::uint32_t, Tensors>
-      recomputed_;  // what the backward pass reads in place of a tensor
+      // Maps the allocation of an unsaved intermediate result to the tensors from which the
+      // backward pass recomputes it.
+      recomputed_;
   bool has_left_loss_ = false;
 };
 
@@ -215,7 +219,8 @@ void compile_model(EditableStep& step) {
 }
 
 std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
-  // Dynamo does not trace recurrent layers or sparse tensors.
+  // Skip steps that are already compiled or cannot be: Dynamo does not trace recurrent layers or
+  // sparse tensors.
   if (step.has("inductor.* sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") ||
       has_double_backward(step))
     return {};

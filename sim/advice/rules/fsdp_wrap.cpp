@@ -13,7 +13,9 @@ std::optional<Finding> find_fsdp_wrap(const EditableStep& step, const Report&) {
   const auto parameters = static_cast<double>(step.header().parameters);
   if (parameters < kSmallModel || !shards_state(step.rank()) || runs_code_in(step, "deepspeed/"))
     return {};
-  bool is_in_model = false;  // ZeRO-1 gathers all weights too, but after its update.
+  // Whether the next operator in execution order is in a model module. Only an all-gather before
+  // such an operator counts, because ZeRO-1 also gathers all weights, after the optimizer step.
+  bool is_in_model = false;
   for (auto entry = step.entries().rbegin(); entry != step.entries().rend(); ++entry) {
     if (const auto* op = std::get_if<RecordedOperator>(&*entry)) is_in_model = op->module != 0;
     const auto* const gather = std::get_if<RecordedTransfer>(&*entry);

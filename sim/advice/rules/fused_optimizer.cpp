@@ -20,7 +20,8 @@ bool has_optimizer(const EditableStep& step, std::string_view names) {
          });
 }
 
-/// Returns the calls of step() that have only the operators of PyTorch's Adam or SGD.
+/// Returns the optimizer.step() calls that consist only of operators used by PyTorch's unfused
+/// Adam, AdamW or SGD.
 std::vector<Update> unfused_updates(const EditableStep& step) {
   std::vector<Update> updates;
   const RecordedOperator* previous = nullptr;

@@ -1,13 +1,15 @@
-// Detects activations that pile up from step to step, usually through a running sum of losses that
-// has not been detached. `capture` rejects such a script without --force, but earlier releases did
-// not.
+// Detects activations that accumulate from step to step, usually through a running sum of losses
+// that has not been detached. `stepcast capture` rejects such a script, so this rule applies to
+// records made with --force or by earlier releases.
 #include "sim/advice/rule.h"
 
 namespace stepcast::advice {
 namespace {
 
 std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& report) {
-  constexpr double kLongestRun = 1000;  // in steps; LONGEST_RUN_THAT_FAILS of the recorder
+  // Growth is reported only if it fills the GPU's memory within this many steps. The value equals
+  // LONGEST_RUN_THAT_FAILS in tools/python/stepcast_capture/session.py.
+  constexpr double kLongestRun = 1000;
   SourceWeights bytes, counts;
   for (std::uint32_t id = 0; id < step.num_allocations(); ++id) {
     const Allocation& tensor = step.allocation(id);
@@ -19,7 +21,8 @@ std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& r
   double growth = 0;
   for (const auto& [source, size] : bytes) growth += counts[source] != 0 ? size : 0;
   if (growth * kLongestRun < static_cast<double>(report.memory_capacity.value())) return {};
-  // Recorders that state `steps` check for growth over several steps, so rely on their warning.
+  // If the header has `steps`, the recorder has already checked for memory growth over several
+  // steps. In that case, report growth only if the recorder warned about it.
   if (step.header().steps > 0 && !step.header().has_warning(kMemoryGrowthCode)) return {};
   std::erase_if(bytes, [&](const auto& line) { return counts[line.first] <= 0; });
   return Finding{{.sources = heaviest_first(step, bytes),

@@ -1,4 +1,5 @@
-// Detects logits that, with their copies in the loss, take much of the memory when it is scarce.
+// Suggests a chunked loss if GPU memory is tight, and the logits and their copies in the loss take
+// a large share of it.
 #include <algorithm>
 
 #include "sim/advice/rule.h"

@@ -18,11 +18,13 @@ constexpr std::string_view kHaveForeach =
 
 using WeightLoop = std::vector<Position>;
 
-/// Returns the runs of operators outside the model that read weights, their gradients or their
-/// state, or results of those.
+/// Returns the operator sequences that look like a Python loop over the weights. Their operators
+/// run outside the model and read weights, gradients, optimizer state, or tensors computed from
+/// these.
 std::vector<WeightLoop> weight_loops(const EditableStep& step) {
   const SourceWeights waiting = frequent_waits(step, WaitCause::kRead).by_source;
-  // Only a custom optimizer's loops count, since PyTorch's optimizers have the argument `foreach`.
+  // Search the optimizer phase only if the script has a custom optimizer, since PyTorch's
+  // optimizers already have a `foreach` option.
   const bool has_own_optimizer = std::ranges::any_of(
       step.rank().sites.optimizers,
       [](const RecordedOptimizer& each) { return !each.name.starts_with("torch."); });

@@ -58,7 +58,8 @@ std::optional<Finding> find_pad_size(const EditableStep& step, const Report&) {
                   : "The weight's shape changes. Ignore any added logits when you sample.",
        .numerics = Numerics::kRounding},
       [=](EditableStep& edited) { pad_side(edited, side, padded); },
-      // The gain may be nil: Inductor pads some GEMMs itself, but not during a capture.
+      // For a compiled step, the gain may be zero: Inductor pads some GEMMs itself in a real run,
+      // although it does not during a capture.
       step.has("inductor.*") ? GainRange{0, 1} : GainRange{}};
 }
 

@@ -10,22 +10,24 @@
 namespace stepcast::advice {
 namespace {
 
-/// The operators on attention scores that a fused kernel can replace. Any other, such as tanh,
-/// rules the edit out.
+/// The operators on attention scores that a fused attention kernel can replace. SDPA is not
+/// suggested if any other operator, such as tanh, is applied to the scores.
 constexpr std::string_view kScoreOperators =
     "mul div add sub masked_fill where maximum _to_copy clone _softmax _safe_softmax max amax exp "
     "sum "
     "native_dropout inductor.*";
 
 struct Attention {
-  Position scores = kNone, values = kNone;  ///< the two GEMMs of the forward pass
+  /// The positions of the two forward GEMMs: `scores` computes Q * K^T, and `values` multiplies the
+  /// probabilities by V.
+  Position scores = kNone, values = kNone;
   std::set<Position> forward = {}, backward = {};
   std::vector<Position> backward_gemms = {};
   std::optional<RecordedTensor> mask = {}, bias_gradient = {};
   std::int64_t heads = 1;
   bool has_softmax = false, is_causal = false, has_dropout = false;
-  /// The probabilities are averaged over the heads, as nn.MultiheadAttention does for its second
-  /// result.
+  /// Whether the probabilities are averaged over the heads, as nn.MultiheadAttention does for the
+  /// attention weights that it returns.
   bool averages_heads = false;
   bool is_math_backend = false;
 };
@@ -103,9 +105,9 @@ class AttentionMatcher {
     return true;
   }
 
-  /// Returns the GEMM that computes the gradient of the attention probabilities, or kNone. It reads
-  /// no saved scores, so it is found by its size and its position before the softmax's backward
-  /// pass.
+  /// Returns the GEMM that computes the gradient of the attention probabilities, or kNone. Tracing
+  /// the scores does not reach this GEMM, because it does not read them. Instead, search the
+  /// operators just before the softmax backward for a GEMM whose output is as large as the scores.
   Position probability_gradient() const {
     constexpr Position kFarthest = 64;
     const auto softmax =
@@ -142,9 +144,9 @@ class AttentionMatcher {
     return found_.backward_gemms.size() > 1;
   }
 
-  /// Decides which mask the fused attention needs. A record has no tensor values, so a constant
-  /// square mask that all samples share counts as causal. Transformers passes no mask to SDPA if
-  /// nothing is padded.
+  /// Decides whether the fused attention needs an explicit mask. A record has no tensor values, so
+  /// a constant square mask that all samples share is assumed to be causal. For a Transformers
+  /// model without padding, the mask is dropped, because Transformers then passes no mask to SDPA.
   void classify_mask() {
     if (!found_.mask) found_.bias_gradient.reset();
     if (!found_.mask || found_.bias_gradient || found_.mask->shape.size() < 2) return;
@@ -217,8 +219,8 @@ class AttentionFuser {
     removed_.insert(attention.backward.begin(), attention.backward.end());
   }
 
-  /// Removes the replaced operators, and those that only served them, such as the ones that build a
-  /// causal mask.
+  /// Removes the operators that fused attention replaces, and any operator whose result is then
+  /// unused, such as the construction of a causal mask.
   void finish() && {
     for (auto at = step_.operators().rbegin(); at != step_.operators().rend(); ++at) {
       const RecordedOperator& op = step_.op(*at);
@@ -254,8 +256,9 @@ class AttentionFuser {
            op.inputs[0].bytes >= op.outputs[0].bytes;
   }
 
-  /// Returns the tensor of which `input` is a contiguous copy, or else `input`. A batched GEMM
-  /// needs such copies, whereas fused attention takes any strides.
+  /// If `input` is a contiguous copy of another tensor, returns `input` redirected to the original
+  /// tensor's allocation; otherwise returns it unchanged. A batched GEMM needs such copies, whereas
+  /// fused attention accepts strided inputs.
   RecordedTensor uncopied(Position at, RecordedTensor input) {
     const Position writer = flow_.writer(at, input);
     if (writer == kNone || !is_plain_copy(writer)) return input;
@@ -264,8 +267,9 @@ class AttentionFuser {
     return input;
   }
 
-  /// Returns the result of `gemm`, or the copy of it that merges the heads, whose operator is
-  /// removed. Fused attention writes [tokens, heads] directly, and needs no such copy.
+  /// Returns the tensor that fused attention writes in place of `gemm`. If the GEMM's only reader
+  /// is the copy that merges the heads, removes that copy and returns its output, because fused
+  /// attention writes the [tokens, heads] layout directly. Otherwise returns the GEMM's output.
   RecordedTensor copied(Position gemm) {
     const std::vector<Position> readers = flow_.readers(gemm, step_.op(gemm).outputs[0]);
     if (readers.size() != 1 || !is_plain_copy(readers[0])) return step_.op(gemm).outputs[0];
@@ -276,7 +280,8 @@ class AttentionFuser {
   EditableStep& step_;
   const Dataflow flow_;
   std::set<Position> removed_;
-  std::set<std::uint32_t> kept_;  // the allocations of the fused operators
+  // The allocations that the fused attention operators read or write.
+  std::set<std::uint32_t> kept_;
 };
 
 std::string sdpa_arguments(const std::vector<Attention>& found) {
@@ -326,7 +331,8 @@ std::optional<Finding> find_sdpa(const EditableStep& step, const Report&) {
     if (!is_forward(op) || step.kind(op) != OperatorKind::kGemm || left_of(op).shape.size() != 3)
       continue;
     std::optional<Attention> attention = AttentionMatcher(step, flow, at).match();
-    // Only FlashAttention (16 bits, no mask) pads an unaligned head size; other kernels reject it.
+    // Accept a head size that is not a multiple of 16 bytes only if FlashAttention applies (16-bit
+    // inputs, no mask). FlashAttention pads such heads, but the other fused kernels reject them.
     const bool is_aligned = left_of(op).shape[2] * size_of(left_of(op).dtype) % 16 == 0;
     if (attention && (is_aligned || (is_half(left_of(op)) && !attention->mask)))
       found.push_back(std::move(*attention));

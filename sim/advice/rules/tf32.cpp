@@ -8,7 +8,8 @@ namespace {
 void allow_tf32(EditableStep& step) { step.changed_rank().header.tf32_matmul = true; }
 
 std::optional<Finding> find_tf32(const EditableStep& step, const Report&) {
-  // A smaller share of FLOPs in fp32 GEMMs, such as an MoE router's, is taken to be deliberate.
+  // TF32 is suggested only if fp32 GEMMs have at least this share of the FLOPs. Below it, fp32 is
+  // assumed to be deliberate, as in an MoE router.
   constexpr double kLeastShare = 0.1;
   const auto is_fp32_gemm = [&](const RecordedOperator& op) {
     return step.kind(op) == OperatorKind::kGemm && is_fp32(right_of(op));

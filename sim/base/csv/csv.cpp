@@ -14,8 +14,9 @@ namespace {
 /// The header must be among this many records at the start of the file.
 constexpr std::size_t kSampledRecords = 30;
 constexpr std::size_t kSampledBytes = std::size_t{1} << 20;
-constexpr std::size_t kMaxCsvColumns = 16'384;  ///< as many as a spreadsheet has
-constexpr std::size_t kMaxCsvRows = 1'100'000;  ///< a spreadsheet has 1,048,576
+constexpr std::size_t kMaxCsvColumns = 16'384;  ///< a spreadsheet's column limit
+/// Slightly above a spreadsheet's limit of 1,048,576 rows.
+constexpr std::size_t kMaxCsvRows = 1'100'000;
 constexpr std::size_t kMaxCsvCells = 4'000'000;
 constexpr std::size_t kMaxCsvCellBytes = std::size_t{1} << 20;
 
@@ -152,8 +153,8 @@ bool is_blank(const CsvRecord& record) {
   return std::ranges::all_of(record.fields, &std::string::empty);
 }
 
-/// Returns the number of cells that could be column names, which are those with non-numeric text.
-/// If most of them repeat, as in a row of group titles, only the distinct ones count.
+/// Returns the number of cells with non-numeric text, which could be column names. If most of these
+/// cells are duplicates, as in a row of group titles, each distinct text is counted once.
 std::size_t names_in(const CsvRecord& record) {
   std::size_t names = 0;
   std::set<std::string_view> different;
@@ -177,12 +178,13 @@ struct TableLayout {
   char separator = ',';
   std::size_t header = 0;  ///< the index of the header record
   std::size_t cells = 0;   ///< total cells in the records that are as wide as the header
-  bool splits = false;     ///< The separator divides both the header and the record below it.
+  /// Whether the separator splits both the header and the next record into several cells.
+  bool splits = false;
 };
 
 /// Parses the start of `text` with `separator` and locates the header. The header is the first
-/// record with nearly the largest number of names, because titles and notes above a table have
-/// fewer cells.
+/// record whose count of possible column names (see names_in()) is at least 80% of the highest
+/// count. This skips titles and notes above the table, which have fewer cells.
 TableLayout layout_with(char separator, std::string_view text, const std::string& file) {
   std::vector<CsvRecord> records;
   CsvParser parser(text.substr(0, kSampledBytes), file, separator);
@@ -191,7 +193,7 @@ TableLayout layout_with(char separator, std::string_view text, const std::string
       records.push_back(parser.record({}));
   } catch (const TooManyColumns&) {
     throw;
-  } catch (const Error&) {  // If this separator is chosen, the full parse reports the error.
+  } catch (const Error&) {  // Ignored: the full parse reports it if this separator is chosen.
   }
   TableLayout layout{.separator = separator, .header = 0, .cells = 0};
   if (records.empty()) return layout;
@@ -210,8 +212,9 @@ TableLayout layout_with(char separator, std::string_view text, const std::string
 TableLayout layout_of(std::string_view text, const std::string& file) {
   TableLayout best = layout_with(',', text, file);
   for (const char separator : {';', '\t', '|'})
-    // Prefer a separator that really splits the rows. Any text parses as a single column, which
-    // would otherwise win over a table that has a row of the wrong width, and hide that error.
+    // Prefer a separator that splits the rows into several cells. With a wrong separator, any text
+    // parses as one consistent column, which could outscore the real table if that has a malformed
+    // row. The malformed row would then go unreported.
     if (const TableLayout layout = layout_with(separator, text, file);
         std::pair(layout.splits, layout.cells) > std::pair(best.splits, best.cells))
       best = layout;
@@ -255,8 +258,8 @@ void set_header(const CsvRecord& record, CsvTable& table) {
     fail(table.file, record.line, "", "is empty; a first line must name the columns");
 }
 
-/// Returns whether `record` holds only units, such as "s", "GB" or "-", as a row below the header
-/// may.
+/// Returns whether `record` holds only units, such as "s", "GB" or "-". Some tables have such a row
+/// below the header.
 bool is_row_of_units(const CsvRecord& record) {
   constexpr std::array<std::string_view, 22> kUnits{
       "",    "-",   "s",    "ms",   "us", "ns",  "b",    "kb",    "mb",     "gb",    "tb",
@@ -279,7 +282,8 @@ bool is_row_of_totals(const CsvRecord& record) {
   return std::ranges::find(kWords, word) != kWords.end();
 }
 
-/// Returns advice if a comma inside a number may be why `record` has too many fields.
+/// Returns a hint to append to the error for a row with too many fields, if two adjacent fields
+/// look like one number split at a comma. Otherwise returns "".
 std::string split_number_hint(const CsvRecord& record) {
   const auto has_digit_at = [](const std::string& text, std::size_t at) {
     return text.find_first_of("0123456789", at) == at;
@@ -293,9 +297,9 @@ std::string split_number_hint(const CsvRecord& record) {
   return "";
 }
 
-/// Checks that `record` has a cell for each column of the header. Extra cells must be empty. So
-/// must the cells of an unnamed column, except for the first column, where programs write row
-/// numbers.
+/// Checks that `record` has a cell for each column of the header, and drops extra empty cells.
+/// Throws if a cell beyond the header or in an unnamed column is not empty. An unnamed first column
+/// may hold integers, because programs write row numbers there.
 void fit_to_header(const CsvTable& table, char separator, CsvRecord& record) {
   const std::size_t width = table.header.size();
   if (record.fields.size() < width || cells_in(record) > width)

@@ -1,4 +1,4 @@
-// Cells of a table as text, numbers and flags.
+// Reads the cells of a CSV row as text, numbers or booleans.
 #include <charconv>
 #include <cmath>
 

@@ -19,7 +19,8 @@ enum class DecimalMark : std::uint8_t {
 /// parses with either mark.
 DecimalMark decimal_mark_of(std::string_view cell);
 
-/// Why a cell could not be parsed: it is not a number, or it has several readings.
+/// Why a cell could not be parsed: it is not a number, or its value depends on an unknown decimal
+/// mark, as in "1,024".
 enum class BadNumber : std::uint8_t { kNone, kNoNumber, kAmbiguous };
 
 struct ParsedNumber {

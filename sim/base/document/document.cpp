@@ -13,7 +13,8 @@ struct BlockText {
   std::string operator()(const Document::Paragraph& paragraph) const {
     return "  " + wrap_text(paragraph.text, 2, paragraph.separator, paragraph.width);
   }
-  /// A label that reaches the margin gets a line to itself.
+  /// Renders a labeled line. If the label extends to column `margin`, the text starts on the next
+  /// line.
   std::string operator()(const Document::Line& line) const {
     const std::string label = "  " + line.label;
     const std::size_t hanging = line.text.starts_with("- ") ? 2 : 0;

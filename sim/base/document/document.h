@@ -1,10 +1,10 @@
-// A result as people read it. It is described once, and rendered as text (to_text()) or as a page
-// (sim/html/pages/document_page.h).
+// A human-readable report. A command builds it once, and it is then rendered as terminal text
+// (to_text()) or as an HTML page (sim/html/pages/document_page.h).
 //
 //   Document document(Detail::kUsual);
 //   document.title("Llama 3 70B");
 //   document.line("step time", "6.5 s");
-//   document.figure("timeline");  // Only a page draws it.
+//   document.figure("timeline");  // Drawn only in HTML.
 //   std::fputs(to_text(document).c_str(), stdout);
 #pragma once
 
@@ -23,9 +23,9 @@ namespace stepcast {
 
 /// The level of detail of a document. Each level includes the content of the previous ones.
 enum class Detail : std::uint8_t {
-  kUsual,    ///< the answer, which fits one screen (screen.h)
-  kVerbose,  ///< adds the details and the method
-  kPage,     ///< adds headings, figures, and the warnings that a terminal gets on standard error
+  kUsual,    ///< the main result, which fits on one terminal screen (screen.h)
+  kVerbose,  ///< adds details, and how the result was computed
+  kPage,     ///< for HTML: adds headings, charts, and the warnings that otherwise go to stderr
 };
 
 class Document {
@@ -52,7 +52,7 @@ class Document {
   };
   struct Command {
     std::string label;
-    std::vector<std::string> words;  ///< quoted for a shell; a line may break between them
+    std::vector<std::string> words;  ///< shell-quoted arguments; a line may break between them
   };
   struct Figure {
     std::string name;
@@ -75,7 +75,7 @@ class Document {
   /// Marks the next block as optional, so that to_screen() may omit it to fit the terminal, as in
   /// `document.optional(Need::kLow).paragraph(text)`.
   Document& optional(Need need) { return next_need_ = need, *this; }
-  /// Ends the main answer and begins the details. On an HTML page, each later heading starts a
+  /// Ends the main result and begins the details. On an HTML page, each later heading starts a
   /// collapsible section. In a terminal, later lines wrap at `width` columns.
   void begin_details(std::size_t width = kTextWidth) {
     add(Details{});
@@ -101,7 +101,8 @@ class Document {
   /// Adds a paragraph that wraps at kTextWidth even in a narrower document, so that a sentence that
   /// users search for stays on one line.
   void sentence(std::string text) { add(Paragraph{std::move(text), " ", kTextWidth}); }
-  /// Adds a labeled line. One with an empty label continues the line before it.
+  /// Adds a line with a label and a text. If `label` is empty, the text appears under the previous
+  /// line's label.
   void line(std::string label, std::string text, std::string_view separator = " ") {
     add(Line{std::move(label), std::move(text), separator, width_});
   }
@@ -112,19 +113,21 @@ class Document {
     if (!items.empty()) add(List{std::move(items), width_});
     next_need_ = Need::kEssential;
   }
-  /// Adds a command that is ready to paste.
+  /// Adds a shell command for the user to copy. `words` are its shell-quoted arguments.
   void command(std::string label, std::vector<std::string> words) {
     add(Command{std::move(label), std::move(words)});
   }
   void table(Table table) { add(std::move(table)); }
-  /// Adds the warnings about a command's inputs.
+  /// Adds the warnings about a command's inputs, but only to an HTML page. In a terminal, they are
+  /// printed to stderr instead.
   void input_warnings(const std::vector<std::string>& warnings) {
     for (const std::string& warning : warnings)
       if (shows(Detail::kPage)) paragraph("Warning: " + warning);
   }
   /// Adds a placeholder for the chart called `name`, which only an HTML page draws.
   void figure(std::string name) { add(Figure{std::move(name)}); }
-  /// On a page, the blocks until end_group() have the CSS class `name`.
+  /// Starts a group of blocks, which ends at end_group(). In HTML, the group has the CSS class
+  /// `name`.
   void begin_group(std::string name) { add(Group{std::move(name)}); }
   void end_group() { begin_group(""); }
   /// Adds an empty line in a terminal.
@@ -148,7 +151,8 @@ class Document {
   Need next_need_ = Need::kEssential;
 };
 
-/// Returns one block as text. The texts of labeled lines begin at `margin`.
+/// Renders one block as terminal text. In a labeled line, the text after the label starts at column
+/// `margin`.
 std::string to_text(const Document::Block& block, std::size_t margin);
 std::string to_text(const Document& document);
 

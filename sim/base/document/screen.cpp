@@ -18,7 +18,7 @@ struct OptionalPart {
   auto operator<=>(const OptionalPart&) const = default;
 };
 
-/// Returns the parts that may be omitted, the most needed first.
+/// Returns the blocks and table rows that may be omitted, highest priority first.
 std::vector<OptionalPart> optional_parts(const Document& document) {
   std::vector<OptionalPart> parts;
   for (std::size_t block = 0; block < document.blocks().size(); ++block) {

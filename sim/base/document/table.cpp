@@ -25,7 +25,8 @@ bool has_bare_numbers(const Table& table, const Table::Row& row) {
   return true;
 }
 
-/// Appends the last cell of a row to `line`, below it if the space beside it is too narrow.
+/// Appends `cell`, the last cell of a row, to `line` with word wrapping. The cell starts on a new
+/// line if too few columns remain.
 std::string with_wrapped(std::string line, const std::string& cell, std::size_t indent) {
   constexpr std::size_t kLeastWidth = 20;
   std::size_t column = width_of(line);
@@ -94,7 +95,8 @@ std::string to_text(Table table) {
   for (const Table::Row& row : table.rows)
     for (std::size_t i = 0; i < row.cells.size(); ++i)
       if (!spans(table, row, i)) widths.at(i) = std::max(widths.at(i), width_of(row.cells[i]));
-  // In a table that is too wide for a terminal, one space is enough between bare numbers.
+  // If the table is too wide for a terminal, separate its numeric columns by one space instead of
+  // two, provided that none of their cells contains a space.
   constexpr std::size_t kTerminalWidth = 80;
   const std::size_t width =
       std::accumulate(widths.begin(), widths.end(), table.indent + 2 * widths.size()) - 2;

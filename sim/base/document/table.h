@@ -1,4 +1,4 @@
-// A table of a report, and its form in a terminal.
+// A table in a report, and its rendering as terminal text.
 #pragma once
 
 #include <cstddef>
@@ -9,13 +9,13 @@
 
 namespace stepcast {
 
-/// The priority of a block or row of an answer. If the answer does not fit on one screen, parts
-/// with kLow are omitted first, and those with kEssential never.
+/// The priority of a block or table row in a document. If the document does not fit on one screen,
+/// kLow content is omitted first. kEssential content is never omitted.
 enum class Need : std::uint8_t { kEssential, kHigh, kMedium, kLow };
 
 struct Table {
   struct Column {
-    /// A title alone makes a column of numbers, which is aligned to the right.
+    /// A title converts implicitly to a right-aligned numeric column.
     Column(const char* name) : title(name) {}             // NOLINT(google-explicit-constructor)
     Column(std::string name) : title(std::move(name)) {}  // NOLINT(google-explicit-constructor)
 
@@ -28,8 +28,12 @@ struct Table {
   struct Row {
     /// If there are fewer cells than columns, the last cell spans the rest.
     std::vector<std::string> cells;
-    std::vector<std::string> notes = {};  ///< lines below the row; a further column on a page
-    double bar = 0;  ///< the length of a bar after the row in a terminal, from 0 to 1
+    /// Notes on this row. A terminal prints them below the row, and an HTML page in an extra
+    /// column.
+    std::vector<std::string> notes = {};
+    /// The relative length, from 0 to 1, of a bar of '#' characters that a terminal prints after
+    /// the row.
+    double bar = 0;
     /// The color of this row's marker in the chart of an HTML page.
     std::optional<std::size_t> colour = {};
     Need need = Need::kEssential;
@@ -43,10 +47,11 @@ struct Table {
   std::size_t indent = 2;
   /// Whether a terminal shows the header row. An HTML page always shows it.
   bool has_header = true;
-  bool wraps = false;  ///< A terminal breaks the last cell of a row that is too wide.
+  bool wraps = false;  ///< whether the last cell wraps if a row is too wide for the terminal
 
   Row& add(std::vector<std::string> cells) { return rows.emplace_back(Row{std::move(cells)}); }
-  /// Adds a row to a table of choices. Its number precedes `cells`.
+  /// Adds a row to a table of numbered alternatives, with `number` in the first column and `cells`
+  /// after it. `is_chosen` marks the row as recommended.
   Row& add_choice(std::size_t number, bool is_chosen, std::vector<std::string> cells);
 };
 

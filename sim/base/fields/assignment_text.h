@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Returns `= 8` or `= "ring"` for the field of `owner` that is the last key of `path`. Returns ""
-/// if the table has no such field, or if it is unset or an object.
+/// Looks up the last component of the dotted `path` in `table`, and returns that field's value in
+/// `owner`, formatted like `= 8` or `= "ring"`. Returns "" if the field does not exist, is unset or
+/// is an object.
 template <typename Owner>
 std::string assignment_text(FieldTable<Owner> table, const Owner& owner, std::string_view path) {
   const FieldRow<Owner>* const row = find_field(table, path.substr(path.rfind('.') + 1));

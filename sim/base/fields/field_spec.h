@@ -15,8 +15,8 @@ namespace stepcast {
 
 class JsonWriter;
 
-/// The value of a field; std::monostate means that it is not set. An enumerator is its index, and a
-/// quantity is a number of bytes, seconds or bytes per second.
+/// The value of a field; std::monostate means that it is not set. An enum value is stored as its
+/// index, and a size, time or bandwidth as a number of bytes, seconds or bytes per second.
 using FieldValue = std::variant<std::monostate, bool, std::int64_t, double, std::string>;
 
 enum class FieldType : std::uint8_t {
@@ -39,7 +39,8 @@ struct FieldSpec {
   std::string_view description;  ///< Markdown, on one line
   FieldType type = FieldType::kCustom;
   /// The valid range of a numeric field. For a size, time or bandwidth, `max` is the upper limit,
-  /// and `min` only decides whether zero is valid: it is if `min` is 0.
+  /// but `min` is not a lower limit: zero is accepted if `min` is 0, and otherwise the value must
+  /// be positive.
   NumberRange range = {.min = 1};
   Names (*choices)() = nullptr;
   /// The text that the manual shows as the field's default, if the default is computed or has a
@@ -48,14 +49,14 @@ struct FieldSpec {
   /// The condition under which the field is valid, as text that completes the error message
   /// "requires ...". Empty if the field is always valid.
   std::string_view condition = {};
-  std::string_view topic = {};        ///< selects the field's table in the manual
+  std::string_view topic = {};        ///< the topic under which the manual lists the field
   std::string_view json_schema = {};  ///< JSON Schema of a kCustom field
   bool required = false;
   bool always_written = false;  ///< the field is written even if it has its default value
   bool searched = false;        ///< `stepcast search` varies the field
-  bool pinnable = false;        ///< a plan pattern may fix the field's value
-  /// A bit mask of the results that depend on this field. Each table defines its own bits, such as
-  /// PlanEffect.
+  bool pinnable = false;        ///< the user may fix the field's value in a plan search
+  /// A bit mask of the computed results that depend on this field, from which cache keys are built.
+  /// Each field table defines its own bits; the plan's table uses PlanEffect.
   unsigned effects = 0;
 };
 
@@ -67,13 +68,14 @@ struct FieldDescription {
   std::vector<FieldDescription> members = {};
 };
 
-/// Returns `elements` as a JSON array, of strings if `quoted`, or "" if there are none. The writers
-/// of custom fields use it.
+/// Joins `elements` into a JSON array, quoting each element if `quoted` is true. Returns "" if
+/// `elements` is empty, which the writer of a custom field uses to mean "not set".
 std::string json_list(const std::vector<std::string>& elements, bool quoted = false);
 
 /// Reads the scalar field `spec` from the JSON object `fields`, and returns its value, or `current`
 /// if the key is absent. For an invalid value, records an error in `fields` and returns a valid
-/// substitute. A field with named choices is returned with the type of `current`.
+/// substitute. A named choice is returned as a name, a bool or an index, matching the type of
+/// `current`.
 FieldValue read_value(Fields& fields, const FieldSpec& spec, const FieldValue& current,
                       bool required);
 

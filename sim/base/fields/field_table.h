@@ -53,8 +53,8 @@ struct FieldRow {
   constexpr FieldRow required() const { return with(&FieldSpec::required, true).always_written(); }
   constexpr FieldRow always_written() const { return with(&FieldSpec::always_written, true); }
   constexpr FieldRow affects(unsigned effects) const { return with(&FieldSpec::effects, effects); }
-  /// Lets a search's plan pattern fix this field. `effects` must list the cached results that
-  /// depend on the field, because the search builds its cache keys from them.
+  /// Lets the user fix this field's value in a plan search. `effects` must list the cached results
+  /// that depend on the field, because the search builds its cache keys from them.
   constexpr FieldRow pinnable(unsigned effects) const {
     return with(&FieldSpec::pinnable, true).affects(effects);
   }
@@ -70,14 +70,16 @@ struct FieldRow {
     row.derived_default = value;
     return row;
   }
-  /// Makes the field conditional: if `holds` returns false, the field is rejected, not required and
-  /// not written. `condition` describes the requirement in error messages.
+  /// Makes the field valid only when `holds` returns true. Otherwise the field is an error in the
+  /// input (even if declared required()), and is omitted from the output. `condition` describes the
+  /// requirement in error messages.
   constexpr FieldRow only_with(std::string_view condition, bool (*holds)(const Owner&)) const {
     FieldRow row = with(&FieldSpec::condition, condition);
     row.applies = holds;
     return row;
   }
-  /// Declares when the field's value makes no difference, so that reset_idle() resets it.
+  /// Declares that the field has no effect when `holds` returns true. reset_idle() then resets the
+  /// field to its default.
   constexpr FieldRow idle_if(bool (*holds)(const Owner&)) const {
     FieldRow row = *this;
     row.is_idle = holds;
@@ -102,9 +104,8 @@ struct FieldRow {
 template <typename Owner>
 using FieldTable = std::span<const FieldRow<Owner>>;
 
-/// These functions return the valid names of a JSON field with a fixed set of choices, as one_of()
-/// takes them. choices_in() takes the names from an array, and names_in() from the `name` of each
-/// entry of a table.
+/// Adapters that supply the valid names of a field to one_of(). choices_in() takes the names from
+/// an array, and names_in() from the `name` of each entry of a table.
 template <const auto& kNames>
 Names choices_in() {
   return kNames;
@@ -261,8 +262,8 @@ constexpr FieldRow<Owner> custom_field(std::string_view key, std::string_view de
           .write = write};
 }
 
-/// Declares a field that the owner's reader interprets, because it depends on other fields or
-/// files.
+/// Declares a JSON field that read_fields() skips. The code that parses `Owner` must read the field
+/// itself, because its meaning depends on other fields or files.
 template <typename Owner>
 constexpr FieldRow<Owner> declared_field(std::string_view key, std::string_view description) {
   return {.spec = {.key = key, .description = description}};
@@ -334,8 +335,9 @@ bool has_default(const FieldRow<Owner>& row, const Owner& owner) {
   return same_value(row, owner, defaults);
 }
 
-/// Resets the field to its default if its value has no effect (idle_if()), or if a search may have
-/// set it although its condition (only_with()) does not hold.
+/// Resets the field to its default if its idle_if() predicate is true. A pinnable field without
+/// that predicate is reset if its only_with() condition is false, because a search may have set the
+/// field regardless.
 template <typename Owner>
 void reset_idle(const FieldRow<Owner>& row, Owner& owner) {
   static const Owner defaults{};

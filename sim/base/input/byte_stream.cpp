@@ -14,7 +14,7 @@ struct ByteStream::State {
 
   std::string_view unread() const { return std::string_view(buffer).substr(position); }
 
-  /// Appends the next piece to the unread bytes. Returns false at the end.
+  /// Appends the next chunk from `source` to the buffer. Returns false at the end of the stream.
   bool refill() {
     piece.clear();
     if (source) source(piece);

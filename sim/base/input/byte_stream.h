@@ -1,4 +1,5 @@
-// A sequence of bytes that is read once, in pieces. Decoders take one stream and return another.
+// A stream of bytes that is read once, in chunks. A decoder, such as gzip's, wraps one stream in
+// another.
 #pragma once
 
 #include <cstddef>
@@ -28,7 +29,7 @@ class ByteStream {
   /// Returns the next `count` bytes, or fewer at the end, without consuming them. The view is valid
   /// until the stream is used again.
   std::string_view peek(std::size_t count);
-  /// Consumes `count` bytes of those that peek() has returned.
+  /// Advances the read position by `count` bytes, which a preceding peek() must have returned.
   void consume(std::size_t count);
   /// Replaces `bytes` with the next `count` bytes. Returns false if fewer were left.
   bool read(std::size_t count, std::string& bytes);

@@ -1,7 +1,7 @@
 // The decoders of compressed files and archives. input_file.h chooses among them.
 //
-// gzip and tar need nothing at run time. The other formats are read by libarchive, which is loaded
-// only when such a file is opened, because it brings ten more shared libraries.
+// Support for gzip and tar is built in. The other formats are read by libarchive, which is loaded
+// only when such a file is opened, because it depends on ten more shared libraries.
 #pragma once
 
 #include <functional>
@@ -12,8 +12,9 @@
 
 namespace stepcast {
 
-/// Returns the next regular file of an archive, or nothing after the last. The stream's name is
-/// "ARCHIVE/PATH", and the previous one must not be read any more.
+/// A callback that returns a stream for the next regular file of an archive, or nullopt after the
+/// last file. The stream's name is "ARCHIVE/PATH". Each call invalidates the stream from the
+/// previous call.
 using ArchiveMembers = std::function<std::optional<ByteStream>()>;
 
 // The streams that the following functions return throw Error(kInput) if the data is truncated or
@@ -22,7 +23,7 @@ using ArchiveMembers = std::function<std::optional<ByteStream>()>;
 ByteStream gzip_contents(ByteStream compressed);
 
 bool is_tar(ByteStream& stream);
-/// Reads the ustar, GNU and pax formats.
+/// Iterates over the files of a tar archive in ustar, GNU or pax format.
 ArchiveMembers tar_members(ByteStream archive);
 
 /// Returns the decompressed stream. `format` is "xz", "bzip2" or "zstd". Throws Error(kUnsupported)

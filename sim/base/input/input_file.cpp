@@ -26,7 +26,7 @@ ByteStream decompressed(ByteStream stream) {
   return format.empty() ? stream : libarchive_contents(std::move(stream), format);
 }
 
-/// Returns `stream`, and calls `count` with the size of each piece that is read from it.
+/// Wraps `stream` in a stream that calls `count` with the size of each chunk that it reads.
 ByteStream counted_stream(ByteStream stream, std::function<void(std::size_t)> count) {
   return {stream.name(), [stream, count = std::move(count)](std::string& piece) mutable {
             stream.read(kPieceOfStream, piece);
@@ -49,7 +49,8 @@ std::string member_name(const ByteStream& member) {
 
 ByteStream stored_bytes(const std::string& path) {
   const auto file = std::make_shared<RegularFile>(path);
-  // Files under /proc claim a size of 0, and a log may grow while it is read.
+  // Use the file size only to choose the chunk size, and read until EOF: files under /proc report a
+  // size of 0, and a log may grow while it is read.
   const auto piece_size = std::clamp<std::uint64_t>(file->size(), 4096, kPieceOfStream);
   return {path, [file, piece_size](std::string& piece) {
             piece.resize(piece_size);
@@ -60,7 +61,7 @@ ByteStream stored_bytes(const std::string& path) {
 struct InputFile::Counts {
   std::string path;
   std::uint64_t max_bytes = 0;
-  std::uint64_t read = 0;  ///< bytes of the stored file
+  std::uint64_t read = 0;  ///< the number of bytes read so far, before decompression
 };
 
 InputFile::InputFile(const std::string& path, std::uint64_t max_bytes)

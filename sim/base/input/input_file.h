@@ -1,6 +1,6 @@
-// Opens a file as users have it: plain, compressed with gzip, xz, bzip2 or zstd, or in a tar or ZIP
-// archive. The format is recognized by the content. Every reader of users' files starts here,
-// directly or through read_text_file().
+// Opens an input file that may be plain, compressed with gzip, xz, bzip2 or zstd, or in a tar or
+// ZIP archive. The format is detected from the content. All user-supplied files are opened through
+// this header, directly or through read_text_file().
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,13 @@ namespace stepcast {
 /// file can expand to terabytes.
 inline constexpr std::uint64_t kMaxInputBytes = std::uint64_t{8} << 30;
 
-/// Returns the bytes of a regular file as they are stored. Throws Error(kIo) if it cannot be opened
-/// or read, or is a folder, pipe or device.
+/// Returns the raw bytes of a regular file, without decompressing them. Throws Error(kIo) if `path`
+/// cannot be opened or read, or is a folder, pipe or device.
 ByteStream stored_bytes(const std::string& path);
 
-/// An input file that may be compressed or an archive. Its methods, and the streams that they
-/// return, throw the errors of stored_bytes() and of the decoders in containers.h, and
-/// Error(kInput) after `max_bytes` bytes of decompressed data.
+/// An input file that may be compressed or an archive. Its methods and streams throw Error(kInput)
+/// once the decompressed data exceeds `max_bytes`. They also propagate the errors of stored_bytes()
+/// and of the decoders in containers.h.
 class InputFile {
  public:
   explicit InputFile(const std::string& path, std::uint64_t max_bytes = kMaxInputBytes);
@@ -32,7 +32,8 @@ class InputFile {
   /// files, such as the "._name" that macOS adds.
   std::optional<ByteStream> next_member() const;
   /// Returns the decompressed file, or the only file of an archive. Throws Error(kInput) for an
-  /// empty archive; the stream throws it at its end if the archive has a second file.
+  /// empty archive. If the archive has more than one file, the returned stream throws Error(kInput)
+  /// when it reaches the end of the first file.
   ByteStream contents() const;
   /// Returns the fraction of the stored file that has been read.
   double share_read() const;

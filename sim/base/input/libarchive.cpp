@@ -1,5 +1,5 @@
-// Reads xz, bzip2, zstd and ZIP through libarchive 3 [archive_read(3)]. The few functions are
-// looked up by name, so that stepcast builds and links without the library.
+// Reads xz, bzip2, zstd and ZIP through libarchive 3 [archive_read(3)]. Its functions are resolved
+// at run time with dlsym(), so that stepcast builds and links without the library.
 #include <dlfcn.h>
 #include <sys/stat.h>
 #include <sys/types.h>
@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// ARCHIVE_EOF and ARCHIVE_WARN of archive.h. Lower results are errors.
+/// The values of ARCHIVE_EOF and ARCHIVE_WARN in archive.h. Return codes below ARCHIVE_WARN are
+/// errors.
 constexpr int kEndOfArchive = 1, kArchiveWarning = -20;
 
 class LibarchiveReader {
@@ -33,7 +34,8 @@ class LibarchiveReader {
 
   void open() {
     const auto enable = [&](const std::string& what) {
-      // A warning means that libarchive would start an external program.
+      // Treat a warning as a failure too: it means that libarchive would run an external program to
+      // decode the format.
       if (call<int>(("archive_read_support_" + what).c_str(), archive_) != 0)
         fail_unsupported("this libarchive was built without it");
     };
@@ -54,13 +56,14 @@ class LibarchiveReader {
     while (checked(call<int>("archive_read_next_header", archive_, &entry)) != kEndOfArchive) {
       if (call<mode_t>("archive_entry_filetype", entry) != S_IFREG) continue;
       const char* const path = call<const char*>("archive_entry_pathname", entry);
-      // libarchive has no path for a name that the current locale cannot represent.
+      // libarchive returns null for a name that the current locale cannot represent, so use a
+      // placeholder.
       return path != nullptr ? path : "(a name that is not ASCII)";
     }
     return std::nullopt;
   }
 
-  /// Reads the next piece of the current file.
+  /// Reads the next chunk of the current file into `piece`.
   void read(std::string& piece) {
     piece.resize(kPieceOfStream);
     const auto count = call<ssize_t>("archive_read_data", archive_, piece.data(), piece.size());
@@ -74,7 +77,8 @@ class LibarchiveReader {
     return reinterpret_cast<Result (*)(Arguments...)>(::dlsym(library_, function))(arguments...);
   }
 
-  /// Gives libarchive its input. An exception must not pass through the library's frames.
+  /// The read callback that feeds input to libarchive. An exception must not unwind through the C
+  /// library, so it is stored here and rethrown by fail_corrupt().
   static ssize_t supply(void* /*archive*/, LibarchiveReader* reader, const void** bytes) {
     try {
       reader->input_.read(kPieceOfStream, reader->supplied_);

@@ -47,7 +47,7 @@ class TarReader {
       padding_ = (kTarBlock - left_ % kTarBlock) % kTarBlock;
       const char type = header[156];
       if (type == 'L' || type == 'x') {
-        // GNU tar and pax store a long path in an entry before the file.
+        // This entry holds the long path of the next file, in GNU ('L') or pax ('x') format.
         read(path);
         path = type == 'L' ? path.substr(0, path.find('\0')) : pax_value(path, "path");
       } else if (type == '0' || type == '\0') {
@@ -61,7 +61,7 @@ class TarReader {
     return std::nullopt;
   }
 
-  /// Reads the next piece of the current entry.
+  /// Reads the next chunk of the current entry into `piece`.
   void read(std::string& piece) {
     if (!archive_.read(std::min<std::uint64_t>(left_, kPieceOfStream), piece)) fail_truncated();
     left_ -= piece.size();
@@ -69,7 +69,8 @@ class TarReader {
 
  private:
   static std::string path_in(std::string_view header) {
-    // GNU tar has other fields in the place of ustar's prefix.
+    // Read the path prefix only from a POSIX ustar header, because GNU tar stores other fields at
+    // that offset.
     const std::string prefix(header[262] == '\0' ? tar_field(header, 345, 155) : "");
     return (prefix.empty() ? "" : prefix + "/").append(tar_field(header, 0, 100));
   }

@@ -27,9 +27,9 @@ double exponential(double x) {
 }
 
 double natural_log(double x) {
-  if (x == 1) return 0;  // A shortcut for a common argument: most parallel sizes are 1.
+  if (x == 1) return 0;  // A shortcut for a common argument: most parallelism degrees are 1.
   int exponent = 0;
-  double mantissa = std::frexp(x, &exponent);  // 0.5 to 1
+  double mantissa = std::frexp(x, &exponent);  // in [0.5, 1)
   if (mantissa < 0.70710678118654752) {
     mantissa *= 2;
     --exponent;

@@ -1,4 +1,4 @@
-// Calendar dates as input files write them.
+// Parses the calendar dates (YYYY-MM-DD) in input files.
 #pragma once
 
 #include <charconv>

@@ -1,4 +1,4 @@
-// Chooses a file's format by its name.
+// Checks file name extensions, which select a file's format.
 #pragma once
 
 #include <string_view>

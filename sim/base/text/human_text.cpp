@@ -15,8 +15,8 @@ std::string short_number(double value) {
   return std::abs(value) < 999.5 ? number_text(value, 3) : with_thousands(value);
 }
 
-/// Formats `count` small units, of which 60 make a large unit: 100 minutes are "1 h 40 min", and
-/// 120 are "2 h".
+/// Formats a duration of `count` units named `small`, where 60 of them make one unit named `large`.
+/// For example, 100 minutes become "1 h 40 min", and 120 become "2 h".
 std::string in_sixties(std::int64_t count, const std::string& large, const std::string& small) {
   const std::string text = std::to_string(count / 60) + " " + large;
   return count % 60 == 0 ? text : text + " " + std::to_string(count % 60) + " " + small;

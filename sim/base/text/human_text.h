@@ -1,4 +1,4 @@
-// Formats the length of a training run and large counts as people say them.
+// Formats durations, large counts and amounts of money in human-readable form.
 #pragma once
 
 #include <string>

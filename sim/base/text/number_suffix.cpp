@@ -14,11 +14,13 @@
 namespace stepcast {
 namespace {
 
-/// The names whose values are customarily powers of two: limits of lengths, batch sizes and GPUs.
+/// The fields for which a suffix means a power of 1,024, because their values are customarily
+/// powers of two: length limits, batch sizes and GPU counts.
 constexpr std::string_view kBinaryNames =
     "seq_len max longest *token_budget max_num_seqs *gpus nodes num_nodes ranks dp *_size";
 
-/// Reads "300,000" and "2 trillion".
+/// Parses a number with thousands separators ("300,000") or a magnitude word ("2 trillion").
+/// Returns nullopt for other text.
 std::optional<double> spelled_amount(std::string_view text) {
   constexpr std::pair<std::string_view, const char*> kPowers[] = {
       {" thousand", "e3"}, {" million", "e6"}, {" billion", "e9"}, {" trillion", "e12"}};
@@ -40,9 +42,10 @@ std::optional<double> suffixed_number(std::string_view name, std::string_view te
     const auto number = number_of<double>(bare);
     return number ? number : suffixed_number(name, bare);
   }
-  // Only these fields accept a comma as a thousands separator. In others it may separate a list, as
-  // in "256,512", or be a decimal mark. A list of lengths, prompts or steps does not begin with a
-  // single digit, so "8,192" is one number there.
+  // Accept a comma as a thousands separator only for these fields, because elsewhere it may
+  // separate a list ("256,512") or be a decimal mark. For lengths, prompts and steps, the comma
+  // must follow a single digit: "8,192" is one number, since a list of such values would not start
+  // with 8.
   if (is_listed(name, "tokens samples budget value_per_day") ||
       (text.find(',') == 1 && is_listed(name, "seq_len mean sd max longest prompts steps")))
     if (const auto amount = spelled_amount(text)) return amount;
@@ -93,8 +96,8 @@ std::string typed_money(std::string_view text) {
   if (amount.find_first_of("$Uu") == std::string_view::npos ||
       (!spelled && !number_of<double>(bare)))
     return std::string(text);
-  // Only a plain amount is checked for a point that may separate thousands, because rates such as
-  // 2.125 USD/h often have three decimals.
+  // Skip the check for an ambiguous point if the amount has a suffix such as "/h", because prices
+  // such as 2.125 USD/h often have three decimals.
   if (const std::string error = per.empty() ? ambiguous_point(amount) : ""; !error.empty())
     throw Error(ErrorKind::kUsage, error);
   return (spelled ? number_text(*spelled, 17) : std::string(bare)) + " USD" + std::string(per);

@@ -12,7 +12,8 @@
 
 namespace stepcast {
 
-/// Pairs of a placeholder and the text that replaces it, in the order of the template.
+/// Pairs of a placeholder and its replacement, in the order in which the placeholders occur in the
+/// template.
 using ScriptValues = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 
 /// Returns the template `name` of `files` with its placeholders replaced. The inserted text is not

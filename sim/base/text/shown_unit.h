@@ -1,4 +1,4 @@
-// Formats several figures in one unit, for a range or for a column of a table.
+// Formats several values in a common unit, for a range or for a column of a table.
 #pragma once
 
 #include <string>
@@ -32,7 +32,8 @@ ShownUnit unit_of_size(Bytes size);
 /// values agrees with the printed numbers.
 double as_shown(double value, int digits = 3);
 
-/// Returns "268 s to 702 s", with the unit of `low` at both ends.
+/// Formats a range of step times, such as "268 s to 702 s". Both ends use the unit that suits
+/// `low`.
 std::string step_range_text(Seconds low, Seconds high);
 
 }  // namespace stepcast

@@ -9,7 +9,7 @@ std::string wrap_text(const std::string& text, std::size_t column, std::string_v
   std::size_t used = column;
   for (std::size_t at = 0; at < text.size();) {
     std::size_t found = text.find(separator, at);
-    // A percent sign stays with its number.
+    // Do not break the line between a number and its percent sign.
     while (found != std::string::npos && text.compare(found, 2, " %") == 0)
       found = text.find(separator, found + 1);
     const std::size_t end =

@@ -10,8 +10,9 @@ namespace stepcast {
 /// The number of columns that text output stays within.
 inline constexpr std::size_t kTextWidth = 100;
 
-/// Breaks `text`, which begins at `column`, after `separator` wherever a line would grow beyond
-/// `width`. Further lines are indented to `column`. The result ends with a line break.
+/// Wraps `text` to `width` columns, breaking lines only after `separator`. The first line is
+/// assumed to start at `column`, and later lines are indented to that column. The result ends with
+/// a newline.
 std::string wrap_text(const std::string& text, std::size_t column, std::string_view separator = " ",
                       std::size_t width = kTextWidth);
 

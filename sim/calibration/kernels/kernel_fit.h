@@ -14,7 +14,7 @@ namespace stepcast {
 /// A kernel and its measured time.
 struct TimedKernel {
   Kernel kernel;
-  Seconds time;             ///< median
+  Seconds time;             ///< the median of the measured times
   double disagreement = 0;  ///< relative difference between the odd and the even timing rounds
   /// Whether the time is from a short benchmark or from sustained load, under which a GPU is
   /// slower. Only GemmModel distinguishes the two.
@@ -26,7 +26,8 @@ struct TimedKernel {
 /// Returns a hash of the kernel's kind, dtype and dimensions that is the same on every machine.
 std::uint32_t shape_hash(const Kernel& kernel);
 
-/// Puts values of the parameters, in the order of their priors, into a profile.
+/// A callback that writes parameter values into a device profile. The values are in the same order
+/// as the fit's priors.
 using ApplyParameters = std::function<void(DeviceProfile&, const std::vector<double>&)>;
 
 /// Returns the parameter values that minimize the errors ln(predicted / measured) of `timed`,

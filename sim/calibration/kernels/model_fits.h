@@ -1,5 +1,6 @@
-// Fits the time models of attention and convolution kernels; gemm_fit.h fits GEMMs. The priors are
-// wide enough for CPUs. `known` replaces some of them, as in fit_kernels().
+// Fits the time models of attention and convolution kernels; gemm_fit.h fits GEMMs. The default
+// priors are wide enough to cover CPUs as well as GPUs. A prior in the argument `known` replaces
+// the default prior of the same name.
 #pragma once
 
 #include <vector>

@@ -19,8 +19,10 @@
 namespace stepcast {
 namespace {
 
-constexpr double kRunNoise = 0.1;        ///< Larger log errors are down-weighted (soft L1).
-constexpr double kRunsPerSource = 8;     ///< A source with more runs has the weight of this many.
+/// The scale of the soft L1 loss: a run whose log error exceeds this value is down-weighted.
+constexpr double kRunNoise = 0.1;
+/// The total weight of one source's runs is capped at the weight of this many runs.
+constexpr double kRunsPerSource = 8;
 constexpr double kDerivativeStep = 0.1;  ///< the finite-difference step in ln(constant)
 constexpr double kLongestStep = 0.7;     ///< the largest change of ln(constant) in one step
 
@@ -30,18 +32,19 @@ struct SharedConstant {
   Prior prior;
   JsonValue written_prior;  ///< the prior as the file gives it, with its unit
   std::vector<std::string> places;
-  /// Selects the runs that the constant may affect: their JSON must contain, for each entry, one of
-  /// its |-separated alternatives.
+  /// Patterns that select the runs that the constant may affect. A run's scenario JSON must match
+  /// every pattern; it matches "a|b" if it contains the substring "a" or "b".
   std::vector<std::string> words;
 
   std::string text_of(double value) const {
     return scaled_figure(written_prior, value / prior.centre, 3);
   }
-  /// Writes `value` to all places of the constant.
+  /// Writes `value` to each JSON location in `places`.
   void set(double value, LibraryEdit& edit) const;
 };
 
-/// Returns a number, or a time in seconds.
+/// Parses `value` as a positive number, or as a time such as "40 us", which is returned in seconds.
+/// Throws Error(kInput) for anything else.
 double positive_figure(const JsonValue& value) {
   std::string why;
   const auto time = parse_quantity<Seconds>(value.as_string().value_or(""), why);
@@ -56,7 +59,8 @@ void SharedConstant::set(double value, LibraryEdit& edit) const {
   for (const std::string& place : places) {
     positive_figure(edit.at(place));
     edit.set(place, text_of(value));
-    // Update the stack's fingerprint, or its reader would report values edited after the fit.
+    // Update the fingerprint of the stack's fitted values. Otherwise, loading the stack would
+    // report that its values were edited after the fit.
     const std::size_t costs = place.rfind("costs.");
     const std::string stack = place.substr(0, costs);
     if (costs != std::string::npos && edit.at(stack + "costs").member("fitted_figures"))
@@ -138,7 +142,8 @@ std::vector<SourcedRun> timed_runs(const std::string& input, const Library& libr
   return runs;
 }
 
-/// The step times as functions of the constants, linear in the logarithms around a point.
+/// Approximates the runs' step times near the point `around`, taking ln(step time) to be linear in
+/// ln(constant) for each constant.
 class LinearSteps : public RowModel {
  public:
   FitPoint around;
@@ -276,7 +281,7 @@ class ConstantsFit {
   const ConstantsOptions& options_;
   std::vector<SharedConstant> constants_;
   LibraryEdit& result_;  ///< receives only the fitted values
-  LibraryEdit trial_;    ///< has the values that are being evaluated
+  LibraryEdit trial_;    ///< holds the candidate values that are being evaluated
   Library edited_;       ///< the library, overlaid with a temporary folder of edited files
   std::vector<SourcedRun> runs_;
   Values measured_;

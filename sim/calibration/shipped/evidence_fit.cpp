@@ -11,8 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Adds the error of each run's first (blind) prediction from the CSV `file`. Returns the last
-/// commit in it that has at least kFewestErrors rows.
+/// Reads the error of each run's first (blind) prediction from the CSV `file`, and stores it in
+/// `runs`. Returns the last commit in the file that has at least kFewestErrors rows.
 std::string add_first_errors(const std::string& file, std::vector<Observation>& runs) {
   const CsvTable table = read_csv_file(file);
   std::map<std::string, std::size_t> counts;
@@ -50,7 +50,8 @@ EvidenceFiles compile_evidence(std::span<const std::string> inputs, const std::s
     }
   std::ranges::stable_sort(runs, {}, [](const Observation& run) { return team_of(run.name); });
   const std::string commit = add_first_errors(first_errors, runs);
-  // The scales are fitted to the rounded figures, as the program will read them.
+  // Write the table and parse it again, so that the error scales are fitted to the same rounded
+  // values that stepcast will later read.
   const std::string table = observation_table(runs);
   return {table, to_json(fit_error_scales(read_observation_table(table), commit))};
 }

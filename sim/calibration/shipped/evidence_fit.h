@@ -1,4 +1,5 @@
-// Compiles published runs into the files of sim/evidence/data (tools/manual/refitting.md).
+// Generates the files in sim/evidence/data, which describe stepcast's prediction errors on
+// published runs (tools/manual/refitting.md).
 #pragma once
 
 #include <span>
@@ -13,10 +14,11 @@ struct EvidenceFiles {
   std::string table, scales;  ///< the texts of runs.tsv and scales.json
 };
 
-/// Predicts the runs in `inputs`, which are folders of scenarios or tables, and fits the error
-/// models to them. `first_errors` is a CSV file with the columns run, commit and first_error; its
-/// last commit with enough runs sets the level of the intervals. Throws Error(kInput) if a run
-/// cannot be predicted, or a row of `first_errors` names no run.
+/// Predicts the runs in `inputs`, which are folders of scenarios or CSV tables, and fits the error
+/// models to them. `first_errors` is a CSV file with the error of each run's first (blind)
+/// prediction, in the columns run, commit and first_error. The errors of the last commit that has
+/// enough rows set the width of the prediction intervals. Throws Error(kInput) if a run cannot be
+/// predicted, or a row of `first_errors` names an unknown run.
 EvidenceFiles compile_evidence(std::span<const std::string> inputs, const std::string& first_errors,
                                const Library& library, const WorkerPoolOptions& pool);
 

@@ -1,6 +1,7 @@
 // Edits numbers in the JSON files of a Library, preserving the files' formatting and comments.
 //
-// A place is a file's path in the library, a space, and keys or indices joined by dots:
+// A `place` argument locates a value. It consists of the file's path in the library, a space, and
+// JSON keys or indices joined by dots:
 // "topologies/calibrations/h100.json attention.bf16.0.s0".
 #pragma once
 
@@ -21,8 +22,8 @@ class LibraryEdit {
   JsonValue at(const std::string& place);
   /// Replaces the scalar or list of numbers at `place` with the JSON text `value`.
   void set(const std::string& place, const std::string& value);
-  /// Writes the changed files below `folder`, or over the originals if it is empty. Returns their
-  /// paths.
+  /// Writes the changed files under `folder`, or overwrites the originals if `folder` is "".
+  /// Returns the paths written.
   std::vector<std::string> write(const std::string& folder = "") const;
 
  private:
@@ -36,8 +37,8 @@ class LibraryEdit {
   std::map<std::string, File> files_;
 };
 
-/// Returns `figure` times `factor` as JSON text, rounded to `digits` significant digits. A figure
-/// is a number, a quantity such as "40 us", or a list of numbers.
+/// Returns `figure` times `factor` as JSON text, rounded to `digits` significant digits. `figure`
+/// may be a number, a quantity such as "40 us", or a list of numbers.
 std::string scaled_figure(const JsonValue& figure, double factor, int digits);
 
 }  // namespace stepcast

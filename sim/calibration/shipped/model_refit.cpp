@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-// Most tables time only the forward pass, so these priors come from the GPU tables that time both:
-// the backward pass of attention takes 2.5 to 3.3 times as long. Each entry has a name, a center, a
-// sigma, and a lower and an upper bound.
+// The priors for GPUs, each as {name, center, sigma, lower bound, upper bound}. Most benchmark
+// tables time only the forward pass, so the priors come from the GPU tables that also time the
+// backward pass. In those, attention backward takes 2.5 to 3.3 times as long as forward.
 const std::vector<Prior> kGpuAttention = {{"causal_s0_factor", 4, 0.15, 1, 20},
                                           {"backward_over_forward", 2.9, 0.075, 1.5, 6},
                                           {"overhead", 5e-6, 0.75, 0.5e-6, 30e-6}};
@@ -21,7 +21,7 @@ const std::vector<Prior> kGpuConvolution = {{"dgrad / forward", 0.8, 0.2, 0.2, 1
                                             {"overhead", 5e-6, 0.7, 0.5e-6, 60e-6}};
 
 /// Predicts timings of recurrent scans or sparse attention from the three parameters of a
-/// MixerModel: overhead, rate and time per sequential step.
+/// MixerModel: overhead, throughput and time per sequential step.
 struct MixerRows : RowModel {
   Device device;
   std::vector<TimedKernel> timed;
@@ -50,7 +50,8 @@ RefittedModel refit_mixer(const Device& device, const std::vector<TimedKernel>& 
     rows.model.head_tile = tile->as_integer().value_or(1);
   FitData data;
   for (const TimedKernel& one : timed) data.measured.push_back(one.time.value());
-  // The initial rate reproduces the longest measured time if the other two parameters are zero.
+  // Start from the throughput that reproduces the longest measured time when the overhead and the
+  // time per step are zero.
   const auto longest = std::ranges::max_element(data.measured);
   const double rate =
       rows.predict({{0, 1, 0}})[0][static_cast<std::size_t>(longest - data.measured.begin())] /

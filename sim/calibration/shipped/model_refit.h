@@ -1,4 +1,5 @@
-// Fits one model of a shipped profile to published timings, with the fits that the profiler uses.
+// Refits one kernel time model of a built-in device profile to published timings, using the same
+// fitting code as the profiler.
 #pragma once
 
 #include <functional>

@@ -19,15 +19,17 @@ namespace {
 
 using CudaModels = std::array<CudaKernelModel, std::size(kCudaKernelNames)>;
 
-/// A measured operator, with the terms that predict its time for any parameters of the kernel
-/// classes.
+/// A measured operator, with precomputed terms from which seconds() predicts its time for any
+/// candidate parameters of the CUDA kernel models.
 struct OperatorTerms {
   OperatorRow row;
-  double share = 0;    ///< the row's fraction of the measured time of its run
-  Seconds profiled{};  ///< the time of its kernels that the device profile gives
+  double share = 0;  ///< the row's fraction of the measured time of its run
+  /// The total time of the operator's kernels that the device profile predicts. The fit does not
+  /// change this time.
+  Seconds profiled{};
   /// For each remaining kernel: the index of its cost model (model_index()), and its ideal times.
   std::vector<std::pair<std::size_t, IdealTimes>> modeled = {};
-  double held_out = 0;  ///< the seconds that a fit without its source predicts
+  double held_out = 0;  ///< the time in seconds predicted by a fit that holds out this row's source
 
   double seconds(const CudaModels& models) const {
     Seconds sum = profiled;
@@ -40,8 +42,9 @@ struct OperatorTerms {
   }
 };
 
-/// Appends the rows of one run on one device. As in a captured step, they share one GPU clock rate,
-/// which depends on the fraction of time that the run spends on tensor cores.
+/// Appends to `all` the terms of each operator of one run on one device. As when a captured step is
+/// predicted, all operators use the same GPU clock frequency, which depends on the fraction of time
+/// that the run spends on tensor cores.
 void add_run_terms(const std::vector<OperatorRow>& run, const Library& library,
                    std::vector<OperatorTerms>& all) {
   const Device& device = run.front().device;
@@ -92,7 +95,8 @@ CudaKernelModel cuda_model_at(const std::vector<double>& point) {
   return model;
 }
 
-/// Predicts the rows of one kernel class from its parameters, with all other classes held fixed.
+/// Predicts the times of the operators that use one kernel class as a function of that class's
+/// parameters, with all other classes held fixed.
 class OneCudaClass : public RowModel {
  public:
   OneCudaClass(const std::vector<const OperatorTerms*>& rows, const CudaModels& models,
@@ -117,8 +121,9 @@ class OneCudaClass : public RowModel {
   std::size_t index_;
 };
 
-/// Returns the measured times with their weights. The rows of a source have correlated errors, so
-/// their total weight is capped. Calls in a trace share that weight in proportion to their time.
+/// Returns the measured times and their weights in the fit. Rows from the same source have
+/// correlated errors, so their total weight is capped. Rows from a profiler trace are weighted by
+/// their share of the trace's time.
 FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
   constexpr double kMaxRowsOfSource = 6, kNoise = 0.1;
   FitData data{.measured = {}, .weights = {}, .noise = kNoise};
@@ -136,8 +141,9 @@ FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
   return data;
 }
 
-/// An operator may launch kernels of several classes, so the classes are fitted in turn,
-/// repeatedly.
+/// Fits the models of all kernel classes, excluding the rows of the source `left_out` if it is not
+/// null. An operator may launch kernels of several classes, so the classes are fitted one at a
+/// time, for several rounds.
 CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::string* left_out) {
   constexpr int kRounds = 3;
   CudaModels models;
@@ -192,7 +198,8 @@ void write_cuda_models(const std::vector<OperatorTerms>& all, LibraryEdit& edit)
   for (std::size_t index = 0; index < models.size(); ++index) {
     const auto rows =
         std::ranges::count_if(all, [&](const OperatorTerms& terms) { return terms.uses(index); });
-    if (rows == 0) continue;  // Keep the result of an earlier fit, instead of the prior.
+    // Without measurements, the fit returns only the prior, so keep the values already in the file.
+    if (rows == 0) continue;
     const std::string place = "topologies/generations/cuda_kernels.json kernels." +
                               std::string(kCudaKernelNames[index]) + ".";
     for (const auto& [key, figure] : kCudaKernelFigures) {

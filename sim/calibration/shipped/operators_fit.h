@@ -9,9 +9,9 @@
 
 namespace stepcast {
 
-/// Fits each kernel class that has rows in `tables`, and sets its parameters in `edit`. Returns
-/// each row's error under a fit that holds out the row's source. The result's notes give the errors
-/// summed by profiler trace and by operator family.
+/// Fits each CUDA kernel class that has measurements in the CSV files `tables`, and writes its
+/// parameters to `edit`. Returns each row's error in a leave-one-source-out cross-validation. The
+/// result's notes give the errors summed by profiler trace and by operator family.
 Validation fit_operators(const std::vector<std::string>& tables, const Library& library,
                          LibraryEdit& edit);
 

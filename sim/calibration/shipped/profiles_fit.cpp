@@ -19,7 +19,9 @@ namespace stepcast {
 namespace {
 
 constexpr std::uint32_t kShapeFolds = 5;
-constexpr std::int64_t kLeastJudgedSide = 512;  ///< Smaller GEMMs are fitted, and not evaluated.
+/// A GEMM with a dimension below this value is used in the fit, but excluded from the reported
+/// errors.
+constexpr std::int64_t kLeastJudgedSide = 512;
 constexpr double kLeastModelSigma = 0.05, kLeastTransferredSigma = 0.15;
 
 const std::map<std::string, KernelTable> kFittedTables = {
@@ -71,8 +73,8 @@ class ProfilesFit {
           tables_.emplace(name, read_csv_file(folder + "/" + name));
   }
 
-  /// Queues each model with a "fit" at or below the JSON location `place` (library_edit.h), which
-  /// must end in a space or a dot.
+  /// Adds to `pending_` every kernel model within `value` that has a "fit" member. `place` is the
+  /// location of `value` (see library_edit.h), and must end in a space or a dot.
   void add_models(const std::string& place, const JsonValue& value) {
     if (value.member("fit")) pending_.insert(place);
     for (const std::string& key : value.keys()) add_models(place + key + ".", *value.member(key));
@@ -105,8 +107,9 @@ class ProfilesFit {
     copy_figures(edit_.at(origin), place, fit.member("times"));
   }
 
-  /// Copies the figures that both models have, each times its entry in `factors`. An uncertainty
-  /// is copied only between models of the same grade.
+  /// Copies the parameters of the model `from` to the model at `place`, multiplying each by its
+  /// entry in `factors`, if any. Only keys that both models have are copied. "relative_sigma" is
+  /// copied only if there are no `factors` and both models have the same "grade".
   void copy_figures(const JsonValue& from, const std::string& place,
                     const std::optional<JsonValue>& factors) {
     const JsonValue to = edit_.at(place);
@@ -142,7 +145,8 @@ class ProfilesFit {
         std::vector<Kernel> kernels = kernels_of(kFittedTables.at(name), cells).kernels;
         const Seconds time(cells.number("time_us").value_or(0) * 1e-6);
         if (kernels.empty() || time <= Seconds(0)) continue;
-        // Skip timings that exceed the memory bandwidth: their data was cached, unlike in training.
+        // Skip timings that are faster than the memory bandwidth allows: their data was in the
+        // cache, which it would not be in training.
         if (!dtype && time < bytes_of(kernels[0]) / rows.device.memory_bandwidth) continue;
         for (Kernel& kernel : kernels)
           if (dtype && info(kernel.kind).family != KernelFamily::kMemoryBound)
@@ -199,7 +203,8 @@ class ProfilesFit {
                 printed("%.3g", std::clamp(summarize(errors).mean_abs, least, 1.0)));
   }
 
-  /// Records the predictions of `timed` under `label`, and returns their errors.
+  /// Predicts the kernels in `timed` with `model`, adds the results to the validation report under
+  /// `label`, and returns the relative errors. Small GEMMs are skipped.
   std::vector<double> judge(const RefittedModel& model, std::vector<TimedKernel> timed,
                             const std::string& label, double sigma) {
     std::erase_if(timed, [](const TimedKernel& one) {

@@ -1,5 +1,6 @@
-// Refits the library's device profiles and mixer_kernels.json to tables of kernel times. Each model
-// in these files has a "fit" that selects its rows, or names the model that it is derived from
+// Refits the library's device profiles and mixer_kernels.json to CSV tables of measured kernel
+// times. Each kernel model in these files has a "fit" member, which either selects the table rows
+// to fit to, or names another model from which its parameters are derived
 // (tools/manual/refitting.md).
 #pragma once
 
@@ -11,9 +12,10 @@
 
 namespace stepcast {
 
-/// Fits the files named in `only` ("h100", "mixer_kernels"; empty: all) to the tables in `folders`,
-/// and sets their figures in `edit`. Returns each row's prediction by a fit that has not seen its
-/// shape, or its source.
+/// Fits the files named in `only`, such as "h100" or "mixer_kernels", to the CSV tables in
+/// `folders`, and writes the fitted parameters to `edit`. An empty `only` selects all files.
+/// Returns a cross-validated prediction of each row, from a fit that holds out the row's shape or
+/// source.
 Validation fit_profiles(const std::vector<std::string>& folders,
                         const std::vector<std::string>& only, const Library& library,
                         LibraryEdit& edit);

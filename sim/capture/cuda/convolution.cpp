@@ -1,4 +1,5 @@
-// The kernels of a convolution, as traces of cuDNN 8 and 9 show them.
+// Models the kernels that cuDNN launches for a convolution, based on profiler traces of cuDNN 8 and
+// 9.
 #include <algorithm>
 #include <cmath>
 
@@ -47,9 +48,10 @@ void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& 
   const bool is_wgrad = pass == KernelKind::kConvolutionWgrad;
   const double read = real((is_dgrad ? d.out_channels : d.in_channels) / d.groups);
   const double written = real((is_dgrad ? d.in_channels : d.out_channels) / d.groups);
-  // The input channels are padded to a multiple of `unit`. Kernels for large patches pad them to
-  // the tile's depth, since only those for small filters pack several pixels into it. Kernels for
-  // RGB images pad three channels to four.
+  // The input channels are padded to a multiple of `unit`, normally kChannelVector. For large
+  // non-overlapping filters (patch embeddings), `unit` is the depth of a GEMM tile, because only
+  // kernels for small filters pack several pixels into one tile. The three channels of RGB images
+  // are padded to four.
   const bool is_patch = window_of(d) > kLongestPackedWindow && d.stride == d.window_width;
   const double unit = is_patch ? kTileDepth : read <= 4 ? 4 : kChannelVector;
   const double positions = real(d.results() / d.out_channels);
@@ -58,7 +60,8 @@ void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& 
   KernelWork work = pass_work(c);
   work.accesses = positions * window_of(d) * std::ceil(read / unit) * unit * column_tiles *
                   real(size_of(c.dtype)) / 4;
-  // The weight gradient splits its reduction over all SMs, so it never lacks thread blocks.
+  // Leave the block count unset for the weight gradient. It splits its reduction over all SMs, so
+  // it always fills the GPU.
   if (!is_wgrad)
     work.blocks =
         std::ceil(positions * (is_dgrad ? real(d.stride * d.stride) : 1) / (is_narrow ? 128 : 64)) *
@@ -78,7 +81,8 @@ void add_convolution_pass(const RecordedConvolution& c, KernelKind pass, Launche
     work.dtype = Dtype::kFp32;
     return l.add(CudaKernel::kDirectConvolution, work);
   }
-  // A 1 x 1 convolution is a GEMM in either layout, if the rows of its images are aligned.
+  // NCHW tensors need layout conversion kernels. The exception is a 1 x 1 convolution whose image
+  // planes are 16-byte aligned, which runs as a GEMM in either layout.
   const bool is_gemm = window_of(d) == 1 && d.stride == 1 && d.groups == 1;
   const bool has_aligned_images = d.height * d.width * size_of(c.dtype) % 16 == 0;
   if (!is_channels_last(c) && !(is_gemm && has_aligned_images)) {
@@ -88,7 +92,8 @@ void add_convolution_pass(const RecordedConvolution& c, KernelKind pass, Launche
                                           .launches = 3,
                                           .report_class = "copy"});
   }
-  // Before Ampere, device profiles have measured convolution times, so use those.
+  // Use the device profile's time for a convolution that is a plain GEMM, and on GPUs before
+  // Ampere, whose profiles have measured convolution times.
   if (is_gemm || find_generation(l.rank.header.generation).lowest_capability < 80)
     return l.add(profiled);
   add_implicit_gemm(c, pass, l);

@@ -8,10 +8,11 @@
 namespace stepcast {
 namespace {
 
-/// The times are medians over the traces of TraceLens, Holistic Trace Analysis, PARAM, TrioSim and
-/// modded-nanogpt, each relative to the elementwise operators of its trace. The traces have only
-/// the first calls of convolutions and no batch norm, so cuDNN is taken to cost as much as
-/// attention for each pass. The first row that lists an operator applies.
+/// The relative CPU time of each operator; the first matching row applies. The times are medians
+/// over the traces of TraceLens, Holistic Trace Analysis, PARAM, TrioSim and modded-nanogpt, each
+/// relative to the elementwise operators of the same trace. Those traces have only the first calls
+/// of convolutions and no batch norm, so each pass of a cuDNN convolution is assumed to cost as
+/// much as the same pass of attention.
 constexpr CpuRule kCpuRules[] = {
     {"inductor.*", 1.2},
     {"*_attention_backward flash_attn*_backward *.bwd convolution_backward", 8.5},

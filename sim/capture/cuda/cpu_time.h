@@ -1,6 +1,6 @@
-// The CPU time to issue operators to a GPU. All times are multiples of that of a plain elementwise
-// operator. The software stack's profile gives that unit, so one figure describes a faster or
-// slower host.
+// Models the CPU time needed to issue operators to a GPU. All times are in units of the CPU time of
+// a plain elementwise operator. The software stack's profile sets that unit, so a single parameter
+// describes the speed of the host.
 #pragma once
 
 #include <string_view>
@@ -10,9 +10,10 @@
 namespace stepcast {
 
 struct CpuRule {
-  std::string_view names;  ///< space-separated patterns for bare_operator_name()
+  /// space-separated wildcard patterns, matched against bare_operator_name().
+  std::string_view names;
   double time = 1;
-  double time_per_input = 0;  ///< for an operator that takes lists of tensors
+  double time_per_input = 0;  ///< extra time per input tensor, for operators that take tensor lists
 };
 
 /// Returns the rule for an operator such as "aten.addmm".
@@ -21,8 +22,8 @@ const CpuRule& cpu_rule_of(std::string_view name);
 /// Returns the CPU time spent inside `op`, including its kernel launches.
 double cpu_time_of(const RecordedOperator& op, const CpuRule& rule);
 
-/// Returns the time of the Python calls between an operator of the module `from` and one of `to`.
-/// Both are paths such as "layers.3.mlp".
+/// Returns the CPU time of the nn.Module calls between two consecutive operators. `from` and `to`
+/// are the operators' module paths, such as "layers.3.mlp".
 double cpu_time_between(std::string_view from, std::string_view to);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// The slower kernels to which cuBLAS and SDPA fall back when their fastest ones do not apply.
-// Device profiles describe only the fastest.
+// Models the slower kernels to which cuBLAS and scaled_dot_product_attention (SDPA) fall back when
+// their fastest kernels do not apply. Device profiles describe only the fastest kernels.
 #include <algorithm>
 #include <cmath>
 #include <numeric>
@@ -12,13 +12,14 @@ namespace {
 
 constexpr std::int64_t kVectorBytes = 16;
 
-/// Returns the bytes, up to 16, to which rows of `length` elements are aligned.
+/// Returns the alignment in bytes, at most 16, of consecutive rows of `length` elements.
 std::int64_t row_alignment(std::int64_t length, Dtype dtype) {
   return std::gcd(length % kVectorBytes * size_of(dtype), kVectorBytes);
 }
 
-/// Returns the alignment of a matrix's leading dimension, in bytes. A matrix with irregular strides
-/// may be a slice along either dimension, so it gets the better alignment.
+/// Returns the alignment of a matrix's leading dimension, in bytes. For a matrix with irregular
+/// strides, either dimension may be the leading one, so the larger of the two alignments is
+/// returned.
 std::int64_t alignment_of(const RecordedTensor& matrix) {
   const std::int64_t of_rows = row_alignment(matrix.shape.back(), matrix.dtype);
   const std::int64_t of_columns = row_alignment(matrix.shape.rbegin()[1], matrix.dtype);
@@ -50,8 +51,10 @@ void add_unaligned_gemm(Launches& l, std::int64_t alignment) {
 }
 
 void launch_gemm(Launches& l, std::size_t first) {
-  // cuBLASLt adds a bias vector itself. Any other addend is first copied into the result. An
-  // uninitialized one implies beta=0.0, which a record omits.
+  // If the GEMM has a matrix addend, as in addmm, add a kernel that first copies the addend into
+  // the result. A bias vector needs no copy, because cuBLASLt adds it in the GEMM. An addend from
+  // aten.empty needs none either: it is uninitialized, which implies beta=0.0, an argument that
+  // records omit.
   if (first == 1 && l.input().shape.size() > 1 && l.op.argument("beta", 1) != 0 &&
       !l.name().ends_with('_') && !is_allocated_by("aten.empty", l.input(), l.rank))
     l.add(CudaKernel::kVectorized,
@@ -64,21 +67,23 @@ void launch_gemm(Launches& l, std::size_t first) {
   const std::int64_t alignment =
       std::min({alignment_of(a), alignment_of(b), row_alignment(b.shape.back(), a.dtype)});
   const bool needs_vectors = dtype == Dtype::kTf32 || size_of(dtype) == 2;
-  // Inductor pads unaligned GEMMs after timing them, which it cannot do in a capture, so treat its
-  // GEMMs as padded. They are recognized by results that come from empty_strided.
+  // Treat Inductor's GEMMs, whose results are allocated by empty_strided, as aligned. In a real
+  // run, Inductor benchmarks unaligned GEMMs and pads them, but it cannot benchmark during a
+  // capture.
   const bool is_padded = is_allocated_by("aten.empty_strided", l.result(), l.rank);
   if (needs_vectors && alignment < kVectorBytes && !is_padded)
     return add_unaligned_gemm(l, alignment);
   l.add(l.portable);
 }
 
-/// Adds an attention kernel. The memory-efficient kernel, and cuDNN's with a mask, are bound by
-/// their instructions per attention score. At a head size of 64, half of that cost is fixed, and
-/// half is proportional to the head size.
+/// Adds an attention kernel. SDPA's memory-efficient kernel, and cuDNN's kernel with an explicit
+/// mask, are limited by the instructions that they execute per attention score. That cost has a
+/// fixed term and a term proportional to the head size, which are equal at a head size of 64.
 void launch_attention(Launches& l, std::size_t first) {
   const bool is_efficient = l.name().find("efficient") != std::string_view::npos;
   const bool is_masked = has_attention_mask(l.op, first);
-  // In fp32 and before Ampere, the device profile already describes the memory-efficient kernel.
+  // For fp32, and on GPUs before Ampere, use the device profile's attention model, which already
+  // describes the memory-efficient kernel.
   const bool is_assumed = size_of(l.portable.dtype) != 2 ||
                           find_generation(l.rank.header.generation).lowest_capability < 80;
   if (is_assumed ||

@@ -15,7 +15,8 @@ namespace stepcast {
 struct KernelWork {
   double bytes = 0, accesses = 0, blocks = 0, launches = 1, flops = 0;
   Dtype dtype = Dtype::kBf16;
-  std::string_view report_class = {};  ///< if empty, the operator's class applies
+  /// The kernel's category in reports; empty to use the operator's.
+  std::string_view report_class = {};
 };
 
 /// Returns the work of `times` passes that each read or write all of `tensor`.
@@ -26,8 +27,9 @@ inline KernelWork passes_over(const RecordedTensor& tensor, double times) {
 /// Collects the kernels of one operator.
 class Launches {
  public:
-  /// `first` is the first of the operator's device-independent kernels, from RecordedKernels::of().
-  /// All memory traffic is multiplied by `share`. The other arguments must outlive the object.
+  /// `first` is the first device-independent kernel that RecordedKernels::of() returns for the
+  /// operator. All memory traffic is multiplied by `share`. `launched` and `of_rank` must outlive
+  /// this object.
   Launches(const RecordedOperator& launched, const RankRecord& of_rank, const Kernel& first,
            double share)
       : op(launched), rank(of_rank), portable(first), share_(share) {}
@@ -37,10 +39,12 @@ class Launches {
   const Kernel portable;
 
   std::string_view name() const { return rank.text(op.name); }
-  /// Returns input `index`, or the first result. Both throw Error(kInput) if there is none.
+  /// input() returns the operator's input at `index`, and result() its first output. Both throw
+  /// Error(kInput) if that tensor does not exist.
   const RecordedTensor& input(std::size_t index = 0) const;
   const RecordedTensor& result() const;
-  /// Returns the bytes that the operator moves by its TrafficRule.
+  /// Returns the operator's memory traffic in bytes according to its TrafficRule, before scaling by
+  /// `share`.
   double bytes() const { return real(bytes_of(portable).value()) / share_; }
 
   void add(CudaKernel kernel, const KernelWork& work);
@@ -57,16 +61,17 @@ class Launches {
 };
 
 struct CudaRule {
-  std::string_view names;  ///< space-separated patterns for bare_operator_name()
+  /// space-separated wildcard patterns, matched against bare_operator_name().
+  std::string_view names;
   void (*launch)(Launches&);
 };
 
-/// Returns the rule for an operator other than a GEMM, attention or convolution, such as
-/// "aten.add_".
+/// Returns the rule that adds the CUDA kernels of the operator `name`, such as "aten.add_". GEMMs,
+/// attention and convolutions use launch_shaped() instead.
 const CudaRule& cuda_rule_of(std::string_view name);
 
-/// Returns the class of TensorIterator's kernel for the operator, whose first `skipped` inputs are
-/// not read.
+/// Returns the kind of elementwise kernel that PyTorch's TensorIterator would choose for the
+/// operator. Ignores the first `skipped` inputs, which the operator does not read.
 CudaKernel elementwise_kernel(const Launches& launches, std::size_t skipped = 0);
 
 void launch_shaped(const ShapedOperator& shaped, Launches& launches);

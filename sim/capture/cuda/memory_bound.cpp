@@ -21,7 +21,8 @@ const RecordedTensor& largest_tensor(const Launches& l) {
   return *largest;
 }
 
-/// Returns the operator's traffic, counted in elements of its largest tensor.
+/// Returns the operator's memory traffic. The number of accesses is the bytes divided by the
+/// element size of the operator's largest tensor.
 KernelWork own_traffic(const Launches& l) {
   return {.bytes = l.bytes(), .accesses = l.bytes() / element_size(largest_tensor(l))};
 }
@@ -82,7 +83,8 @@ void launch_roll(Launches& l) {
     launch_as<CudaKernel::kStrided>(l);
 }
 
-/// To accumulate without atomics, PyTorch first sorts the indices with about this many kernels.
+/// The approximate number of kernel launches when PyTorch sorts the indices of a scatter, which it
+/// does to accumulate without atomics.
 constexpr int kSortLaunches = 8;
 
 void launch_scatter(Launches& l) {
@@ -102,14 +104,15 @@ void launch_embedding_backward(Launches& l) {
   l.add(CudaKernel::kScatter, work);
 }
 
-/// Adds the kernels of a _foreach_ operator. One launch takes up to 320 chunks of 65,536 elements,
-/// and about 110 tensors of all lists (MultiTensorApply.cuh).
+/// Adds the kernels of a _foreach_ operator. One launch processes at most 320 chunks of 65,536
+/// elements, and about 110 tensors summed over all tensor lists (MultiTensorApply.cuh).
 void launch_foreach(Launches& l) {
   KernelWork work = own_traffic(l);
   const std::vector<RecordedTensor>& inputs = l.op.inputs;
   const std::size_t count = l.op.outputs.size();
   if (l.name().starts_with("aten._foreach_addcmul") && inputs.size() == 3 * count)
-    for (std::size_t i = count; i < 2 * count; ++i)  // Adam passes the gradients twice.
+    // Adam passes each gradient twice; count it once.
+    for (std::size_t i = count; i < 2 * count; ++i)
       if (inputs[i].allocation == inputs[i + count].allocation) work.bytes -= inputs[i].bytes;
   double elements = 0;
   for (const RecordedTensor& tensor : l.op.outputs) elements += tensor.elements();
@@ -121,7 +124,8 @@ void launch_foreach(Launches& l) {
 /// The fixed cost of a thread block's reductions over one row, as a number of extra elements.
 constexpr double kRowOverhead = 1024;
 
-/// Returns `times` passes over `tensor` by one thread block for each row of `length` elements.
+/// Returns the work of `times` passes over `tensor` by a kernel that uses one thread block per row
+/// of `length` elements.
 KernelWork passes_by_row(const RecordedTensor& tensor, double times, double length) {
   KernelWork work = passes_over(tensor, times);
   work.blocks = tensor.elements() / std::max(length, 1.0);
@@ -129,8 +133,8 @@ KernelWork passes_by_row(const RecordedTensor& tensor, double times, double leng
   return work;
 }
 
-/// The longest rows that SoftMax.cu keeps on the chip: for one warp in elements, and for one thread
-/// block in bytes.
+/// The limits up to which PyTorch's SoftMax.cu keeps a row on the chip: kLongestRowOfWarp elements
+/// when one warp handles the row, and kSharedMemory bytes when a thread block does.
 constexpr double kLongestRowOfWarp = 1024, kSharedMemory = 48 << 10;
 
 double last_dimension(const RecordedTensor& x) {
@@ -153,7 +157,8 @@ void launch_softmax(Launches& l) {
   if (row < kSharedMemory && std::fmod(row, 16) == 0)
     return l.add(CudaKernel::kBlockSoftmax, passes_by_row(x, 2, length));
   KernelWork work = passes_by_row(x, 4, length);
-  if (row < kSharedMemory) work.bytes = 2 * x.bytes;  // The caches still have the row.
+  // The rereads hit the cache, so count only one read and one write.
+  if (row < kSharedMemory) work.bytes = 2 * x.bytes;
   l.add(CudaKernel::kRereadSoftmax, work);
 }
 
@@ -168,7 +173,8 @@ void launch_softmax_backward(Launches& l) {
   l.add(CudaKernel::kSoftmaxBackward, passes_over(x, keeps_row ? 3 : 4));
 }
 
-/// Returns the length of the rows of `x`, for each of which `statistics` has one element.
+/// Returns the number of elements of `x` that are normalized together. `statistics` has one element
+/// per normalized row.
 double normalized_length(const RecordedTensor& x, const RecordedTensor& statistics) {
   return x.elements() / std::max(statistics.elements(), 1.0);
 }
@@ -182,7 +188,8 @@ void launch_layer_norm(Launches& l) {
   l.add(CudaKernel::kLayerNorm, passes_by_row(x, 2, length));
 }
 
-/// One kernel computes the gradient of the input, and another those of the weight and the bias.
+/// Adds the backward pass of layer norm: one kernel for the input gradient, and one for the weight
+/// and bias gradients.
 void launch_layer_norm_backward(Launches& l) {
   const RecordedTensor& x = l.input(1);
   l.make_contiguous(l.input());
@@ -193,7 +200,8 @@ void launch_layer_norm_backward(Launches& l) {
     l.add(CudaKernel::kLayerNormBackward, passes_over(x, 2));
 }
 
-/// Batch norm reads its inputs twice, for the statistics and for the result.
+/// Adds a batch norm. In training, it reads its inputs twice: once for the statistics and once for
+/// the result.
 void launch_batch_norm(Launches& l) {
   const bool is_backward = l.name().ends_with("backward");
   const RecordedTensor& x = l.input(is_backward ? 1 : 0);
@@ -206,8 +214,8 @@ void launch_batch_norm(Launches& l) {
   l.add(CudaKernel::kChannelNorm, work);
 }
 
-/// One kernel reduces each group, or each channel in the backward pass, and a broadcast applies
-/// the result.
+/// Adds a group norm: a reduction over each group (over each channel in the backward pass),
+/// followed by a broadcasting elementwise kernel that applies the statistics.
 void launch_group_norm(Launches& l) {
   const bool is_backward = l.name().ends_with("backward");
   const RecordedTensor& x = l.result();
@@ -257,7 +265,8 @@ void launch_host_copy(Launches& l) {
         {.bytes = l.result().bytes, .report_class = "copy"});
 }
 
-/// The first row that lists an operator applies.
+/// Maps operator name patterns to the function that adds their kernels. The first matching row
+/// applies.
 constexpr CudaRule kCudaRules[] = {
     {"host_to_device device_to_host", launch_host_copy},
     {"inductor.triton_poi* inductor.triton_for*", launch_as<CudaKernel::kCompiledPointwise>},
