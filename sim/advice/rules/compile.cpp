@@ -207,9 +207,7 @@ class Fuser {
   std::vector<Position> group_of_;
   std::vector<bool> is_in_model_;
   std::map<std::uint32_t, Tensors>
-      // Maps the allocation of an unsaved intermediate result to the tensors from which the
-      // backward pass recomputes it.
-      recomputed_;
+      recomputed_;  // for each unsaved tensor, the inputs from which backward recomputes it
   bool has_left_loss_ = false;
 };
 
