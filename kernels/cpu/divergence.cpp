@@ -29,8 +29,9 @@ STEPCAST_VECTORIZED void sums_of_row(std::int64_t n, const T* student, const T* 
 }
 
 /// Computes the gradient of one token's logits. `sum` and `teacher_sum` are the softmax
-/// denominators. Dividing by them, rather than multiplying by reciprocals that could be fused,
-/// makes equal logits cancel exactly.
+/// denominators. The loop divides by them so that equal student and teacher logits give a gradient
+/// of exactly 0. With reciprocals, the compiler could fuse one multiplication into the subtraction,
+/// and the two probabilities would be rounded differently.
 template <typename T>
 STEPCAST_VECTORIZED void gradient_of_row(std::int64_t n, const T* student, const T* teacher,
                                          float maximum, float teacher_maximum, float inverse,

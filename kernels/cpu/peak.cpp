@@ -10,10 +10,11 @@
 namespace stepcast::cpu {
 namespace {
 
-/// The number of independent FMA chains. It exceeds the eight that saturate two FMA units with a
-/// four-cycle latency, and still fits in sixteen registers together with the two constants.
+/// The number of independent chains of fused multiply-adds (FMAs). At least eight are needed to
+/// saturate two FMA units with a four-cycle latency. Twelve chains and their two constant operands
+/// still fit in sixteen vector registers.
 constexpr int kChains = 12;
-constexpr int kLength = 20'000;  // iterations per run, which take about 50 us
+constexpr int kLength = 20'000;  // iterations per timed run; a run takes about 50 us
 constexpr int kRuns = 200;
 
 template <int bytes>
@@ -21,7 +22,8 @@ struct Vector {
   using Type __attribute__((vector_size(bytes))) = float;
 };
 
-/// These are volatile so that the compiler cannot constant-fold the chains.
+/// The constant operands of the fused multiply-adds. They are volatile so that the compiler cannot
+/// evaluate the benchmark loop at compile time.
 volatile float g_factor = 0.999F, g_summand = 0.001F;
 
 /// Runs the FMA chains. The result depends on every operation, so that none is optimized away.

@@ -1,5 +1,5 @@
-// Measures the peak FLOP/s of a CPU core. The processor name of a cloud machine identifies neither
-// its clock nor its vector units.
+// Measures the peak FLOP/s of a CPU core. The peak cannot be looked up, because the processor name
+// of a cloud machine identifies neither its clock frequency nor its vector units.
 #pragma once
 
 namespace stepcast::cpu {

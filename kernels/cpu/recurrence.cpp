@@ -8,7 +8,9 @@
 namespace stepcast::cpu {
 namespace {
 
-/// The backward pass keeps the state before each chunk, and the states within one chunk.
+/// The number of tokens between two state checkpoints. To save memory, the backward pass stores the
+/// state at the start of each chunk of this size, and recomputes the other states one chunk at a
+/// time.
 constexpr std::size_t kRecurrenceChunk = 64;
 
 /// The recurrent state matrix S (key_dim, value_dim), or its gradient.
@@ -45,7 +47,7 @@ class RecurrentState {
     return key;
   }
 
-  /// Returns the dot product of each row with that of `other`.
+  /// Returns a vector whose element i is the dot product of row i of S and row i of `other`.
   Vector row_products(const RecurrentState& other) const {
     Vector products(rows_.size());
     for (std::size_t i = 0; i < rows_.size(); ++i) products[i] = dot(rows_[i], other.rows_[i]);
@@ -55,7 +57,7 @@ class RecurrentState {
   static double dot(const Vector& x, const Vector& y) {
     return std::inner_product(x.begin(), x.end(), y.begin(), 0.0);
   }
-  /// y += factor x
+  /// Computes y += factor * x.
   static void add_scaled(double factor, const Vector& x, Vector& y) {
     for (std::size_t i = 0; i < x.size(); ++i) y[i] += factor * x[i];
   }
@@ -64,7 +66,9 @@ class RecurrentState {
   std::vector<Vector> rows_;
 };
 
-/// Returns the value that a token writes into the decayed state, before its gain.
+/// Returns the value vector that a token writes into the state, not yet multiplied by token.gain: v
+/// - transpose(S) * k with the delta rule, and v otherwise. S is `decayed`, the state after the
+/// token's decay has been applied.
 std::vector<double> written_value(const RecurrenceInput& token, bool delta_rule,
                                   const RecurrentState& decayed) {
   std::vector<double> value = token.v;
@@ -77,8 +81,9 @@ void advance_state(const RecurrenceInput& token, bool delta_rule, RecurrentState
   state.add_outer(token.gain, token.k, written_value(token, delta_rule, state));
 }
 
-/// Returns the gradients of a token's inputs, and backpropagates `dstate` from the state `after`
-/// the token to the state `before` it.
+/// Backpropagates through one token and returns the gradients of its inputs. `before` and `after`
+/// are the recurrent states before and after the token. `dstate` holds the gradient with respect to
+/// `after` on entry, and with respect to `before` on return.
 RecurrenceInput token_gradient(const RecurrenceInput& token, bool delta_rule,
                                const std::vector<double>& doutput, RecurrentState before,
                                const RecurrentState& after, RecurrentState& dstate) {

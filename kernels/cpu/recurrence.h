@@ -1,7 +1,8 @@
-// The recurrence of one head that the gated delta rule and Mamba-2's scan have in common, token by
-// token and in fp64. With a (key_dim, value_dim) state S that starts at zero:
+// Computes the per-head linear recurrence of the gated delta rule and of Mamba-2's scan, one token
+// at a time and in fp64. The state S has shape (key_dim, value_dim) and starts at zero. With ' for
+// the transpose, each token updates S and produces an output o:
 //   S = diag(exp(log_decay)) S;   S += gain k (v - S' k)';   o = S' q
-// Mamba-2 has no term S' k.
+// Mamba-2 omits the term S' k.
 #pragma once
 
 #include <vector>
@@ -16,16 +17,19 @@ struct RecurrenceInput {
 };
 
 struct Recurrence {
-  bool delta_rule = false;  ///< The update subtracts S' k.
+  /// If true, the state update writes v - transpose(S) * k (the gated delta rule). If false, it
+  /// writes v (Mamba-2).
+  bool delta_rule = false;
   std::vector<RecurrenceInput> tokens = {};
 };
 
-/// Holds value_dim elements for each token.
+/// The outputs of the recurrence, or their gradients: a vector of value_dim elements per token.
 using RecurrenceOutputs = std::vector<std::vector<double>>;
 
 RecurrenceOutputs recurrence_forward(const Recurrence& recurrence);
 
-/// Returns the gradients of each token's inputs. The states are recomputed, a chunk at a time.
+/// Returns the gradients of each token's inputs, given the output gradients `doutputs`. Recomputes
+/// the recurrent states of the forward pass, one chunk of tokens at a time.
 std::vector<RecurrenceInput> recurrence_backward(const Recurrence& recurrence,
                                                  const RecurrenceOutputs& doutputs);
 

@@ -108,7 +108,8 @@ class Choice {
   float sum_ = 0;
 };
 
-/// Writes the term of the softmax gradient that every logit has: -dot times its score.
+/// Sets dlogits[e] = -dot * scores[e] for all n experts. This is the softmax gradient of an expert
+/// that was not selected; the caller overwrites the entries of the selected experts.
 template <typename T>
 STEPCAST_VECTORIZED void store_common(std::int64_t n, const float* scores, float dot, T* dlogits) {
 #pragma omp simd
@@ -189,9 +190,12 @@ void route_forward(const RouteShape& shape, const T* logits, const float* bias, 
   }
 }
 
-/// For scores s and weights w = scale s, ds = scale dw. For normalized weights w = scale s / S,
-/// where S is the sum of the selected scores, ds = scale (dw - sum(dw s) / S) / S. Then dlogit = s
-/// (ds - sum(ds s)) for a softmax, and dlogit = s (1 - s) ds for a sigmoid.
+/// The gradient is computed in two steps. For router scores s and routing weights w:
+///   ds = scale dw                         if w = scale s
+///   ds = scale (dw - sum(dw s) / S) / S   if w = scale s / S, with S the sum of selected scores
+/// The gradient of the logits is then:
+///   dlogit = s (ds - sum(ds s))           for softmax scores
+///   dlogit = s (1 - s) ds                 for sigmoid scores
 template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const float* bias,
                     const std::int32_t* slots, const float* dweights, T* dlogits,

@@ -27,8 +27,8 @@ const Kernel kLargeCopy{.kind = KernelKind::kCopy, .dtype = Dtype::kBf16, .dims 
                   ". Write it to a file like those in topologies/devices/, and pass it with --as");
 }
 
-/// Returns the known device of the same generation that has the same chip as `gpu`, or else the
-/// closest number of SMs.
+/// Returns the entry of `devices` that is most similar to `gpu`. The entry must be of the same GPU
+/// generation. Entries with the same chip are preferred, and ties go to the closest SM count.
 const Device& most_similar(const GpuFacts& gpu, const std::vector<Device>& devices) {
   const auto is_of_generation = [&](const Device& device) {
     const GpuGeneration& generation = find_generation(device.generation);
@@ -90,7 +90,9 @@ std::string estimated_device_json(OpenedGpu& gpu, const std::vector<Device>& dev
   json.member("num_sms", facts.num_sms);
   for (const Dtype dtype :
        {Dtype::kFp32, Dtype::kTf32, Dtype::kFp16, Dtype::kBf16, Dtype::kFp8, Dtype::kFp4}) {
-    // FP32 does not use tensor cores, whose speed differs more between the chips of a generation.
+    // Scale the FP32 peak by the SM count, not by the measured GEMM speedup. That speedup reflects
+    // the tensor cores, which FP32 does not use and whose speed varies more between the chips of a
+    // generation.
     const double scale = dtype == Dtype::kFp32
                              ? facts.num_sms / static_cast<double>(similar.num_sms)
                              : speedups.gemm;

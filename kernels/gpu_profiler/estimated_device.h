@@ -1,4 +1,5 @@
-// Estimates the datasheet of a GPU that has no device file.
+// Estimates the specifications of a GPU, such as its peak FLOP/s and memory bandwidth, when no
+// device file in topologies/devices/ describes it.
 #pragma once
 
 #include <string>
@@ -9,14 +10,16 @@
 
 namespace stepcast {
 
-/// Returns the name of a GPU's estimate, such as "RTX-A5000-estimated", which no shipped device
-/// has.
+/// Returns the device name to use for the estimated specifications of `gpu`, such as
+/// "RTX-A5000-estimated". The suffix prevents a clash with the names of shipped devices.
 std::string estimated_name(const GpuFacts& gpu);
 
-/// Returns the text of a device file for `gpu`. It has the GPU's SMs, memory and L2 cache, and
-/// otherwise the figures of the most similar of `devices`. The peaks and the bandwidth are scaled
-/// so that this device's profile predicts a large GEMM and a copy as they are timed on `gpu`.
-/// Throws Error(kUnsupported) if they cannot be timed, or if no device has the GPU's generation.
+/// Returns the JSON text of a device file with estimated specifications for `gpu`. The SM count,
+/// memory capacity and L2 size are read from the GPU; all other values come from the most similar
+/// entry of `devices`. That entry's peak FLOP/s and memory bandwidth are scaled by how much faster
+/// a large GEMM and a large copy run on `gpu` than the cost model predicts for the entry. Throws
+/// Error(kUnsupported) if the two kernels cannot be timed, or if `devices` has no GPU of the same
+/// generation.
 std::string estimated_device_json(OpenedGpu& gpu, const std::vector<Device>& devices,
                                   const Library& library);
 

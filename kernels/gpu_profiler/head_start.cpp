@@ -8,12 +8,14 @@
 namespace stepcast {
 namespace {
 
-/// The delay adds two arrays of this size, which takes one SM about a microsecond per pass.
+/// The size of each of the two arrays that the delay kernel repeatedly adds. One SM takes about a
+/// microsecond per pass over them.
 constexpr std::int64_t kDelayBytes = 16 << 10;
-/// A calibrating delay is long enough if it outlasts its launch by this many seconds.
+/// Calibration lengthens the delay kernel until the kernel keeps running for at least this many
+/// seconds after its launch call has returned.
 constexpr double kClearLead = 1e-3;
-/// The calibration gives up after kMaxCalibrationPasses passes, or once a launch has blocked for
-/// kLongestBlock seconds.
+/// Calibration gives up if the delay kernel would need more than kMaxCalibrationPasses iterations,
+/// or if its launches block the host for more than kLongestBlock seconds.
 constexpr int kMaxCalibrationPasses = 1 << 16;
 constexpr double kLongestBlock = 0.05;
 
@@ -43,7 +45,8 @@ bool HeadStart::calibrate() {
   memory_ = device_.allocate(2 * kDelayBytes);
   device_.upload(std::vector<std::byte>(2 * kDelayBytes), memory_);
   for (int passes = 16; passes <= kMaxCalibrationPasses; passes *= 4) {
-    // The median ignores the first launch, which loads the kernel, or one preemption of the host.
+    // Use the median of three measurements to discard one outlier, such as the first launch, which
+    // loads the kernel, or a preemption of the host thread.
     std::array<double, 3> leads{};
     std::ranges::generate(leads, [&] { return lead_of(passes); });
     std::ranges::sort(leads);

@@ -1,8 +1,10 @@
-// Keeps a GPU busy while the host enqueues the work that is to be timed.
+// Keeps a GPU busy with a delay kernel while the host enqueues the work to be timed, so that the
+// timing excludes launch overhead.
 //
-// An idle GPU reaches an event at once, and then waits for the next launch. The time between two
-// events therefore includes the host's time for the launches between them, unless the GPU is still
-// busy when the last of them is enqueued. The delay occupies one SM, so it does not heat the GPU.
+// An idle GPU records the start event immediately, and then waits for the host to launch the next
+// kernel. This wait would count toward the time between the start and end events. It does not occur
+// if the GPU is still busy when the last kernel is enqueued. The delay kernel occupies only one SM,
+// so it does not heat the GPU.
 #pragma once
 
 #include "kernels/gpu_profiler/gpu_device.h"
@@ -14,9 +16,9 @@ class HeadStart {
   /// Keeps references to the device and to the host's clock.
   HeadStart(GpuDevice& device, const Clock& clock) : device_(device), clock_(clock) {}
 
-  /// On the first call, measures how fast the delay kernel runs, and discards the device's recorded
-  /// events. Returns false if the host cannot run ahead of the device, because launches block or
-  /// take no time.
+  /// Measures the delay kernel's time per iteration, and discards the device's recorded events.
+  /// Later calls only return the first call's result. Returns false if the host cannot run ahead of
+  /// the device, because launches are synchronous or the delay kernel takes no measurable time.
   bool calibrate();
   /// Returns whether calibration has found that the host cannot run ahead of the device.
   bool is_impossible() const { return memory_ != nullptr && seconds_per_pass_ == 0; }

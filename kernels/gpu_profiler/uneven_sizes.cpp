@@ -21,8 +21,9 @@ std::vector<std::int64_t> group_sizes(std::int64_t groups, std::int64_t mean, bo
 
 DocumentSizes document_sizes(const AttentionDims& dims) {
   if (dims.document <= 0 || dims.document >= dims.keys) return {};
-  // The lengths a, b, ..., b of n documents have the sum `keys` and the sum of squares
-  // keys * document, which gives a quadratic equation for a.
+  // Find the length a of the long document, if the other n - 1 documents have length b. The lengths
+  // must sum to `keys`. Their squares, which measure attention work, must sum to keys * document.
+  // Eliminating b gives a quadratic equation for a.
   const std::int64_t count = (dims.keys + dims.document - 1) / dims.document;
   const auto n = static_cast<double>(count), keys = static_cast<double>(dims.keys);
   const double excess = std::max(keys * (static_cast<double>(dims.document) - keys / n), 0.0);

@@ -10,9 +10,9 @@
 
 namespace stepcast {
 
-/// Returns the tokens of each of `groups` experts that have `mean` tokens on average. With
-/// `unequal`, they range from a half to three halves of the mean. Each is a multiple of `multiple`
-/// and may be 0; their sum is groups * mean, rounded down to such a multiple.
+/// Returns the token count of each of `groups` experts, with an average of `mean`. If `unequal` is
+/// set, the counts range from 0.5 * mean to 1.5 * mean. Each count is a multiple of `multiple` and
+/// may be 0. The counts sum to groups * mean, rounded down to a multiple of `multiple`.
 std::vector<std::int64_t> group_sizes(std::int64_t groups, std::int64_t mean, bool unequal,
                                       std::int64_t multiple);
 
@@ -20,9 +20,10 @@ struct DocumentSizes {
   std::vector<std::int64_t> keys, queries;
 };
 
-/// Returns the lengths of the fewest documents that fill a sequence and need as much attention work
-/// as documents of `dims.document` tokens. One document is long, and the others have equal lengths.
-/// The result is empty if `dims` has no document mask.
+/// Splits a sequence into documents and returns their lengths. The lengths are chosen so that
+/// attention does as much work per token as with documents of `dims.document` tokens, using as few
+/// documents as possible: one long document, followed by documents of equal length. Returns empty
+/// vectors if `dims` has no document mask.
 DocumentSizes document_sizes(const AttentionDims& dims);
 
 }  // namespace stepcast

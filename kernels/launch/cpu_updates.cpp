@@ -28,8 +28,9 @@ void round_weights(const LiveOperand& master, const LiveOperand& weight) {
   });
 }
 
-/// The elements of an operand in fp32, for a kernel that updates them in place: the operand itself,
-/// or a widened copy in scratch memory that finish() rounds back.
+/// Gives fp32 access to an operand that a kernel updates in place. An fp32 operand is used
+/// directly. A 16-bit operand is converted into scratch memory, and finish() rounds the updated
+/// values back into the operand.
 class UpdatedFloats {
  public:
   UpdatedFloats(const LiveOperand& operand, Scratch use) : operand_(operand), wide_(operand) {
@@ -54,9 +55,10 @@ class UpdatedFloats {
   LiveOperand wide_;
 };
 
-/// Calls update(elements, gradient, weights, moments) in fp32 for each tensor of a multi-tensor
-/// launch. For 16-bit weights it updates the master copy and then rounds it. `moments` is the
-/// number of state operands that follow the gradient.
+/// Calls update(element count, gradient, weights, state operands) for each tensor of a multi-tensor
+/// optimizer launch, with the gradient and weights in fp32. If a weight has an fp32 master copy,
+/// `update` changes the master copy, which is then rounded into the 16-bit weight. `moments` is the
+/// number of optimizer state operands that follow each gradient.
 template <typename Update>
 void for_pieces(const Launch& launch, std::size_t moments, Update update) {
   const std::size_t operands = 3 + moments;

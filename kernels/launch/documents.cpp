@@ -18,7 +18,8 @@ struct TokenRange {
 void attend_within(const Launch& launch, Launcher attention, std::int64_t sequence,
                    TokenRange keys) {
   const AttentionDims dims = attention_dims(launch.kernel);
-  // Only the benchmark of a context-parallel rank has fewer queries than keys.
+  // Map the document's key range proportionally to a query range. The two ranges are equal except
+  // in benchmarks of a context-parallel rank, which has fewer queries than keys.
   const std::int64_t first = keys.first * dims.queries / dims.keys;
   const TokenRange queries{first, (keys.first + keys.count) * dims.queries / dims.keys - first};
   if (queries.count == 0) return;

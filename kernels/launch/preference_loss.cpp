@@ -1,5 +1,5 @@
-// The launcher of DPO's loss. It reads a few numbers per token, so the optimized and the reference
-// kernels share these plain loops.
+// The CPU launcher of the DPO loss. The loss reads only a few numbers per token and needs no
+// optimized version, so this code also serves as the reference kernel.
 #include <algorithm>
 #include <cmath>
 
@@ -22,7 +22,8 @@ void cpu_preference_loss(const Launch& launch) {
   };
   double total = 0;
   for (std::int64_t chosen = 0; chosen + 1 < sequences; chosen += 2) {
-    // The prompt is the same in both sequences, so its tokens cancel.
+    // The prompt tokens need no masking: they are the same in the chosen and the rejected sequence,
+    // so their log-probabilities cancel in this difference.
     const double margin = beta * (log_ratio(chosen) - log_ratio(chosen + 1));
     total += std::max(-margin, 0.0) + std::log1p(std::exp(-std::abs(margin)));
     const auto weight = static_cast<float>(scale * beta / (1 + std::exp(margin)));

@@ -55,7 +55,10 @@ void reference_adam(const Launch& launch) {
   }
 }
 
-/// torch.optim.SGD with momentum: u = momentum u + g + decay w, then w -= rate u.
+/// Applies SGD with momentum, like torch.optim.SGD. For a weight w with gradient g and momentum
+/// buffer u:
+///   u = momentum * u + g + weight_decay * w
+///   w -= learning_rate * u
 void reference_sgd(const Launch& launch) {
   const double factor = gradient_factor(launch);
   for (std::size_t i = 1; i < launch.operands.size(); i += 4) {
@@ -133,7 +136,9 @@ double ratio_of(const Launch& launch, const LiveOperand& norms) {
 
 }  // namespace
 
-/// Applies a LAMB update from the norms: w -= rate * (|w| / |direction|) * direction.
+/// Applies a precomputed update direction: w -= learning_rate * ratio * direction. The ratio is
+/// LAMB's trust ratio |w| / |direction| or Adafactor's update scale. If the norms operand is
+/// absent, the ratio is KernelArguments::scale.
 void reference_lamb_apply(const Launch& launch) {
   for (std::size_t i = 0; i < launch.operands.size(); i += 4) {
     const LiveOperand &norms = launch.operands[i], &direction = launch.operands[i + 1],
@@ -142,7 +147,7 @@ void reference_lamb_apply(const Launch& launch) {
     const UpdatedWeight updated{weight, launch.operands[i + 3]};
     const double rate = launch.adam.learning_rate;
     const double ratio = norms ? ratio_of(launch, norms) : launch.arguments.scale;
-    // LAMB's direction already includes the weight decay.
+    // Apply weight decay here for every optimizer but LAMB, whose direction already includes it.
     const bool decays = !norms || launch.arguments.elements > 0;
     const double kept = decays ? 1 - rate * launch.adam.weight_decay : 1;
     for (std::int64_t e = 0; e < weight.layout.elements(); ++e)

@@ -1,5 +1,7 @@
-// Launchers of the gated delta rule, Mamba-2's scan and the causal convolution before them. CPU
-// ranks run these plain loops, too. In packed sequences, each document starts afresh.
+// Launchers of the gated delta rule, Mamba-2's scan, and the causal convolution that precedes both.
+// There are no optimized CPU versions, so CPU ranks also use these reference kernels. In packed
+// sequences, the recurrent state and the convolution window are reset at the start of each
+// document.
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -21,7 +23,8 @@ constexpr double kLengthEpsilon = 1e-6;
 double logistic(double x) { return 1 / (1 + std::exp(-x)); }
 double softplus(double x) { return std::max(x, 0.0) + std::log1p(std::exp(-std::abs(x))); }
 
-/// Returns the number of tokens that precede the one in `row` in its sequence or document.
+/// Returns the index of the token in row `row` within its document, or within its sequence if
+/// documents are not packed.
 std::int64_t tokens_before(const Launch& launch, std::int64_t row) {
   const std::int64_t in_sequence = row % launch.kernel.dims[1];
   if (launch.positions.empty()) return in_sequence;
@@ -29,7 +32,7 @@ std::int64_t tokens_before(const Launch& launch, std::int64_t row) {
   return std::min<std::int64_t>(in_sequence, launch.positions[static_cast<std::size_t>(row)]);
 }
 
-/// A result that is summed in fp64 and rounded once.
+/// Accumulates the values of an output operand in fp64. store() rounds them to the operand's dtype.
 class SummedResult {
  public:
   explicit SummedResult(const LiveOperand& result)
@@ -95,8 +98,9 @@ std::vector<double> with_length_gradient(const std::vector<double>& x, double le
 /// Computes the gated delta rule or Mamba-2's scan for one value head of one sequence.
 class ScanHead {
  public:
-  /// Both scans have their inputs in this order, and the gradients of those likewise. kOther is the
-  /// delta rule's b, or Mamba-2's skip.
+  /// The operand indices of the inputs, for both the gated delta rule and Mamba-2's scan. The input
+  /// gradients are in the same order. kOther is b, the logit of the write gate, for the delta rule,
+  /// and the weight of the skip connection for Mamba-2.
   enum Input : std::uint8_t { kQ, kK, kV, kStep, kOther, kALog, kDtBias, kNumInputs };
 
   ScanHead(const Launch& launch, bool delta_rule, std::int64_t sequence, std::int64_t head)
@@ -247,7 +251,8 @@ void reference_scan_forward(const Launch& launch) {
 void reference_scan_backward(const Launch& launch) {
   const LiveOperand& doutput = launch.operands[ScanHead::kNumInputs];
   std::vector<SummedResult> gradients;
-  // The operands are the inputs, the output's gradient, `saved`, and then the inputs' gradients.
+  // Collect the operands for the input gradients. They come after the inputs and two more operands:
+  // the output gradient and the forward pass's `saved` buffer.
   for (const LiveOperand& result :
        launch.operands.subspan(ScanHead::kNumInputs + 2, ScanHead::kNumInputs))
     gradients.emplace_back(result);

@@ -1,7 +1,9 @@
-// 2:4 sparse weights. CPUs have no sparse GEMM, so the weights are unpacked for a dense GEMM.
+// CPU launchers for 2:4 sparse weights. CPUs have no sparse GEMM, so the weights are unpacked and
+// multiplied with a dense GEMM.
 //
-// A packed weight stores two values of each group of four, followed by all their 2-bit indices:
-// 9/16 of the size of a dense 16-bit weight. Groups run along the rows or along the columns.
+// A packed weight first stores the two kept values of every group of four elements, and then each
+// kept value's 2-bit position within its group. For 16-bit values, this is 9/16 of the dense size.
+// The groups run either along the rows or along the columns.
 #include "kernels/launch/sparse_products.h"
 
 #include <algorithm>
@@ -104,7 +106,8 @@ void prune(const Launch& launch) {
       elements<T>(launch.operands[2]));
 }
 
-/// Runs the dense GEMM `kind` on the unpacked weight (rows, columns).
+/// Unpacks the 2:4 sparse weight (operand 1) into a temporary dense matrix, and calls the launcher
+/// `dense` to run the dense GEMM `kind` with that matrix.
 template <typename T>
 void multiply_unpacked(const Launch& launch, KernelKind kind, Launcher dense) {
   const auto [m, n, k, batch] = product_dims(launch.kernel);

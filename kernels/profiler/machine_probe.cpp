@@ -48,8 +48,8 @@ std::vector<double> told(const DeviceProfile& profile, const Device& core,
   return seconds;
 }
 
-/// Times the kernels on this core. The least disturbed rounds count, because interference from
-/// other processes says nothing about the hardware.
+/// Times the kernels on this CPU core in several rounds. The caller uses the 10th percentile of the
+/// times, because slower rounds reflect interference from other processes rather than the hardware.
 std::vector<Timing> timed_here(const std::vector<Kernel>& kernels) {
   std::vector<BenchCase> cases;
   for (const Kernel& kernel : kernels) cases.push_back(default_case(kernel));

@@ -1,5 +1,6 @@
-// Checks whether a profile of kernel times was measured on this machine. Cloud providers use one
-// processor name for CPUs with different clocks, vector units and caches.
+// Checks whether a profile of kernel times was measured on the same kind of CPU as this machine's.
+// Comparing processor names is not enough, because cloud providers use one name for CPUs with
+// different clocks, vector units and caches.
 #pragma once
 
 #include <functional>
@@ -9,10 +10,10 @@
 
 namespace stepcast {
 
-/// Returns a message that explains why a profile of CPU kernel times does not match this machine
-/// although the processor name does: it records other caches or another BLAS, or a few kernels take
-/// different times here (measured in at most a second). Returns an empty string if nothing differs
-/// or the profile names no machine.
+/// Checks a profile of CPU kernel times whose processor name matches this machine. Returns a
+/// message that describes the mismatch if the profile records different caches or a different BLAS,
+/// or if it mispredicts a few kernels that are timed here (which takes at most a second). Returns
+/// an empty string if nothing differs, or if the profile does not record its machine.
 std::string unlike_this_machine(const DeviceProfile& profile, const Device& core);
 
 /// Times a few GEMMs and memory-bound kernels on this CPU core, and returns the factor by which the
@@ -20,8 +21,8 @@ std::string unlike_this_machine(const DeviceProfile& profile, const Device& core
 /// Returns 1 if the profile covers none of these kernels.
 double off_here(const DeviceProfile& profile, const Device& core);
 /// The ratio between profiled and measured kernel times above which a profile is considered to come
-/// from another machine. The profiled machine itself reaches 1.1 under load; a different processor
-/// with an identical name reaches 1.45.
+/// from another machine. The threshold lies between two observed ratios: 1.1 on the profiled
+/// machine itself under load, and 1.45 on a different processor with the same name.
 inline constexpr double kMaxDeviation = 1.25;
 
 /// Returns the smallest result of `probe`, which measures the factor by which a profile's kernel

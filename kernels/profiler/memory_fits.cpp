@@ -9,7 +9,8 @@
 namespace stepcast {
 
 MemoryKernelModel fit_memory_kernel_model(const std::vector<TimedKernel>& timed) {
-  std::vector<std::pair<double, double>> measured;  // bytes, seconds
+  // The (bytes accessed, time in seconds) of each timed kernel.
+  std::vector<std::pair<double, double>> measured;
   for (const TimedKernel& one : timed)
     measured.emplace_back(static_cast<double>(bytes_of(one.kernel).value()), one.time.value());
   std::sort(measured.begin(), measured.end());
@@ -24,9 +25,10 @@ MemoryKernelModel fit_memory_kernel_model(const std::vector<TimedKernel>& timed)
       sizes.push_back(measured[end].first), times.push_back(measured[end].second);
     knots.push_back({mean(sizes), median(times), static_cast<double>(times.size())});
     begin = end;
-    // If a larger kernel was not slower, treat that as noise and merge both points at their
-    // midpoint. Times must differ enough to remain ascending when a profile stores them with five
-    // digits.
+    // Keep the curve of time over size strictly increasing. If a larger kernel was not slower than
+    // the previous point, treat that as noise and replace both points with their weighted mean.
+    // Times must grow by more than kLeastRatio so that they stay distinct when the profile stores
+    // them with five digits.
     constexpr double kLeastRatio = 1.0002;
     while (knots.size() > 1 &&
            knots.back().seconds <= kLeastRatio * knots[knots.size() - 2].seconds) {
@@ -70,8 +72,8 @@ void set_memory_defaults(const Device& device, const std::vector<TimedKernel>& t
       shares.push_back(bytes / one.time.value() / device.memory_bandwidth.value());
   }
   profile.memory_efficiency = std::clamp(median(shares), 1e-3, 1.5);
-  // The smallest kernel moves almost no data, so its time indicates the fixed overhead of any
-  // kernel.
+  // Estimate the fixed per-kernel overhead as half of the shortest measured time. The fastest
+  // kernel moves almost no data, so its time is mostly overhead.
   profile.memory_overhead = Seconds(least_time / 2);
 }
 

@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the kernel time models of `base` as a profile of `device`. If they were measured on
-/// another device, their grade is at best Grade::kTransferred.
+/// Returns the kernel time models of `base`, relabeled as a profile of `device` and without the
+/// times of individual kernels. If `base` was measured on a different device, each model's
+/// reliability grade is capped at Grade::kTransferred.
 DeviceProfile models_for_device(DeviceProfile base, const Device& device) {
   const Grade best = is_timed_on(base, device.name) ? Grade::kMeasured : Grade::kTransferred;
   for (std::size_t d = 0; d < kNumDtypes; ++d) {
@@ -64,7 +65,8 @@ FittedProfile overlay_profile(const DeviceProfile& base, const Device& device,
   overlay_cudnn(cudnn.profile, result.profile);
   auto place = result.errors.begin();
   for (ModelError error : cudnn.errors) {
-    // Report only the fit error of each attention model; the totals would add nothing.
+    // From the cuDNN fit, report only the error of each attention model. Skip the summary entries,
+    // which would repeat the same information.
     if (!error.is_attention_model) continue;
     error.name += ", " + name;
     place = result.errors.insert(place, std::move(error)) + 1;

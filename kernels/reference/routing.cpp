@@ -92,7 +92,8 @@ void route_forward(const RouteShape& shape, const T* logits, const T* bias, T* w
   }
 }
 
-/// Applies the chain rule step by step, through the weights, the normalization and the scores.
+/// Computes the gradient of the router logits by applying the chain rule in turn to the routing
+/// weights, their normalization, and the softmax or sigmoid.
 template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const T* bias,
                     const std::int32_t* slots, const T* dweights, T* dlogits) {
@@ -104,7 +105,9 @@ void route_backward(const RouteShape& shape, const T* logits, const T* bias,
       if (slots[from] < 0) continue;
       const double dshare = shape.scale * static_cast<double>(dweights[from]);
       at(dscores, choice.experts[static_cast<std::size_t>(j)]) += dshare * choice.share;
-      // d(s_j / S) / ds_i = -s_j / S^2 for every chosen i, plus 1 / S for i = j.
+      // Backpropagate through S, the sum of the selected scores: d(s_j / S) / ds_i has the term
+      // -s_j / S^2 for every selected expert i. The additional term 1 / S for i = j was added
+      // above.
       for (std::int64_t i = 0; shape.normalised && i < shape.chosen; ++i)
         at(dscores, choice.experts[static_cast<std::size_t>(i)]) -=
             dshare * choice.score(j) * choice.share * choice.share;

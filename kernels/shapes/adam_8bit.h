@@ -1,6 +1,7 @@
-// Adam with 8-bit moments [Dettmers et al. 2022, "8-bit Optimizers via Block-wise Quantization"]. A
-// byte encodes one of 256 values between -1 and 1 (second moments: 0 and 1), dense near 0, times
-// the largest magnitude of its block.
+// Adam with 8-bit moments [Dettmers et al. 2022, "8-bit Optimizers via Block-wise Quantization"].
+// Each moment is stored as a one-byte index into a table of 256 values, which are spaced most
+// closely near 0. The table spans [-1, 1] for first moments and [0, 1] for second moments. To
+// dequantize a moment, multiply its table value by the largest magnitude in its quantization block.
 #pragma once
 
 #include <array>
@@ -18,9 +19,9 @@ struct ByteScale {
   std::array<float, 255> middles;
 };
 /// Returns the signed or unsigned quantization table of 8-bit Adam [Dettmers et al. 2022, section
-/// 2.2]. It holds 0, 1 and the midpoints of equal intervals in seven decades from 1e-6 up; each
-/// decade has twice as many intervals as the one below. The signed table has half as many
-/// intervals, and their negatives.
+/// 2.2]. Each of the seven decades from [1e-7, 1e-6] to [0.1, 1] is divided into equal intervals,
+/// twice as many as in the decade below. The table holds the midpoints of these intervals, plus 0
+/// and 1. The signed table uses half as many intervals, and also holds the negated midpoints.
 const ByteScale& byte_scale(bool has_sign);
 
 /// Adam's first and second moments in 8 bits: each has one byte code per parameter, and one scale

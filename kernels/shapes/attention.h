@@ -18,7 +18,9 @@ struct AttentionShape {
   std::int64_t keys = 0;      ///< key tokens per sequence
   std::int64_t head_dim = 0;
   std::int64_t value_dim = 0;  ///< head size of v and the output; 0: head_dim
-  std::int64_t window = 0;     ///< sliding window: a causal query sees its last N keys; 0: all
+  /// The sliding window size: each query attends to at most this many of the most recent keys. 0
+  /// means no window.
+  std::int64_t window = 0;
   /// Whether a causal mask applies: query i attends to keys 0 .. i + keys - queries, so the last
   /// query attends to all keys.
   bool causal = false;
@@ -27,10 +29,11 @@ struct AttentionShape {
   std::int64_t values() const { return value_dim > 0 ? value_dim : head_dim; }
 };
 
-/// Strided view of attention's q, k, v or output: element i of head h of token t of sequence b is
-/// data[b * sequence + t * token + h * head + i]. A fused QKV projection outputs W elements (q0 ..
-/// qn, k0 .. km, v0 .. vm) per token; then token = W, sequence = tokens * W, head = head_dim, and
-/// data points to q0, k0 or v0.
+/// A strided view of attention's q, k, v or output. Element i of head h of token t of sequence b is
+///   data[b * sequence + t * token + h * head + i]
+/// For example, a fused QKV projection outputs W elements per token: all query heads, then all key
+/// heads, then all value heads. Its three views have token = W, sequence = tokens * W and head =
+/// head_dim, and `data` points to the first query, key or value head.
 template <typename T>
 struct HeadsView {
   T* data = nullptr;

@@ -21,9 +21,10 @@ struct Vectors {
   std::int64_t count = 0, length = 0;
 };
 
-/// Returns element `column` of the vector that replaces vector number `row` of a PowerSGD factor if
-/// orthogonalization finds it linearly dependent. The values are pseudorandom in [-1, 1), since
-/// vectors of random signs are often dependent too.
+/// Returns element `column` of a pseudorandom replacement for vector `row` of a PowerSGD factor.
+/// Orthogonalization uses the replacement when the original vector is linearly dependent on the
+/// others. The values are uniform in [-1, 1) rather than just +1 or -1, because random sign vectors
+/// are often linearly dependent themselves.
 constexpr float stand_in(std::int64_t row, std::int64_t column) {
   std::uint32_t mixed = (static_cast<std::uint32_t>(row) + 1) * 2654435761U +
                         (static_cast<std::uint32_t>(column) + 1) * 2246822519U;

@@ -1,5 +1,6 @@
-// 2D convolution, as one GEMM per image over columns of patches (im2col), or with oneDNN if it is
-// available and faster (tuned_kernels.h).
+// The shape of a 2D convolution. The CPU kernel unfolds each image into a matrix of patches
+// (im2col) and runs one GEMM per image, or uses oneDNN if that is available and faster
+// (tuned_kernels.h).
 #pragma once
 
 #include <cstdint>

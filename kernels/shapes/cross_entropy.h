@@ -1,11 +1,12 @@
 // Cross-entropy of logits, unsharded or vocabulary-parallel.
 //
-// The parallel form is that of Megatron-LM (Shoeybi et al. 2019, section 3), with an all-reduce
-// after each of the first two steps; a single rank runs the same steps without communication:
-//   1. row_maxima          m[t]                         reduce with maximum
-//   2. exp_sums            sums[t] and picked[t]        reduce with sum
-//   3. losses              log(sums[t]) - picked[t]
-//   backward               from m and sums, without communication
+// The vocabulary-parallel algorithm is that of Megatron-LM (Shoeybi et al. 2019, section 3). A
+// single rank runs the same steps without the all-reduces. For each token t:
+//   1. row_maxima   m[t] = the largest logit; all-reduced with max
+//   2. exp_sums     sums[t] = the sum of exp(logit - m[t]), and
+//                   picked[t] = the target's logit - m[t]; both all-reduced with sum
+//   3. losses       log(sums[t]) - picked[t]
+// The backward pass reuses m and sums, and needs no communication.
 #pragma once
 
 #include <cstdint>

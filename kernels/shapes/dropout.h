@@ -20,11 +20,12 @@ struct Dropout {
   std::uint64_t seed = 0;
 };
 
-/// Locates a rank's dense shard (rows, cols) of a dropout input in the unsharded matrix, which has
-/// global_cols columns. The shard consists of groups of rows_per_block consecutive rows (0: one
-/// group): local row r is global row first_row + (r / rows_per_block) * block_stride + r %
-/// rows_per_block. Sequence-parallel ranks hold S / tp of each sequence's S tokens: rows_per_block
-/// = S / tp, block_stride = S, first_row = rank * S / tp.
+/// Locates a rank's contiguous shard (rows, cols) of a dropout input within the unsharded matrix,
+/// which has global_cols columns. The shard consists of groups of rows_per_block consecutive rows,
+/// or of a single group if rows_per_block is 0. Local row r is the global row
+///   first_row + (r / rows_per_block) * block_stride + r % rows_per_block
+/// For example, a sequence-parallel rank holds S / tp of the S tokens of each sequence, so
+///   rows_per_block = S / tp, block_stride = S, first_row = rank * S / tp
 struct DropoutShape {
   std::int64_t rows = 0;
   std::int64_t cols = 0;

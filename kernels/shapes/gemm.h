@@ -14,10 +14,11 @@
 
 namespace stepcast {
 
-/// Strides of one operand of a batched GEMM: matrix (o, i) starts o * outer + (i / share) * inner
-/// elements after the first. The two levels address the heads (inner) of the sequences (outer) in a
-/// token-major buffer; share > 1 lets a group of query heads read one key head. If the output has
-/// share > 1, all GEMMs of a group accumulate into one matrix, which needs beta = 1.
+/// The strides of one operand of a batched GEMM. The batch has two indices, and matrix (o, i)
+/// starts at element offset o * outer + (i / share) * inner. In attention, o is the sequence and i
+/// is the head in a token-major buffer, and share > 1 lets a group of query heads read the same key
+/// head. If the output has share > 1, all GEMMs of a group accumulate into one matrix, which
+/// requires beta = 1.
 struct BatchStride {
   std::int64_t outer = 0;
   std::int64_t inner = 0;

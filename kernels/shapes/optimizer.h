@@ -1,5 +1,6 @@
-// Optimizer updates on flat buffers of n parameters, and the norm of the gradient. Parameters,
-// moments and gradients are fp32; no kernel changes the gradient unless it says so.
+// Settings and helpers for optimizer updates on flat buffers of n parameters, and for gradient
+// clipping. Parameters, moments and gradients are fp32. A kernel leaves the gradient unchanged
+// unless its documentation states otherwise.
 #pragma once
 
 #include <cstdint>

@@ -14,7 +14,9 @@ struct PoolingShape {
   std::int64_t width = 0;
   std::int64_t window = 1;
   std::int64_t stride = 1;
-  std::int64_t padding = 0;  ///< per side; max pooling ignores it, average pooling counts zeros
+  /// The number of padding elements on each side. Max pooling ignores these elements, and average
+  /// pooling counts them as zeros.
+  std::int64_t padding = 0;
 
   std::int64_t out_height() const { return (height + 2 * padding - window) / stride + 1; }
   std::int64_t out_width() const { return (width + 2 * padding - window) / stride + 1; }

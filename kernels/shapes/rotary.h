@@ -21,7 +21,7 @@ struct RotaryShape {
   std::int64_t tokens = 0;
   std::int64_t heads = 0;
   std::int64_t head_dim = 0;  ///< must be even
-  std::int64_t stride = 0;    ///< elements from token to token
+  std::int64_t stride = 0;    ///< the distance between consecutive tokens, in elements
   std::int64_t first_position = 0;
   RotaryPairs pairs = RotaryPairs::kHalves;
 };

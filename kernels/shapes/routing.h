@@ -1,12 +1,13 @@
-// MoE routing: selects each token's experts and weights, and permutes tokens into rows grouped by
-// expert and back.
+// MoE routing: selects each token's experts and routing weights, permutes the tokens into rows
+// grouped by expert, and reverses the permutation.
 //
-// The experts' input buffer has one row per routed token, and `capacity` rows per expert; those of
-// expert e start at e * capacity. An expert accepts tokens in order until it is full. A token's
-// slots are its row indices in this buffer, best expert first. A slot is -1 if the expert was full:
-// the token is dropped there, with no output and no gradient.
+// The experts' input buffer has `capacity` rows per expert, and each row holds one token. The rows
+// of expert e start at row e * capacity. An expert accepts tokens in order until its rows are full.
+// A token's "slots" are its row indices in this buffer, one per selected expert, highest-scoring
+// expert first. A slot of -1 means that the expert was full and dropped the token, which then gets
+// no output and no gradient from that expert.
 //
-// T is float, Bf16 or Fp16; arithmetic is fp32.
+// The kernels' element type T is float, Bf16 or Fp16; arithmetic is fp32.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +19,11 @@ struct RouteShape {
   std::int64_t experts = 0;
   std::int64_t chosen = 0;    ///< experts per token (top-k)
   std::int64_t capacity = 0;  ///< maximum number of tokens per expert
-  bool sigmoid = false;       ///< score is the sigmoid of the logit, not the softmax over experts
-  bool normalised = false;    ///< divide the chosen experts' scores by their sum
-  float scale = 1;            ///< multiplies the routing weights
+  /// If true, an expert's score is the sigmoid of its logit. If false, the scores are the softmax
+  /// over all experts.
+  bool sigmoid = false;
+  bool normalised = false;  ///< divide the chosen experts' scores by their sum
+  float scale = 1;          ///< multiplies the routing weights
   /// Group-limited MoE routing: the experts are split into `groups` consecutive groups, and a token
   /// may use only the best `chosen_groups` of them. A group is ranked by the sum of its counted()
   /// highest expert scores.

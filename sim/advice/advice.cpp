@@ -18,11 +18,13 @@ namespace advice {
 namespace {
 
 constexpr double kLeastSpeedup = 1.03, kLeastMemorySaving = 0.02;
-/// The CPUs of GPU servers differ by about this factor in the time of a launch.
+/// The factor by which kernel launches take longer on a slow host CPU. The CPUs of GPU servers
+/// differ by about this much.
 constexpr double kSlowerCpu = 1.5;
 constexpr double kNotableUncertainty = 1.15;
 
-/// The script with one more edit.
+/// A candidate edit under evaluation: the script with this edit applied on top of the edits adopted
+/// so far, and its predicted step time.
 struct Trial {
   const Rule* rule;
   Finding finding;
@@ -30,7 +32,8 @@ struct Trial {
   const Report* before;
   Seconds step_time = {};
   bool is_checked = false;
-  /// Most trials have no full report, since replaying the allocator is slow.
+  /// The full prediction, including memory use. predicted() computes it only on demand, because
+  /// replaying the allocator calls is slow and most trials need only the step time.
   std::optional<Report> report = {};
 
   const Report& predicted() {
@@ -40,15 +43,16 @@ struct Trial {
 
 Bytes reserved_in(const Report& report) { return report.memory[report.fullest_stage].reserved; }
 
-/// Returns `scenario` without its measured operator times. The operators that an edit adds have
-/// only modeled times, and comparing those with measured ones would count the model's error as a
-/// gain.
+/// Returns `scenario` without its measured operator times, so that the script is timed by the cost
+/// model both before and after an edit. Operators that an edit adds have no measurements, and
+/// comparing their modeled times with measured times would count the model's error as a gain.
 Scenario without_timed_operators(Scenario scenario) {
   scenario.device_profile.operators = {};
   return scenario;
 }
 
-/// Adopts the best remaining edit until none is worth making.
+/// Selects edits to a training script greedily: repeatedly adopts the best remaining edit, until no
+/// edit saves enough time or memory.
 class Advisor {
  public:
   Advisor(const Scenario& scenario, const Report& report, const AdviceOptions& options)
@@ -115,8 +119,9 @@ class Advisor {
     return options_.capture && !finding.edit.forced.empty();
   }
 
-  /// Tries an edit by capturing the script again with it. Edits that were adopted earlier, and that
-  /// the recorder cannot apply, are made by rewriting the new record.
+  /// Evaluates an edit by capturing the script again while the recorder applies the edit.
+  /// Previously adopted edits that the recorder did not apply are then repeated by rewriting the
+  /// ops of the new capture. If any of this fails, adds a warning and returns nullopt.
   std::optional<Trial> by_capture(const Rule& rule, const Finding& finding) {
     std::vector<std::string> forced = forced_;
     forced.push_back(finding.edit.forced);
@@ -168,8 +173,9 @@ class Advisor {
       trial = std::move(*captured);
   }
 
-  /// Returns the trial with the shortest step among the rules of `stage`. To save time, a rule is
-  /// tried again only if its previous saving exceeds the best saving found so far.
+  /// Tries the edits of the rules in `stage`, and returns the trial with the shortest step time, or
+  /// nullopt if none reaches least_speedup_. To speed up the search, a rule is retried only if the
+  /// time that it saved in its previous trial exceeds the best saving found so far.
   std::optional<Trial> fastest(Stage stage) {
     const auto last_saving = [&](const Rule* rule) {
       return savings_.contains(rule) ? savings_[rule] : captured_.expected_step_time;
@@ -202,7 +208,8 @@ class Advisor {
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how = "It is faster, but needs more memory than the GPU has.";
     } else if (stage == Stage::kCompiler && lacks_memory(report_) && !best->is_checked) {
-      // The memory of compiled code is only estimated, so do not claim that it makes the job fit.
+      // List the edit as a suggestion instead of adopting it. The memory use of compiled code is
+      // only an estimate, so the advice must not claim that compiling makes the job fit.
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how =
           "It is faster, and needs roughly " + to_text(reserved_in(best->predicted())) + ".";
@@ -212,8 +219,9 @@ class Advisor {
     return true;
   }
 
-  /// Lowers the speedup that an edit needs for adoption, if the remaining edits matter together, as
-  /// when one relieves the CPU and another the GPU.
+  /// Lowers the minimum speedup for adopting an edit if the remaining edits gain too little
+  /// individually but enough in combination. This happens, for example, when one edit saves CPU
+  /// time and another GPU time. Returns whether the minimum was lowered.
   bool admit_minor_edits() {
     constexpr double kLeastJointSpeedup = 1.06, kLeastMinorSpeedup = 1.005;
     std::vector<const Rule*> minor;
@@ -228,9 +236,10 @@ class Advisor {
     return true;
   }
 
-  /// Adopts the fastest edit with which the job fits into memory, or else the one that saves the
-  /// most memory. If the job then barely fits, it also gets the edits that cost no time, since
-  /// fragmentation is uncertain.
+  /// Adopts one edit that saves memory, and returns whether it found one. Among the edits that make
+  /// the job fit in GPU memory, it picks the fastest; if there is none, it picks the edit that
+  /// saves the most memory. Once the job barely fits, later calls adopt only edits that cost no
+  /// time, to add a margin for fragmentation.
   bool save_memory() {
     if (!lacks_memory(captured_) || report_.fit == Fit::kFits) return false;
     const bool is_needed = lacks_memory(report_);
@@ -245,8 +254,9 @@ class Advisor {
       std::optional<Trial> trial = attempt(rule);
       if (!trial || rank_of(*trial).first / reserved_in(report_) > 1 - kLeastMemorySaving) continue;
       if (!is_needed && trial->step_time > step_time() * 1.001) continue;
-      // A speed edit may lower the reserved memory by chance, through other fragmentation. Count it
-      // only if it also shrinks the tensors.
+      // Accept an edit aimed at speed as a memory saving only if it also lowers the peak tensor
+      // memory. Otherwise the reserved memory may have dropped by chance, because fragmentation
+      // changed.
       if (rule.stage == Stage::kSpeed &&
           outcome_of(*trial->report, {}).tensors / advice_.edited().tensors >
               1 - kLeastMemorySaving)
@@ -270,7 +280,8 @@ class Advisor {
         std::minmax({to_power(trial.finding.range.least), to_power(trial.finding.range.most)});
     PricedEdit edit{trial.finding.edit, outcome_of(after, trial.step_time), speedup, least, most,
                     trial.is_checked};
-    // An edit that leaves the GPU waiting for the CPU gains less with a slower CPU, or even loses.
+    // Extend the lower bound of the speedup to cover a slower host CPU. If the edit makes the step
+    // CPU-bound, it gains less on such a CPU, and may even slow the step down.
     const auto slowdown = [](const Report& report) {
       return std::max(1.0, kSlowerCpu * report.cpu_load);
     };
@@ -292,8 +303,9 @@ class Advisor {
       forced_.push_back(edit.edit.forced);
     else
       rewritten_.push_back(trial.rule);
-    // Alignment and layout matter only on tensor cores, so a change of precision outdates the
-    // savings of earlier trials.
+    // After a change of precision, discard the cached savings so that the rules are evaluated
+    // again. For example, alignment and layout edits pay off only once the new precision enables
+    // tensor cores.
     if (edit.edit.numerics == Numerics::kPrecision) savings_.clear();
     advice_.edits.push_back(std::move(edit));
     script_ = std::move(trial.script);
@@ -320,7 +332,8 @@ class Advisor {
   double least_speedup_ = kLeastSpeedup;
   std::map<const Rule*, Seconds> savings_;  // the time that each rule saved in its latest trial
   std::set<const Rule*> closed_, unforceable_;
-  // The adopted edits: those that the recorder applied, and those made by rewriting the record.
+  // The edits adopted so far. forced_ lists the edits that the recorder applied in a new capture,
+  // and rewritten_ lists the rules that were applied by rewriting the recorded ops.
   std::vector<std::string> forced_;
   std::vector<const Rule*> rewritten_;
 };
@@ -339,7 +352,8 @@ Advice advise(const Scenario& scenario, const Report& report, const AdviceOption
 }
 
 std::optional<Advice> incidental_advice(const Scenario& scenario, const Report& report) {
-  // A step of 30,000 PyTorch operators has about this many program ops.
+  // Skip steps with more program ops than this, because analyzing them would delay the command. The
+  // limit corresponds to about 30,000 PyTorch operators.
   constexpr std::size_t kMaxOps = 100'000;
   if (!report.facts->is_captured) return {};
   std::size_t ops = 0;

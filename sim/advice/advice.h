@@ -1,5 +1,5 @@
-// Finds the edits that make a captured script faster or make it fit, and predicts the step after
-// each (tools/manual/advice.md).
+// Suggests edits that make a captured training script faster or make it fit in GPU memory, and
+// predicts the step time and memory use after each edit (tools/manual/advice.md).
 #pragma once
 
 #include <functional>
@@ -14,21 +14,26 @@
 
 namespace stepcast {
 
-/// The expected step of a script, as captured or after edits.
+/// The predicted step time, memory use and cost of a training script, either as captured or after
+/// edits.
 struct ScriptOutcome {
   Seconds step_time;
-  Bytes tensors, reserved;  ///< the peaks of the most loaded rank
+  /// The peak memory allocated to tensors, and the peak memory reserved by the allocator, on the
+  /// rank that uses the most memory.
+  Bytes tensors, reserved;
   Fit fit = Fit::kFits;
-  Dollars rent;  ///< the GPU rent for training on Advice::amount
+  Dollars rent;  ///< the GPU rental cost for the amount of training given by Advice::amount
 };
 
 struct PricedEdit {
   Edit edit;
-  ScriptOutcome after;  ///< includes all earlier edits
-  /// The expected speedup over the step before this edit, and its range. All three are equal unless
-  /// the gain is uncertain.
+  ScriptOutcome after;  ///< the prediction with this edit and all earlier edits applied
+  /// The expected speedup from this edit, relative to the script with only the earlier edits, and
+  /// the lower and upper bounds of that speedup. The three values differ only if the gain is
+  /// uncertain.
   double speedup = 1, least_speedup = 1, max_speedup = 1;
-  bool is_checked = false;                    ///< The script was captured with this edit.
+  /// Whether the prediction was checked by capturing the script again with this edit applied.
+  bool is_checked = false;
   std::vector<PricedEdit> alternatives = {};  ///< smaller edits that could be made instead
 
   bool is_firm() const { return least_speedup == max_speedup; }
@@ -41,7 +46,8 @@ struct MinorEdit {
 
 struct Advice {
   ScriptOutcome captured;
-  /// The amount of training that is priced, such as "1 T tokens"; empty if the run has no price.
+  /// The amount of training that ScriptOutcome::rent refers to, such as "1 T tokens". Empty if the
+  /// run's cost is unknown.
   std::string amount;
   std::vector<PricedEdit> edits = {};
   std::vector<Edit> unpriced = {};
@@ -52,8 +58,9 @@ struct Advice {
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }
   bool has_findings() const { return !edits.empty() || !unpriced.empty(); }
-  /// Returns whether the recorder can apply any of the edits itself (Edit::forced), so that another
-  /// capture can check its gain.
+  /// Returns whether the recorder, which captures the script, can apply at least one of the edits
+  /// without a change to the script's source (Edit::forced). The gain of such an edit can be
+  /// checked by capturing the script again.
   bool can_be_checked() const;
 };
 
@@ -62,17 +69,19 @@ struct Advice {
 using CaptureWithEdits = std::function<std::string(const std::vector<std::string>& forced)>;
 
 struct AdviceOptions {
-  /// If this is empty, edits are predicted only by rewriting the existing record.
+  /// Captures the script again to check an edit. If this callback is empty, the effect of each edit
+  /// is predicted only by rewriting the ops of the existing capture.
   CaptureWithEdits capture = {};
   std::function<void(std::string_view rule)> on_trial = {};
 };
 
-/// Returns the edits for the captured script of `scenario`, whose prediction is `report`. Throws
-/// the errors of load_record().
+/// Returns the recommended edits for the captured script of `scenario`, with their predicted gains.
+/// `report` is the prediction for the unedited script. Propagates the errors of load_record().
 Advice advise(const Scenario& scenario, const Report& report, const AdviceOptions& options = {});
 
-/// Returns advice as an extra in another command's output, which it must neither delay nor make
-/// fail. Returns nothing if the step was not captured or is very long, or if advise() throws.
+/// A best-effort version of advise(), for commands that append advice to their main output. To
+/// avoid slowing down or failing such a command, returns nullopt if the step has very many ops or
+/// if advise() throws. Also returns nullopt if the scenario is not a captured script.
 std::optional<Advice> incidental_advice(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -53,7 +53,8 @@ std::string line_cell(const Edit& edit, const Advice& advice) {
   return cell.size() <= width ? cell : "*" + cell.substr(cell.size() + 1 - width);
 }
 
-/// Returns "1.07 to 1.21 times as fast", or "about 8.2 times as fast" if the ends look the same.
+/// Formats a range of speedups, such as "1.07 to 1.21 times as fast". If both bounds round to the
+/// same number, the result has the form "about 8.2 times as fast".
 std::string speedup_text(double least, double most) {
   const int decimals = least < 1.5 ? 2 : least < 10 ? 1 : 0;
   const std::string low = printed("%.*f", decimals, least), high = printed("%.*f", decimals, most);

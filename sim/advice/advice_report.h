@@ -1,4 +1,4 @@
-// Prints the edits of a captured script.
+// Formats the suggested edits to a captured training script as text and as JSON.
 #pragma once
 
 #include <string>
@@ -15,10 +15,11 @@ std::string advice_headline(const Advice& advice);
 /// Returns the edits that have a predicted gain, with their source lines, separated by semicolons.
 std::string edits_text(const Advice& advice);
 
-/// Adds the table of edits, their notes, and what was not checked.
+/// Appends the advice to `document`: the table of edits, a note on each edit, and the list of
+/// aspects that were not analyzed, such as data loading.
 void add_advice(Document& document, const Advice& advice);
 
-/// Writes the member "advice".
+/// Writes `advice` under the key "advice" of the current JSON object.
 void write_advice(JsonWriter& json, const Advice& advice);
 
 }  // namespace stepcast

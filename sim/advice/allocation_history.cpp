@@ -35,8 +35,8 @@ class HistoryWriter {
   }
 
  private:
-  /// Appends an allocator call to the new history. Returns false for a call on an allocation that
-  /// does not exist.
+  /// Appends an allocator call to the new history. Drops the call and returns false if it allocates
+  /// a tensor that is already live, or refers to a tensor that is not live.
   bool write_call(AllocatorCall call) {
     if (call.kind > kRecordStream) return log_.calls.push_back(call), true;
     const std::uint32_t id = call.allocation;
@@ -121,7 +121,8 @@ class HistoryWriter {
   AllocationLog& log_;
   const std::vector<EarlierTensor>& earlier_;
   const std::vector<Allocation> old_allocations_;
-  // Both vectors are indexed by an allocation's number in the original record.
+  // For each allocation ID of the original record, numbers_ holds its ID in the new history, and
+  // is_alive_ holds whether it is currently allocated.
   std::vector<std::uint32_t> numbers_;
   std::vector<bool> is_alive_;
 };

@@ -1,4 +1,5 @@
-// Finds the lines at which the CPU waits for the GPU many times in a step.
+// Finds the source lines of a training script that make the CPU wait for the GPU many times per
+// step.
 #pragma once
 
 #include <cstdint>
@@ -10,9 +11,9 @@
 namespace stepcast::advice {
 
 enum class WaitCause : std::uint8_t {
-  kRead,    ///< item(), cpu(), a branch on a tensor, or synchronize()
+  kRead,    ///< item(), cpu(), a branch on a tensor's value, or synchronize()
   kUpload,  ///< a blocking copy to the GPU
-  kShape,   ///< The size of a result depends on values.
+  kShape,   ///< an operator whose output shape depends on the data, such as nonzero()
 };
 
 struct FrequentWaits {
@@ -20,9 +21,9 @@ struct FrequentWaits {
   std::map<std::uint32_t, double> by_source;
 };
 
-/// Returns the CPU's waits for the GPU at those lines of the user's code that wait repeatedly.
-/// Returns none if there are no more than a tuned script needs to upload its batch and log its
-/// loss.
+/// Returns the CPU-GPU synchronizations with the given `cause`, from the lines of user code that
+/// synchronize repeatedly in a step. The result is empty if there are only a few in total, because
+/// even a well-tuned script synchronizes to upload its batch and log its loss.
 FrequentWaits frequent_waits(const EditableStep& step, WaitCause cause);
 
 }  // namespace stepcast::advice

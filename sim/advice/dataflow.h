@@ -1,5 +1,6 @@
-// Finds which operator of a step reads the tensor that another has written. Allocation IDs alone do
-// not show that, since in-place operators and compiled code reuse allocations.
+// Finds the producer and the consumers of each tensor among the operators of a recorded step.
+// Matching allocation IDs is not enough, because in-place operators and compiled code write to the
+// same allocation several times.
 #pragma once
 
 #include <cstdint>

@@ -10,17 +10,22 @@
 
 namespace stepcast {
 
-/// What an edit does to the numbers that training computes.
+/// How an edit affects the numerical results of training: not at all, only through rounding,
+/// through a different precision, or through different batches.
 enum class Numerics : std::uint8_t { kSame, kRounding, kPrecision, kBatches };
 inline constexpr std::string_view kNumericsNames[] = {"same", "rounding", "precision", "batches"};
 
 struct Edit {
   std::vector<SourceLocation> sources;  ///< the lines to edit, the most important first
-  std::string change;    ///< a short summary for a table, in the terms of PyTorch or the framework
-  std::string how = {};  ///< whole sentences with the details and the pitfalls
+  /// A short summary for the table of edits, using the API names of PyTorch or the training
+  /// framework.
+  std::string change;
+  /// Instructions for making the edit, including its pitfalls, in complete sentences.
+  std::string how = {};
   Numerics numerics = Numerics::kSame;
-  /// The name under which the recorder applies this edit without changing the script
-  /// (tools/python/stepcast_capture/forced_edits.py), or empty if it cannot.
+  /// The name of this edit in tools/python/stepcast_capture/forced_edits.py, which lets the
+  /// recorder apply the edit during a capture without changing the script's source. Empty if the
+  /// recorder cannot apply the edit.
   std::string forced = {};
   bool fails_without = false;  ///< The run will end with an error unless the edit is made.
   std::string_view rule = {};

@@ -45,8 +45,9 @@ void EditableStep::find_successors() {
   }
 }
 
-/// Gives each operator without a source line that of the allocation just before it. Older records
-/// have source lines only for allocations.
+/// Fills in missing source lines: an operator without one gets the source line of the allocation
+/// just before it. This is needed for older record files, which store source lines only for
+/// allocations.
 void EditableStep::borrow_sources() {
   std::uint32_t latest = 0;
   for (StepEntry& entry : rank_.step) {
@@ -71,8 +72,9 @@ bool EditableStep::is(const RecordedOperator& op, std::string_view names) const 
   return is_listed(name(op), names);
 }
 
-/// An operator without an output on the device counts as kOpaque, so rules may rely on such an
-/// output for every other kind.
+/// Returns the operator's kind. An operator whose first output is missing or not on the device is
+/// classified as kOpaque, so for every other kind, callers can assume that outputs[0] is a device
+/// tensor.
 OperatorKind EditableStep::kind(const RecordedOperator& op) const {
   if (op.outputs.empty() || op.outputs[0].allocation == kNone) return OperatorKind::kOpaque;
   const OperatorKind kind = kinds_[op.name];
@@ -192,8 +194,9 @@ void EditableStep::place_allocator_calls() {
     if (predates_step(id) || !storages_[id].was_used) continue;
     const Uses& use = all[id];
     const bool is_released = storages_[id].was_saved && !use.is_saved && phase == Phase::kBackward;
-    // A free before the tensor's last use must move, except for weights: FSDP frees a weight that
-    // recomputation still refers to, and gathers it again into another allocation.
+    // If a tensor is freed before its last use, remove that free; the loop below inserts a new one
+    // after the last use. Leave the frees of weights in place: FSDP really does free a weight that
+    // recomputation still refers to, and all-gathers it again into a different allocation.
     const bool is_needed = at < use.last && allocation(id).category != BufferCategory::kParameters;
     if (use.first == kNone || is_freed[id] || (call->kind == kAllocate && at > use.first) ||
         (call->kind == kFree && (is_released || is_needed)))

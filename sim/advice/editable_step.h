@@ -1,5 +1,6 @@
-// One rank's recorded step, in a form that rules can rewrite. A rule changes operators, and the
-// lifetimes of their tensors follow.
+// One rank's recorded training step, in a form that advice rules can rewrite to predict the effect
+// of an edit. A rule inserts, removes or changes operators, and commit() then moves the allocations
+// and frees of their tensors to match.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +20,8 @@ using Position = std::uint32_t;
 
 class EditableStep {
  public:
-  /// `rank` must be of a record that captured_step() accepts.
+  /// Takes the recorded step of one rank. `rank` must come from a record that has passed the
+  /// validation in captured_step().
   explicit EditableStep(RankRecord rank);
 
   const RankRecord& rank() const { return rank_; }
@@ -29,8 +31,9 @@ class EditableStep {
   const RecordedOperator& op(Position at) const {
     return std::get<RecordedOperator>(rank_.step[at]);
   }
-  /// Returns "add" for "aten.add" and "aten.add_". The view is valid until text_of() or
-  /// new_operator() adds a name.
+  /// Returns the operator's name without the "aten." prefix and the in-place suffix, so that both
+  /// "aten.add" and "aten.add_" give "add". The view is valid until text_of() or new_operator()
+  /// adds a name.
   std::string_view name(const RecordedOperator& op) const;
   /// Returns whether name(op) is among `names`, a space-separated list in which * is a wildcard.
   bool is(const RecordedOperator& op, std::string_view names) const;
@@ -43,9 +46,12 @@ class EditableStep {
   bool predates_step(std::uint32_t id) const { return storages_[id].predates_step; }
   bool outlives_step(std::uint32_t id) const { return storages_[id].outlives_step; }
 
-  Bytes excess() const { return excess_; }  ///< see excess_of_other_steps()
+  /// Returns the bytes by which the peak memory of other recorded steps exceeds this step's peak
+  /// (see excess_of_other_steps()).
+  Bytes excess() const { return excess_; }
 
-  /// Returns the record for direct changes to its settings, and to entries other than operators.
+  /// Returns a mutable reference to the record, for changing its settings or entries that are not
+  /// operators. Use change() to modify an operator.
   RankRecord& changed_rank() { return rank_; }
   RecordedOperator& change(Position at) { return std::get<RecordedOperator>(rank_.step[at]); }
   /// Returns the index of an operator's name in the record's string table, and adds the name if
@@ -55,8 +61,9 @@ class EditableStep {
   RecordedOperator new_operator(const std::string& name, const RecordedOperator& like,
                                 std::vector<RecordedTensor> inputs,
                                 std::vector<RecordedTensor> outputs);
-  /// Returns a tensor with the shape and dtype of `like` in a new allocation, which lives from its
-  /// first use to its last.
+  /// Returns a tensor with the shape and dtype of `like`, backed by a new allocation that is
+  /// attributed to the operator `maker`. commit() allocates it before its first use and frees it
+  /// after its last use.
   RecordedTensor new_tensor(RecordedTensor like, const RecordedOperator& maker);
   void resize(std::uint32_t id, double factor);
   void remove(Position at) { is_removed_[at] = true; }
@@ -65,23 +72,25 @@ class EditableStep {
     inserted_.emplace(2 * at + 1, std::move(entry));
   }
 
-  /// Applies the removals and insertions. A tensor without uses disappears, and an activation that
-  /// the backward pass no longer reads is freed after its last use.
+  /// Applies the pending removals and insertions, and updates the allocator calls. A tensor that is
+  /// no longer used is not allocated, and an activation that the backward pass no longer reads is
+  /// freed after its last use.
   void commit();
 
-  /// Returns the record of the edited script. The steps before the predicted one cannot be edited,
-  /// since a record lacks their operators. The allocator's history is therefore rebuilt from the
-  /// script's setup and two runs of the edited step.
+  /// Returns the record of the edited script. Its allocator history is rebuilt from the script's
+  /// setup and two runs of the edited step. The original history of the earlier steps cannot be
+  /// updated for the edit, because a record does not store their operators.
   RankRecord record() const;
-  /// Returns a record with the same step time, but without the allocator's calls.
+  /// Returns a copy of the edited record without any allocator calls. It is sufficient for
+  /// predicting the step time, but not the memory use.
   RankRecord record_for_timing() const;
 
  private:
   struct Storage {
     bool predates_step = false, outlives_step = false;
     bool was_used = false, was_saved = false;
-    /// If this tensor is left from the previous step and is freed in this one: the allocation that
-    /// replaces it for the next step.
+    /// Set for a tensor that the previous step allocated and this step frees. Holds the ID of the
+    /// equivalent allocation that this step leaves for the next step, or kNone if there is none.
     std::uint32_t successor = kNone;
   };
   struct Uses {
@@ -99,12 +108,14 @@ class EditableStep {
 
   RankRecord rank_;
   Bytes excess_;
-  std::vector<Storage> storages_;    // indexed by allocation
-  std::vector<OperatorKind> kinds_;  // indexed like the record's string table
+  std::vector<Storage> storages_;  // the lifetime of each allocation, indexed by allocation ID
+  // The kind of each operator name, indexed by the name's position in the record's string table.
+  std::vector<OperatorKind> kinds_;
   std::map<std::string, std::uint32_t> new_names_;
   std::vector<Position> operators_;
   std::vector<bool> is_removed_;
-  // The pending insertions. The key 2p is before position p, and 2p + 1 is after it.
+  // The entries that commit() will insert. An entry with key 2p goes before position p, and an
+  // entry with key 2p + 1 goes after position p.
   std::multimap<std::uint32_t, StepEntry> inserted_;
 };
 

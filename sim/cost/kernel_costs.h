@@ -1,6 +1,7 @@
-// The GPU time of a kernel by the formulas of device_profile.h, corrected for the software that
-// runs it (stack_profile.h). CostModel uses them for kernels that the profile has no measured point
-// of. Each throws Error(kUnsupported) if the profile has no model of the kernel.
+// Estimates the GPU time of a kernel with the formulas of device_profile.h, adjusted for the
+// software stack that runs it (stack_profile.h). CostModel calls these functions for kernels that
+// the device profile has no measurement of. The cost functions throw Error(kUnsupported) if the
+// profile has no model of the kernel either.
 #pragma once
 
 #include "sim/cost/cost_model.h"
@@ -15,34 +16,42 @@ Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& 
 Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                     const StackProfile& stack);
 
-/// Convolutions come from the vendor's library, so they have the stack's GEMM efficiency.
+/// Returns the time of a convolution. Like GEMMs, convolutions come from the GPU vendor's library,
+/// so the software stack's GEMM efficiency is applied to them.
 Cost convolution_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                       const StackProfile& stack);
 
 Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                  const StackProfile& stack);
 
-/// Times a kernel for any operator by its measured duration, by the model of its CUDA kernel, or
-/// else by a roofline. A `host_link` of zero stands for the PCIe link of the GPU's generation.
+/// Returns the time of a generic operator kernel (operator_kernel.h). Uses the measured duration if
+/// there is one, otherwise the model of its class of CUDA kernel, and otherwise a roofline.
+/// `host_link` is the bandwidth for copies between host and device; zero selects the PCIe bandwidth
+/// of the GPU's generation.
 Cost operator_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                    const StackProfile& stack, BytesPerSec host_link = {});
 
-/// Returns the FLOP/s of a large GEMM in `dtype`, or the peak if the profile has no model of it.
+/// Returns the FLOP/s that a large GEMM reaches in `dtype`. Returns the device's peak FLOP/s if no
+/// GEMM model is available for `dtype`.
 FlopsPerSec large_gemm_rate(Dtype dtype, const Device& device, const DeviceProfile& profile,
                             const StackProfile& stack);
 
-/// Returns whether `stack` runs the kernels of `family` that `profile` measured. GEMMs are the
-/// same in every stack, and so are convolutions unless stepcast timed them on a GPU.
+/// Returns whether the software stack uses the same implementation of the kernels in `family` that
+/// `profile` measured. This is always true for GEMMs. It is also true for convolutions, except in a
+/// profile that stepcast measured on a GPU.
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family);
 
-/// Returns the profile's models of its kernel library if `stack` runs that library, else null.
+/// Returns the timing models of the kernel library that `profile` measured. Returns null if the
+/// profile has no such models, or if `stack` uses a different library.
 const LibraryModels* library_models(const DeviceProfile& profile, const StackProfile& stack);
 
-/// Returns whether `stack` runs cuDNN's attention in `dtype`, by name or as the profile's default.
+/// Returns whether `stack` uses cuDNN's attention for `dtype`, either because it selects cuDNN
+/// explicitly or because cuDNN is the profile's default implementation.
 bool runs_cudnn_attention(const DeviceProfile& profile, const StackProfile& stack, Dtype dtype);
 
-/// Returns whether the widths of a 16-bit linear layer keep cuBLAS from its 16-byte loads.
+/// Returns whether `kernel`, a linear layer's GEMM, has 16-bit elements and an input or output
+/// width that is not a multiple of 8. cuBLAS then cannot use 16-byte loads.
 bool has_unaligned_widths(const Kernel& kernel);
 
 }  // namespace stepcast

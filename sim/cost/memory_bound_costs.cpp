@@ -69,7 +69,8 @@ double streaming_time(const MemoryKernelModel& model, double bytes, Seconds over
   return left.seconds * bytes / left.bytes;
 }
 
-/// Returns the cost of a kernel that the stack's kernel library has a model of.
+/// Returns the cost of `kernel` according to the timing models of the stack's kernel library, or
+/// nullopt if `library` has no model for this kind of kernel.
 std::optional<Cost> library_cost(const Kernel& kernel, const Device& device,
                                  const LibraryModels& library, const StackProfile& stack) {
   const auto model =
@@ -84,8 +85,9 @@ std::optional<Cost> library_cost(const Kernel& kernel, const Device& device,
               .relative_sigma = library.memory_relative_sigma};
 }
 
-/// Returns whether `kind` is an optimizer kernel and the profile has timed any optimizer kernel. An
-/// estimate of `kind` from its memory traffic is then graded as transferred.
+/// Returns whether `kind` is an optimizer kernel and the profile has timed at least one optimizer
+/// kernel. If so, and `kind` itself was not timed, the caller marks its estimate as
+/// Grade::kTransferred.
 bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
   const auto timed_by_itself = [](const MemoryKernelModel& model) {
     return info(model.kind).pass == KernelPass::kUpdate;
@@ -94,8 +96,8 @@ bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
          std::ranges::any_of(profile.memory_kernels, timed_by_itself);
 }
 
-/// The relative standard deviation of an unmeasured kernel's time, which is estimated from the
-/// memory traffic of typical implementations. These vary by about 50 %.
+/// The relative standard deviation of an unmeasured kernel's time. That time is estimated from the
+/// memory traffic of typical implementations, which varies by about 50 % between them.
 constexpr double kUsualSigma = 0.5;
 
 /// Throws Error(kUnsupported) if the kernel's time cannot be estimated from its memory traffic.
@@ -115,8 +117,10 @@ void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& prof
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family) {
   if (family == KernelFamily::kGemm || family == KernelFamily::kBatchedGemm) return true;
-  // On a GPU, stepcast times deterministic NCHW convolutions. Frameworks may choose among all of
-  // cuDNN's algorithms, and use NHWC, which tensor cores read without a transpose.
+  // A profile that stepcast measured on a GPU (`profile.library` is set) has times of deterministic
+  // NCHW convolutions, so they apply only to stacks with the same kernel library. Other frameworks
+  // may choose among all of cuDNN's algorithms and use NHWC, which tensor cores read without a
+  // transpose.
   if (family == KernelFamily::kConvolution && !profile.library) return true;
   return !profile.kernel_library.empty() && profile.kernel_library == stack.kernel_library;
 }
@@ -135,7 +139,8 @@ Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile
   if (own == profile.memory_kernels.end()) require_timeable_by_traffic(kernel, profile);
   Cost cost{
       .time = {}, .grade = profile.memory_grade, .relative_sigma = profile.memory_relative_sigma};
-  // If the profile did not measure this stack's own kernels, use the stack's known memory traffic.
+  // If the profile measured this stack's own kernels, its times already include their extra memory
+  // traffic, so use the minimum traffic. Otherwise use the traffic of the stack's implementation.
   const bool measured =
       !profile.library && same_implementation(profile, stack, KernelFamily::kMemoryBound);
   const double bytes =

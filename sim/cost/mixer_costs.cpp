@@ -19,7 +19,8 @@ constexpr EmbeddedFile kMixerKernelsJson[] = {
 
 /// The additional relative uncertainty of a kernel time whose model is scaled from another GPU.
 constexpr double kScaledMixerSigma = 0.35;
-/// The share of a core's fp32 peak that the plain loops of CPU ranks reach, and its uncertainty.
+/// The fraction of a CPU core's fp32 peak that stepcast's unoptimized CPU kernels reach, and the
+/// relative standard deviation of the resulting time.
 constexpr double kPlainLoopEfficiency = 0.03, kPlainLoopSigma = 1;
 
 struct MixerGpu {
@@ -72,7 +73,8 @@ bool is_delta_rule(const Kernel& kernel) {
 
 bool is_scan(const Kernel& kernel) { return info(kernel.kind).report_class == "scan"; }
 
-/// FlashQLA has no decay per channel, so KDA always runs on flash-linear-attention.
+/// Returns whether `kernel` runs on the FlashQLA library. FlashQLA does not support per-channel
+/// decay, so KDA (Kimi Delta Attention) always runs on flash-linear-attention instead.
 bool runs_flash_qla(const Kernel& kernel, const StackProfile& stack) {
   return is_delta_rule(kernel) && scan_dims(kernel).decays == 1 && stack.flash_qla;
 }
@@ -95,8 +97,10 @@ FlopsPerSec tensor_core_peak(const Device& device) {
   return std::max({device.peak_bf16, device.peak_fp16, device.peak_fp32});
 }
 
-/// Returns the GPU that has the model `name` and is `device`, or else is nearest to it in bandwidth
-/// and peak. Faster GPUs are preferred, since these kernels gain little from a faster datasheet.
+/// Returns the GPU whose fitted parameters to use for the kernel model `name`. This is `device`
+/// itself if it has them, and otherwise the GPU closest to it in memory bandwidth and peak FLOP/s.
+/// Scaling down from a faster GPU is preferred to scaling up from a slower one, because these
+/// kernels gain little from higher peak specifications.
 const MixerGpu& nearest_mixer_gpu(const Device& device, const std::string& name) {
   constexpr double kAboutAsFast = 0.95;
   const auto apart = [](double ratio) { return std::max(ratio, 1 / ratio); };
@@ -109,8 +113,9 @@ const MixerGpu& nearest_mixer_gpu(const Device& device, const std::string& name)
   return *std::ranges::min_element(mixer_gpus(), {}, distance);
 }
 
-/// Scales a model to another GPU. These kernels reach neither peak FLOP/s nor memory bandwidth, so
-/// throughput scales with the geometric mean of both ratios. The serial step time is unchanged.
+/// Scales a timing model from the GPU `from` to the GPU `to`. These kernels saturate neither
+/// compute nor memory, so throughput is scaled by the geometric mean of the peak FLOP/s ratio and
+/// the memory bandwidth ratio. The serial step time is unchanged.
 MixerModel scaled_mixer_model(MixerModel model, const MixerGpu& from, const Device& to) {
   model.rate *=
       std::sqrt((to.memory_bandwidth / from.memory_bandwidth) * (tensor_core_peak(to) / from.peak));
@@ -170,8 +175,9 @@ Cost mixer_cost(const Kernel& kernel, const Device& device, const StackProfile& 
 
 double scan_launches(const Kernel& kernel, const StackProfile& stack) {
   if (!is_scan(kernel)) return 1;
-  // The chunked algorithms have a Triton kernel for each of their steps, and backward repeats those
-  // that make the states. FlashQLA fuses about half of them.
+  // The chunked scan algorithms launch one Triton kernel per step, and the backward pass reruns the
+  // kernels that compute the recurrent states. FlashQLA fuses steps, and needs about half as many
+  // launches.
   const bool forward = info(kernel.kind).pass == KernelPass::kForward;
   if (!is_delta_rule(kernel)) return forward ? 5 : 13;
   const double launches = forward ? 8 : 9;

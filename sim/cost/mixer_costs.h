@@ -1,9 +1,11 @@
-// The times of scans, their convolution and sparse attention (KernelFamily::kMixer):
+// Estimates the times of sequence-mixing kernels (KernelFamily::kMixer): the scans of state-space
+// and linear-attention layers, their causal convolution, and sparse attention.
 //   t = overhead + work / rate + step_time * steps
-// `work` is FLOPs, or bytes for the convolution and the top-k. `steps` is the sequence length of a
-// scan, whose chunks follow each other however many heads there are, or the queries for which the
-// top-k has to choose. topologies/generations/mixer_kernels.json has the fitted figures of several
-// GPUs, and the build embeds it.
+// `work` is in FLOPs, except for the convolution and the top-k key selection, where it is in bytes.
+// For a scan, `steps` is the sequence length, because its chunks run serially regardless of the
+// number of heads. For the top-k, `steps` is the number of queries that have more than k keys. The
+// fitted parameters of several GPUs are in topologies/generations/mixer_kernels.json, which the
+// build embeds.
 #pragma once
 
 #include "sim/cost/cost_model.h"
@@ -12,8 +14,9 @@ namespace stepcast {
 
 struct MixerModel {
   Seconds overhead, step_time;
-  double rate = 0;             ///< in FLOPs or bytes per second
-  std::int64_t head_tile = 1;  ///< Sparse attention pads its heads to a multiple of it.
+  double rate = 0;  ///< throughput, in FLOP/s or bytes per second
+  /// Sparse attention pads the number of heads to a multiple of this value.
+  std::int64_t head_tile = 1;
   Grade grade = Grade::kFitted;
   double relative_sigma = 0;
 };

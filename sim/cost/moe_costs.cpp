@@ -5,16 +5,18 @@
 namespace stepcast {
 namespace {
 
-// The cost of MoE without its fusions is estimated from Megatron-Core's moe_utils.py. The router's
-// top-k, scatters, auxiliary loss and statistics are about 40 operators where the fusion has 4. A
-// permutation is 8 where the fusion has 2.
+// The numbers of extra kernels that unfused routing and unfused token permutation launch, estimated
+// from Megatron-Core's moe_utils.py. The router's top-k, scatters, auxiliary loss and statistics
+// take about 40 operators unfused and 4 fused. A permutation takes 8 unfused and 2 fused.
 constexpr double kUnfusedRouterKernels = 36, kUnfusedPermuteKernels = 6;
 
-/// In FP8 and FP4, each expert also has a cast of its rows and a kernel for their scales.
+/// The number of kernel launches per expert in FP8 and FP4: the GEMM, a cast of the expert's input
+/// rows, and a kernel for their scaling factors.
 constexpr double kLaunchesOfQuantizedExpert = 3;
 
-/// One kernel of DeepEP sends to all peers, after an exchange of counts and a barrier. This is the
-/// intercept of its published times over the number of tokens, on 8 H100 (aiconfigurator).
+/// The fixed latency of a DeepEP all-to-all, which exchanges token counts, runs a barrier, and then
+/// sends to all peers from one kernel. The value extrapolates DeepEP's published times on 8 H100s
+/// (aiconfigurator) to zero tokens.
 constexpr Seconds kByNodeStartup{90e-6};
 
 bool routes(KernelKind kind) {

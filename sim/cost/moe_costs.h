@@ -10,17 +10,20 @@ namespace stepcast {
 /// Returns the number of experts in a grouped GEMM minus one, or 0 for any other kernel.
 double further_experts(const Kernel& kernel);
 
-/// Returns the throughput of a GEMM relative to a plain one of its shape: 1 unless it is grouped.
+/// Returns the throughput of a grouped GEMM relative to an ordinary GEMM of the same shape. Returns
+/// 1 for any other kernel.
 double grouped_efficiency(const Kernel& kernel, const StackProfile& stack);
 
-/// Returns how many kernels the stack launches where the program has one; 1 outside MoE layers.
+/// Returns the number of GPU kernels that the software stack launches to execute `kernel`. It
+/// exceeds 1 only for unfused routing, unfused token permutation and ungrouped expert GEMMs.
 double launches_of(const Kernel& kernel, const StackProfile& stack);
 
-/// Returns the CPU time of a kernel for experts and routing, in addition to its launches.
+/// Returns the CPU time that an MoE kernel (routing, token permutation or expert GEMM) needs in
+/// addition to the overhead of its launches.
 Seconds moe_issue_time(const Kernel& kernel, const StackProfile& stack);
 
-/// Returns the bytes that the stack moves for a kernel, relative to a fused permutation; 1 for
-/// kernels that do not permute tokens.
+/// Returns the memory traffic of the stack's token permutation kernel, as a multiple of a fused
+/// permutation's traffic. Returns 1 for kernels that do not permute tokens.
 double moe_traffic_factor(const Kernel& kernel, const StackProfile& stack);
 
 /// Returns `network` with its all-to-all efficiency and latencies replaced by those of the

@@ -1,4 +1,5 @@
-// The times of generic operator kernels, whose FLOPs and bytes are stated (operator_kernel.h).
+// Estimates the times of generic operator kernels, which carry explicit FLOP and byte counts
+// (operator_kernel.h).
 #include <algorithm>
 
 #include "sim/compute/operator_kernel.h"
@@ -8,12 +9,14 @@
 namespace stepcast {
 namespace {
 
-/// Vectorized kernels of no known class, such as a CPU's, reach this fraction of the datasheet's
-/// bandwidth. A profile's memory efficiency is lower, because it describes norm kernels.
+/// The fraction of peak memory bandwidth assumed for vectorized kernels that match no known class
+/// of CUDA kernel, such as CPU kernels. The device profile's memory efficiency would be too low for
+/// them, because it describes normalization kernels.
 constexpr double kStreamingEfficiency = 0.88;
 
-/// A copy from pinned memory reaches 26 of the 31.5 GB/s of PCIe 4.0 [nvbandwidth]. One CPU core
-/// stages pageable memory, at 11 GB/s for a batch of 39 MB on an H100 [TraceLens].
+/// A copy from pinned memory reaches kPinnedLinkShare of the link bandwidth: 26 of the 31.5 GB/s of
+/// PCIe 4.0 [nvbandwidth]. A copy from pageable memory is staged by one CPU core, which limits it
+/// to kPageableBandwidth, measured for a batch of 39 MB on an H100 [TraceLens].
 constexpr double kPinnedLinkShare = 0.82;
 constexpr BytesPerSec kPageableBandwidth{11e9};
 

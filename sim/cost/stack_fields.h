@@ -1,5 +1,5 @@
-// Declares the JSON fields of "costs" in a stack file (a description of training software).
-// Separate from stack_profile.h, because that header is installed.
+// Declares the JSON fields of "costs" in a stack file (a description of training software). This
+// internal declaration is kept out of stack_profile.h, which is an installed public header.
 #pragma once
 
 #include "sim/base/fields/field_table.h"

@@ -77,14 +77,16 @@ double tiled_work(const GemmShape& s, const GemmModel& model, double num_sms, do
 }
 
 double smooth_work(const GemmShape& s, const GemmModel& model, double rate) {
-  // A batch occupies the GPU as more rows would, but each GEMM pays its own overhead in n and k.
+  // Batching fills the GPU just as a larger m does, so the overhead m0 is amortized over the whole
+  // batch. Each GEMM of the batch pays the overheads n0 and k0 in full.
   const double edges =
       (1 + model.m0 / (s.m * s.batch)) * (1 + model.n0 / s.n) * (1 + model.k0 / s.k);
   return 2 * s.m * s.n * s.k * s.batch / rate * edges;
 }
 
-/// Widens the uncertainty of a time that comes from another attention implementation's model. It is
-/// graded like a time that is transferred from another GPU.
+/// Adjusts a cost that was estimated with the model of a different attention implementation than
+/// the stack uses. It gets the same lower grade and extra uncertainty as a time that is transferred
+/// from another GPU.
 Cost standing_in(Cost cost) {
   const double more = transfer_sigma(KernelFamily::kAttention).plain;
   cost.grade = worst(cost.grade, Grade::kTransferred);
@@ -98,9 +100,11 @@ Cost standing_in(Cost cost) {
 constexpr std::int64_t kSmallHeadDim = 64, kUsualHeadDim = 128;
 constexpr double kSmallHeadRate = 0.7;
 
-/// Returns the fraction of the peak rate at which fused attention computes useful FLOPs.
+/// Returns the fraction of peak FLOP/s that fused attention reaches at `head_dim`. FLOPs spent on
+/// padding do not count.
 double efficiency_at(const AttentionModel& model, std::int64_t head_dim) {
-  // FlashAttention pads a misaligned head, and has kernels for multiples of 32.
+  // FlashAttention pads a head dimension that is not a multiple of 8. Its kernels are compiled for
+  // multiples of 32, so round such a dimension up to the next one.
   const std::int64_t padded = head_dim % 8 == 0 ? head_dim : (head_dim + 31) / 32 * 32;
   const auto size = static_cast<double>(padded);
   double efficiency = interpolate(model.head_dims, model.efficiency, size);
@@ -154,8 +158,8 @@ Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& 
                       rate_factor(*found, kernel.kind) * efficiency;
   double work = found->waves ? tiled_work(s, *found, static_cast<double>(device.num_sms), rate)
                              : smooth_work(s, *found, rate);
-  // With 2:4 sparsity, tensor cores take half the time. The libraries' actual speedup is assumed,
-  // not measured.
+  // With 2:4 sparsity, tensor cores take half the time. The speedup that libraries actually reach
+  // has not been measured, so the result is graded kAssumed.
   const bool sparse = is_sparse(kernel.kind);
   if (sparse) work /= 2;
   if (condition == Condition::kShortBenchmark)

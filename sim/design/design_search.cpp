@@ -20,18 +20,23 @@ namespace {
 
 constexpr double kNoLimit = std::numeric_limits<double>::infinity();
 
-// The simulation budget per job at an effort of 1, in the work units of job_timer.h. The designs
-// get kAllWork minus the cost of the first plan search, clamped to [kLeastWork, kMaxWork].
+// The simulation budget per job at an effort of 1, in the work units of job_timer.h. The budget for
+// simulating designs is kAllWork minus the cost of the first plan search, clamped to [kLeastWork,
+// kMaxWork].
 constexpr double kAllWork = 13.5, kLeastWork = 5.5, kMaxWork = 11;
 constexpr double kWorkOfOneStep = 1;
 
-/// A design is simulated if it promises to lower the cost by this fraction.
+/// A design is simulated only if it is estimated to lower the best cost so far by more than this
+/// fraction.
 constexpr double kLeastGain = 0.0003;
-/// Estimated slowdowns are uncertain, so only this fraction of one counts when ruling out a design.
+/// Estimated slowdowns are uncertain, so they are multiplied by this factor before they are used to
+/// rule out a design.
 constexpr double kSureShareOfDelay = 0.5;
-/// A network gets its own search of plans if it lengthens the step by this fraction.
+/// The search for parallelism plans is repeated on a network only if its step is slower than on an
+/// ideal network by more than this fraction.
 constexpr double kSlowEnoughToReplan = 0.005;
-/// Designs that are oversubscribed more than this seldom win.
+/// Designs whose oversubscription ratio exceeds this value seldom win, so explore() tries to rule
+/// them out with a cheaper simulation.
 constexpr double kOftenSlow = 4;
 constexpr std::size_t kMaxRows = 7;
 
@@ -53,8 +58,9 @@ class DesignSearch {
   void run() {
     if (DesignTrial& own = all_.front(); !own.design) {
       simulate(own);
-      // The topology's own fabric is always simulated twice, healthy and with a failed uplink. If
-      // that is expensive, extend the budget so that the designs still get theirs.
+      // The network in the user's topology is always simulated twice, healthy and with a failed
+      // uplink. If that is expensive, extend the budget so that enough is left for the generated
+      // designs.
       end_of_work_ += 2 * std::max(0.0, own.work() - kWorkOfOneStep);
     }
     explore(&NetworkDesign::is_non_blocking, 0);
@@ -70,15 +76,16 @@ class DesignSearch {
     for (const NetworkKind& kind : network_kinds())
       if (best_of(is_of(kind)) != nullptr) explore(is_of(kind), 0.3);
     explore_uncertain();
-    find_single_plane();  // The best design may have changed.
-    // For a fair comparison, every network that is shown tries all known plans.
+    find_single_plane();  // Repeated, because the best design may have changed.
+    // For a fair comparison, simulate every displayed network with all parallelism plans found so
+    // far.
     for (DesignTrial* trial : rows())
       if (trials_.has_untried_plans(*trial)) simulate(*trial);
   }
 
-  /// Returns the networks to show: the topology's own; the best design; the best non-blocking,
-  /// single-plane and single-level designs; the best faster and the best cheaper alternative; and
-  /// the best design of each kind of network.
+  /// Returns the networks to display: the network in the user's topology; the best design; the best
+  /// non-blocking, single-plane and single-level designs; the best faster and the best cheaper
+  /// alternative; and the best design of each network technology.
   std::vector<DesignTrial*> rows() const {
     std::vector<DesignTrial*> rows;
     std::set<std::string> labels;
@@ -88,7 +95,7 @@ class DesignSearch {
         rows.push_back(trial);
     };
     DesignTrial* const best = best_of(is_any);
-    // The topology's own fabric comes first, so that it wins ties.
+    // The network in the user's topology comes first, so that it wins ties.
     if (!all_.front().design) add(&all_.front());
     add(best);
     // compare_fabrics() limits the slowdown relative to its fastest row, so include the fastest
@@ -108,7 +115,8 @@ class DesignSearch {
     return rows;
   }
 
-  /// Returns the simulated design that is equivalent to the topology's own fabric, if there is one.
+  /// Returns the simulated design that is equivalent to the network in the user's topology, if
+  /// there is one.
   std::optional<NetworkDesign> design_like_own() const {
     const DesignTrial* const same =
         lowest([&](const DesignTrial& trial) { return is_like_own(trial); });
@@ -149,8 +157,8 @@ class DesignSearch {
            std::abs(trial.delay - own.delay) < kRounding;
   }
 
-  /// Returns a filter for the designs of `kind` that are unlikely to be slow. The budget may allow
-  /// only one simulation for each kind of network.
+  /// Returns a filter for the designs of `kind` that are unlikely to be slow. The search tries
+  /// these first, because the budget may allow only one simulation per network technology.
   Filter is_safe_choice_of(const NetworkKind& kind) const {
     const DesignTrial* const best = best_of(is_any);
     const double ratio = best == nullptr ? 1 : best->design->oversubscription;
@@ -168,7 +176,7 @@ class DesignSearch {
     return left;
   }
 
-  /// Returns the work that one simulation may take.
+  /// Returns the budget for a single simulation, in the work units of job_timer.h.
   double step_work() const {
     return std::max(kWorkOfOneStep * question_.effort,
                     work_left() / 4 / static_cast<double>(question_.jobs.size()));
@@ -190,9 +198,10 @@ class DesignSearch {
     return (1 + least_delay_) * (1 + question_.within.value_or(kSearchMargin)) - 1;
   }
 
-  /// Returns the objective to minimize, if the trial slows the step by the fraction `delay`: its
-  /// cost of ownership, or else its price. That cost is taken as proportional to the step time,
-  /// although a small part of the electricity is not.
+  /// Returns the objective to minimize, assuming that the trial's network slows the step by the
+  /// fraction `delay`. The objective is the cost of ownership per token if that is known, and
+  /// otherwise the network's price. The cost of ownership is treated as proportional to the step
+  /// time, although a small part of the electricity cost is not.
   double figure_at(const DesignTrial& trial, double delay) const {
     if (delay > limit()) return kNoLimit;
     return by_tokens_ ? trial.ideal_cost.value() * (1 + delay) : trial.price.value();
@@ -235,7 +244,8 @@ class DesignSearch {
     return best == nullptr ? kNoLimit : figure(*best);
   }
 
-  /// Returns the best simulated design with another label that is faster, or cheaper, than `best`.
+  /// Returns the best simulated design that is faster than `best` (if `is_faster`) or cheaper than
+  /// `best` (otherwise). Ignores designs with the same label as `best`.
   DesignTrial* neighbor(const DesignTrial& best, bool is_faster) const {
     return lowest([&](const DesignTrial& trial) {
       return trial.is_simulated() && design_label(*trial.design) != design_label(*best.design) &&
@@ -264,8 +274,9 @@ class DesignSearch {
     if (const DesignTrial* const first = fastest()) least_delay_ = first->delay;
   }
 
-  /// Simulates the most promising designs that pass `filter`, until `share` of the work that is
-  /// left is spent and one of them has been simulated.
+  /// Simulates designs that pass `filter`, in order of estimated cost. Stops when no design is
+  /// expected to be better, or when the fraction `share` of the remaining budget is spent. The
+  /// budget is ignored until at least one design that passes `filter` has been simulated.
   void explore(const Filter& filter, double share) {
     const double to_keep = question_.exhaustive ? 0 : std::max(0.0, work_left() * (1 - share));
     while (best_of(filter) == nullptr || (share > 0 && work_left() > to_keep)) {
@@ -277,8 +288,8 @@ class DesignSearch {
         return is_first || figure(trial) < best * (1 - kLeastGain);
       });
       if (next == nullptr) return;
-      // An irregular design is slow to simulate, so first try a similar regular one, which may rule
-      // it out.
+      // A design whose leaves or pods do not divide the cluster evenly is slow to simulate. First
+      // simulate a similar design that divides it evenly, whose result may rule out `next`.
       if (grain(*next->design) > 0 && next->design->oversubscription > kOftenSlow)
         if (DesignTrial* const twin = regular_twin(*next->design);
             twin != nullptr && !twin->is_simulated())
@@ -287,7 +298,8 @@ class DesignSearch {
     }
   }
 
-  /// Spends the work that is left on the designs that only an uncertain estimate has ruled out.
+  /// Spends the remaining budget on designs that would win if their slowdown were smaller than
+  /// estimated (see hope()).
   void explore_uncertain() {
     while (work_left() > 0) {
       const double best = best_figure(is_any);
@@ -299,7 +311,8 @@ class DesignSearch {
   }
 
   /// If the best design has several planes, simulates single-plane alternatives. The budget may
-  /// allow only one, so the first has the same rails and is no more oversubscribed.
+  /// allow only one simulation, so start with a design that has as many rails as the best design
+  /// and is no more oversubscribed.
   void find_single_plane() {
     const DesignTrial* const best = best_of(is_any);
     if (best == nullptr || has_one_plane(*best->design)) return;
@@ -314,9 +327,9 @@ class DesignSearch {
     explore(has_one_plane, 0.5);
   }
 
-  /// Looks for the fastest network, to which the limit on the slowdown refers. The cheapest
-  /// non-blocking design may be slower because of ECMP collisions, which adaptive routing avoids
-  /// and rails make rare.
+  /// Looks for the fastest network, which is the baseline for the slowdown limit. The cheapest
+  /// non-blocking design may be slowed by ECMP collisions, so this also simulates a design with
+  /// adaptive routing, which avoids them, and a rail-optimized design, which makes them rare.
   void find_fastest() {
     for (const bool is_hashed : {false, true})
       if (least_delay_ > kLeastGain)
@@ -347,9 +360,9 @@ class DesignSearch {
     return twin;
   }
 
-  /// Searches plans on the best of the slow designs that could win, and on the topology's own
-  /// fabric if it is slow. Then the simulated designs try the new plans, first those that could
-  /// win.
+  /// Repeats the search for parallelism plans on up to two slow networks: the best slow design that
+  /// could still win, and the network in the user's topology. Then simulates the already simulated
+  /// designs with the new plans, starting with the designs that could win.
   void replan() {
     const double best = best_figure(is_any);
     std::vector<const DesignTrial*> slow;
@@ -360,7 +373,9 @@ class DesignSearch {
     if (!all_.front().design && all_.front().delay > kSlowEnoughToReplan)
       slow.push_back(&all_.front());
     std::erase(slow, nullptr);
-    // Even a plan search with minimal effort costs about half as much as a full one.
+    // Even a plan search with minimal effort costs about half as much as a full search. Therefore
+    // skip the search unless the remaining budget covers a full one, and reduce its effort unless
+    // the budget covers two.
     constexpr double kLessEffort = 0.3;
     for (const DesignTrial* trial : slow)
       if (const double searches = work_left() / trials_.work_of_first_search(); searches > 1)
@@ -406,7 +421,8 @@ std::vector<DesignFamily> families_of(const std::deque<DesignTrial>& trials) {
   return families;
 }
 
-/// Returns a note if the topology's own fabric wins with a switch that no design could use.
+/// Returns a note for the user if the network in the user's topology wins with a switch that was
+/// not available to the generated designs. Returns "" otherwise.
 std::string note_on_own_switch(const DesignResult& result, const SwitchOffers& offers,
                                const Topology& own) {
   const std::string part = switches_of(own, own.fabric).leaf.name;
@@ -418,7 +434,8 @@ std::string note_on_own_switch(const DesignResult& result, const SwitchOffers& o
   return "Row 1 needs the switch " + part + ", which is not on offer.";
 }
 
-/// Returns the fewest planes with which a switch on offer has a design, or 0 if none has.
+/// Returns the smallest number of planes with which a network can be built from any switch in
+/// `offers`, or 0 if no network can be built.
 std::int64_t fewest_planes(const DesignSite& site, std::int64_t nodes, const SwitchOffers& offers) {
   for (std::int64_t planes = 1; planes <= kMaxDesignedPlanes; planes *= 2)
     for (const SwitchOffer& offer : offers.all)

@@ -1,10 +1,10 @@
 // Finds the network with the lowest cost of ownership per token for given jobs and GPUs.
 //
-// Every design is priced. Its cost per token at the step time of an ideal network is a lower bound
-// of its real cost. The designs that this bound does not prune are simulated, the most promising
-// first (step_estimate.h), until none promises a gain or the simulation budget is spent. Parallel
-// plans are searched on the ideal network, and again on slow networks, which may favor another
-// plan.
+// Every candidate design is priced first. Assuming the step time of an ideal network then gives a
+// lower bound on the design's cost per token. The designs that this bound does not prune are
+// simulated in order of estimated cost (step_estimate.h), until no remaining design is expected to
+// be better or the simulation budget is spent. Parallelism plans are searched on the ideal network,
+// and again on slow networks, which may favor a different plan.
 #pragma once
 
 #include <functional>
@@ -27,35 +27,40 @@ struct DesignJob {
 
 struct DesignQuestion {
   std::vector<DesignJob> jobs;  ///< Each job runs on all GPUs.
-  /// The topology that defines the nodes and the available network parts: a shipped name or JSON
-  /// text.
+  /// The topology that defines the nodes and the available switches and cables. It is either the
+  /// name of a built-in topology or JSON text.
   std::string topology;
   std::int64_t num_gpus = 0;
-  std::vector<const NetworkKind*> kinds = {};  ///< the kinds to consider; empty: all
+  /// The network technologies to consider; all of them if empty.
+  std::vector<const NetworkKind*> kinds = {};
   DesignLimits limits = {};
-  /// The slowdown relative to the fastest network that the chosen one may have; see
-  /// compare_fabrics().
+  /// The maximum fraction by which a step on the chosen network may be slower than on the fastest
+  /// network; see compare_fabrics().
   std::optional<double> within = {};
-  double effort = 1;        ///< scales the simulation budget
-  bool exhaustive = false;  ///< simulates every design that its bound does not rule out
+  double effort = 1;  ///< scales the simulation budget
+  /// Whether to ignore the budget and simulate every design that its lower bound on cost does not
+  /// rule out.
+  bool exhaustive = false;
   JobTimer::OptionsFor options_for = {};
   /// Receives a progress message before each slow operation.
   std::function<void(const std::string& work)> now = {};
 };
 
 struct SimulatedDesign {
-  std::optional<NetworkDesign> design;  ///< nothing for the topology's own fabric
-  std::string topology;                 ///< the JSON text of the topology with this network
-  std::vector<JobStep> steps;           ///< each job's step on this network
-  /// Set for the topology's own fabric if a design has the same shape, price and step time. That
-  /// design is then not listed separately.
+  /// Nullopt if this is the network that the user's topology already has.
+  std::optional<NetworkDesign> design;
+  std::string topology;        ///< the JSON text of the topology with this network
+  std::vector<JobStep> steps;  ///< each job's step on this network
+  /// Set only for the network in the user's topology: a generated design with the same fabric kind,
+  /// price and step time, if there is one. That design is then not listed separately.
   std::optional<NetworkDesign> same_design = {};
   /// The number of nodes under one leaf switch if their NICs use copper cables, or else 0.
   std::int64_t copper_nodes = 0;
 };
 
 struct DesignCounts {
-  std::int64_t buildable = 0;  ///< the sum of the next four
+  /// The total number of designs: simulated + bounded + estimated + left.
+  std::int64_t buildable = 0;
   std::int64_t simulated = 0;
   std::int64_t bounded = 0;    ///< designs that would lose even with an ideal network's step time
   std::int64_t estimated = 0;  ///< designs ruled out by the step times of similar designs
@@ -76,8 +81,8 @@ struct DesignFamily {
 struct DesignResult {
   std::vector<DesignJob> jobs;
   std::int64_t num_nodes = 0;
-  /// The networks to print: the best design, its alternatives and the topology's own fabric. Each
-  /// includes its slowdown with a failed uplink.
+  /// The networks to print: the best design, its alternatives, and the network in the user's
+  /// topology. Each includes its slowdown with a failed uplink.
   FabricComparison shown;
   std::vector<SimulatedDesign> designs;  ///< one for each network of `shown`
   FabricComparison simulated;            ///< all simulated networks
@@ -88,7 +93,8 @@ struct DesignResult {
   /// Whether any job's plan search skipped plans that its lower bounds did not rule out.
   bool has_left_plans = false;
   std::int64_t searched_networks = 0;  ///< the number of networks on which plans were searched
-  std::vector<std::string> notes;      ///< sentences about the offers and the nodes
+  /// Notes for the user about the available switches and the nodes.
+  std::vector<std::string> notes;
 };
 
 /// Searches for the best network for the jobs of `question`. Throws Error(kUsage) if the GPUs fit

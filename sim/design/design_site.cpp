@@ -134,7 +134,8 @@ bool DesignSite::is_copper(CableRun run, const FabricSpec& fabric) const {
   const bool is_near =
       run == CableRun::kNic || (run == CableRun::kLeaf && fabric.kind == FabricKind::kDragonfly);
   const NetworkHardware& hardware = own_.hardware;
-  // A cable with a length but no medium is copper at any speed at which copper reaches that far.
+  // If the topology gives a cable's length but not its medium, treat it as copper when any copper
+  // cable in the parts catalog reaches that far.
   const CableChoice& choice = hardware.cables[static_cast<std::size_t>(run)];
   if (choice.medium) return *choice.medium == Medium::kCopper;
   if (is_near && hardware.copper_to_nics) return true;

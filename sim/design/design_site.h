@@ -9,12 +9,14 @@
 
 namespace stepcast {
 
-/// Writes variants of the user's topology with other networks. Each is the JSON text of a topology
-/// file without `like`, and keeps the file paths of the user's topology.
+/// Generates variants of the user's topology with different networks. Each variant is the JSON text
+/// of a complete topology file that does not inherit through `like`. File paths in the user's
+/// topology are copied unchanged.
 class DesignSite {
  public:
-  /// `topology` is a shipped name or JSON text. Throws Error(kUnsupported) unless it has one data
-  /// center of equal nodes, and Error(kInput) if they have no NICs.
+  /// `topology` is the name of a built-in topology, or JSON text. Throws Error(kUnsupported) unless
+  /// it describes a single data center with identical nodes, and Error(kInput) if the nodes have no
+  /// NICs.
   DesignSite(const std::string& topology, const Library& library);
 
   /// Returns the topology as the user gave it, with its own number of nodes.

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Except for 2:1 and 5:1, these ratios use all ports of a switch whose radix is a power of two.
+/// The oversubscription ratios to try at the leaf and spine levels. Except for 2:1 and 5:1, they
+/// use all ports of a switch whose radix is a power of two.
 constexpr std::int64_t kLeafRatios[] = {1, 2, 3, 5, 7, 15, 31}, kSpineRatios[] = {1, 3, 7, 15, 31};
 
 bool is_whole(double count) { return count > 0.5 && std::abs(count - std::round(count)) < 1e-9; }
@@ -25,7 +26,7 @@ std::int64_t largest(std::int64_t most, Suits suits) {
   return 0;
 }
 
-/// The designs with one switch and one number of planes.
+/// Enumerates the designs for a given switch model and number of network planes.
 class DesignList {
  public:
   DesignList(const DesignSite& site, std::int64_t nodes, NetworkDesign base,
@@ -63,11 +64,14 @@ class DesignList {
   bool allows_rail_only(std::int64_t rails) const {
     return rails > 1 && site_.own().node.intra != IntraNode::kPcie;
   }
-  /// A topology file cannot give a dragonfly ECMP routing, several planes or an uplink efficiency.
+  /// Returns whether to generate dragonfly designs. They are skipped with ECMP routing, several
+  /// planes or a reduced uplink efficiency, which the topology format does not support for
+  /// dragonflies.
   bool allows_dragonflies() const {
     return !base_.fabric.hashed && base_.fabric.planes == 1 && base_.fabric.uplink_efficiency == 1;
   }
-  /// Returns whether leaves of this size hold whole nodes, or nodes have whole leaves.
+  /// Returns whether leaves with `per_leaf` NICs align with node boundaries: on each rail, either a
+  /// leaf serves an integer number of nodes, or a node fills an integer number of leaves.
   bool suits_nodes(std::int64_t per_leaf, std::int64_t rails) const {
     const std::int64_t per_node = nics_.count / rails;
     return per_leaf % per_node == 0 || per_node % per_leaf == 0;
@@ -133,7 +137,7 @@ class DesignList {
       const BytesPerSec down =
           nics_.bandwidth * (static_cast<double>(size) / static_cast<double>(fabric.planes));
       const std::int64_t uplinks = bundle_for(down / fabric.oversubscription, speed).count;
-      // With a single uplink, a failed cable would cut the leaf off.
+      // Skip designs with a single uplink, in which one failed cable would disconnect a leaf.
       if (uplinks < 2) continue;
       design.has_uplinks = true;
       design.fabric.uplink_bandwidth = speed;
@@ -143,9 +147,9 @@ class DesignList {
     }
   }
 
-  /// Returns whether the top level can connect `children` switches. Beyond the radix, the parts
-  /// list adds levels that the simulation treats as non-blocking, which is wrong with ECMP
-  /// collisions.
+  /// Returns whether a design's top level may connect `children` switches. If they exceed the
+  /// radix, the parts list adds more levels of switches, which the simulation treats as
+  /// non-blocking. That ignores ECMP collisions, so such designs are rejected with ECMP routing.
   bool allows_top(std::int64_t children, std::int64_t radix) const {
     return children <= radix || !base_.fabric.hashed;
   }
@@ -154,7 +158,8 @@ class DesignList {
     const std::int64_t rails = design.fabric.rails;
     const std::int64_t per_rail = divided_up(nics_on_rail(rails), design.fabric.nics_per_leaf);
     const std::int64_t radix = ports_at(switches_.spine, design.fabric.uplink_bandwidth);
-    // Uplinks that are slower than the NICs' ports cost more, unless they save a level.
+    // Uplinks that are slower than the NICs' ports make the network more expensive. Use them only
+    // if the resulting higher spine radix saves a level of switches.
     const std::int64_t usual_radix = ports_at(switches_.spine, switches_.port);
     const auto is_worthwhile = [&](std::int64_t leaves) {
       return radix <= usual_radix || (leaves > usual_radix && leaves <= radix);
@@ -190,7 +195,8 @@ class DesignList {
     }
   }
 
-  /// Joins the pods of `design` directly, with at most `global_links` cables from each.
+  /// Adds a Dragonfly+ variant of `design`, whose `groups` pods are connected directly to each
+  /// other with at most `global_links` cables per pod.
   void add_dragonfly_plus(NetworkDesign design, std::int64_t groups, std::int64_t global_links) {
     const std::int64_t bundle = global_links / (groups - 1);
     if (bundle == 0) return;
@@ -213,10 +219,10 @@ class DesignList {
         add_dragonfly(per_router, std::min(group, routers), divided_up(routers, group), ratio);
   }
 
-  /// Adds a dragonfly. A balanced one has two local ports and one global port for each NIC port
-  /// [Kim, Dally, Scott and Abts 2008]. `ratio` oversubscribes only the global links. Local links
-  /// are not reduced, because the simulation pools them per router and so misses that a detour uses
-  /// two.
+  /// Adds a dragonfly design. A balanced dragonfly has two local ports and one global port for each
+  /// NIC port [Kim, Dally, Scott and Abts 2008]. `ratio` oversubscribes only the global links.
+  /// Oversubscribed local links would look too fast, because the simulation pools each router's
+  /// local links and ignores that a non-minimal route uses two of them.
   void add_dragonfly(std::int64_t per_router, std::int64_t routers, std::int64_t groups,
                      std::int64_t ratio) {
     const std::int64_t down = per_router * cables_per_nic_;
@@ -256,14 +262,15 @@ Topology with_offer(Topology topology, const SwitchOffer& offer) {
   return topology;
 }
 
-/// Returns whether each NIC can be split into the planes of `fabric` at the ports of `switches`.
+/// Returns whether `switches` support the port speed that results from splitting each NIC among the
+/// planes of `fabric`.
 bool suits_planes(const Topology& own, const SwitchOffer& offer, const FabricSpec& fabric,
                   const FabricSwitches& switches) {
   const BytesPerSec of_plane = own.node.nic_bandwidth / static_cast<double>(fabric.planes);
   const BytesPerSec stated = own.hardware.port_bandwidth;
   const BytesPerSec port = stated > BytesPerSec{} ? stated : of_plane;
-  // A custom switch, or a single price for all links, is valid only at the topology's own port
-  // speed.
+  // A custom switch, or a single price for all links, is valid only at the port speed of the user's
+  // topology, so reject other speeds.
   if (offer.part.empty() || quotes_one_link_speed(own.hardware)) {
     if (switches.port != switches_of(own, own.fabric).port) return false;
     if (fabric.planes == own.fabric.planes && offer.is_own) return true;

@@ -1,4 +1,4 @@
-// Lists the designs that a set of switches allows.
+// Enumerates the network designs that can be built from a given switch.
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,10 @@
 
 namespace stepcast {
 
-/// Returns the designs for `nodes` nodes with the switch of `offer`: one switch, Clos networks of
-/// two and three levels, rail-only networks and, with adaptive routing, dragonflies. None
-/// exceeds `limits`. They are sized to fit their switches, but only
-/// list_parts() tells whether one can be built.
+/// Returns the designs within `limits` that connect `nodes` nodes with the switch of `offer`: a
+/// single switch, two- and three-level Clos networks, rail-only networks and, with adaptive
+/// routing, dragonflies. The designs fit the switch's port count, but the caller must still check
+/// with list_parts() whether each can be built.
 std::vector<NetworkDesign> list_designs(const DesignSite& site, std::int64_t nodes,
                                         const SwitchOffer& offer, const DesignLimits& limits);
 

@@ -22,16 +22,19 @@
 namespace stepcast {
 namespace {
 
-/// Designs differ by fractions of a percent, so their figures have one digit more than others.
+/// The number of significant digits in printed costs and step times. It is one more than in other
+/// reports, because designs differ by fractions of a percent.
 constexpr int kDesignDigits = 4;
-/// Prices and step times are too uncertain to rank designs whose costs differ by less than this.
+/// Designs whose costs differ by less than this fraction are reported as tied, because prices and
+/// step times are too uncertain to rank them.
 constexpr double kTiedCosts = 0.01;
 
 const PricedFabric& chosen_of(const FabricComparison& comparison) {
   return comparison.fabrics[comparison.chosen];
 }
 
-/// Returns the fraction by which `value` exceeds `base`, as both are printed.
+/// Returns the fraction by which `value` exceeds `base`. Both are first rounded as for printing, so
+/// that the result agrees with the printed numbers.
 double shown_excess(Dollars value, Dollars base) {
   return as_shown(value.value(), kDesignDigits) / as_shown(base.value(), kDesignDigits) - 1;
 }
@@ -50,8 +53,8 @@ std::optional<std::size_t> first_shown(const DesignResult& result, Suits suits) 
   return std::nullopt;
 }
 
-/// Returns a sentence with the predicate `what` about the best row whose design passes `suits`, if
-/// any.
+/// Returns the sentence "Row N <what>.", where N is the best-ranked row whose design satisfies
+/// `suits`. Returns "" if there is no such row.
 template <typename Suits>
 std::string row_that(const DesignResult& result, Suits suits, const std::string& what) {
   const auto index = first_shown(result, [&](const SimulatedDesign& row) {
@@ -69,7 +72,8 @@ std::string paragraph_of(std::initializer_list<std::string> sentences) {
   return text;
 }
 
-/// Returns a table whose rows have the figures of the networks, in the order of their ranking.
+/// Returns a table with each network's switch count, price, step time and, if known, cost per
+/// token. The best network comes first.
 Table figures_table(const FabricComparison& comparison) {
   const PricedFabric& chosen = chosen_of(comparison);
   const ShownUnit step = unit_of_step(chosen.candidate.report->expected_step_time);
@@ -94,7 +98,8 @@ Table figures_table(const FabricComparison& comparison) {
 
 std::string link_down_cell(const FabricCandidate& candidate) {
   if (candidate.failed_uplink) return signed_percent(*candidate.failed_uplink - 1);
-  // A non-blocking switch that is built from several has uplinks, but they are not simulated.
+  // No link failure was simulated. Print "-" if the network has no uplinks, and "unknown" if it has
+  // some, as when several physical switches are simulated as one non-blocking switch.
   return std::ranges::all_of(list_parts(candidate.topology, candidate.num_gpus).cables,
                              [](const CableTier& tier) { return tier.run == CableRun::kNic; })
              ? "-"
@@ -183,7 +188,9 @@ std::string planes_caveat(const DesignResult& result) {
 }
 
 std::string copper_text(const DesignResult& result) {
-  std::vector<std::pair<std::int64_t, std::vector<std::size_t>>> spans;  // nodes, and their rows
+  // Each entry holds a number of nodes that a leaf's copper cables must reach, and the table rows
+  // with that number.
+  std::vector<std::pair<std::int64_t, std::vector<std::size_t>>> spans;
   bool has_fiber = false;
   for (const std::size_t index : result.shown.ranking) {
     const std::int64_t nodes = result.designs[index].copper_nodes;

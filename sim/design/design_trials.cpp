@@ -43,8 +43,9 @@ void DesignTrials::tell(const std::string& work) const {
 
 void DesignTrials::plan_on_ideal_network(const SwitchOffer& offer) {
   const std::int64_t per_node = site_.own().node.gpus;
-  // If the GPUs fill whole nodes, design for exactly those nodes. Otherwise a plan may leave GPUs
-  // of each NVLink domain idle, as in a prediction, and then needs more nodes.
+  // If the GPUs fill whole nodes, design for exactly those nodes. Otherwise offer the plan search
+  // up to twice as many nodes, because a plan may leave some GPUs of each NVLink domain idle, as it
+  // may in an ordinary prediction.
   const std::int64_t filled = divided_up(question_.num_gpus, per_node);
   const std::int64_t roomy =
       question_.num_gpus % per_node == 0
@@ -123,7 +124,8 @@ Report DesignTrials::mean_report(const std::vector<JobStep>& steps) const {
 FabricCandidate DesignTrials::candidate_on(Topology topology,
                                            const std::vector<JobStep>& steps) const {
   const Scenario& first = *steps.front().scenario;
-  // The scenario may override these prices.
+  // Take the electricity price and the PUE from the scenario, which may override the topology's
+  // values.
   topology.electricity_price = first.topology.electricity_price;
   topology.power_usage_effectiveness = first.topology.power_usage_effectiveness;
   const Dollars per_gpu = server_price_per_gpu(topology);

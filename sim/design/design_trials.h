@@ -14,17 +14,20 @@ namespace stepcast {
 
 /// A candidate network, with its results once it has been simulated.
 struct DesignTrial {
-  std::optional<NetworkDesign> design;  ///< nothing for the topology's own fabric
+  /// Nullopt if this is the network that the user's topology already has.
+  std::optional<NetworkDesign> design;
   Dollars price{};
   /// The cost of ownership at an ideal network's step time; 0 without a server price.
   Dollars ideal_cost{};
-  Dollars cost{};                          ///< the cost of ownership at the simulated step time
-  std::vector<JobStep> steps{};            ///< each job's step; empty until simulated
-  std::vector<std::size_t> tried_plans{};  ///< by job: how many of its plans have been tried
+  Dollars cost{};                ///< the cost of ownership at the simulated step time
+  std::vector<JobStep> steps{};  ///< each job's step; empty until simulated
+  /// For each job, the number of its parallelism plans that have been tried on this network.
+  std::vector<std::size_t> tried_plans{};
   /// The fraction by which the mean step is longer than on an ideal network. It is an estimate
   /// until the trial is simulated.
   double delay = 0;
-  /// Set if so few ranks are equivalent on this network that its simulation exceeds the budget.
+  /// Set if simulating this network would exceed the budget, because too few ranks behave
+  /// identically and can be merged.
   bool is_too_irregular = false;
 
   bool is_simulated() const { return !steps.empty(); }
@@ -43,8 +46,8 @@ class DesignTrials {
   DesignTrials(const DesignQuestion& question, const DesignSite& site, const SwitchOffers& offers,
                const Library& library);
 
-  /// Returns all trials. The first is the topology's own fabric, unless own_refused() gives a
-  /// reason why that fabric was rejected.
+  /// Returns all trials. The first trial is the network in the user's topology. If that network was
+  /// rejected, it is omitted and own_refused() returns the reason.
   std::deque<DesignTrial>& all() { return trials_; }
   const std::string& own_refused() const { return own_refused_; }
   std::int64_t num_nodes() const { return nodes_; }
@@ -53,8 +56,9 @@ class DesignTrials {
   bool has_left_plans() const { return std::ranges::any_of(timers_, &JobTimer::has_left_plans); }
   double work_of_first_search() const { return work_of_first_search_; }
 
-  /// Simulates each job with the plans that the trial has not tried, and keeps the fastest. Then
-  /// updates the estimated delays of the other trials. Each simulation may cost `max_work`.
+  /// Simulates each job on the trial's network with every plan not yet tried there, and keeps the
+  /// fastest plan. Then updates the estimated delays of the unsimulated trials. `max_work` is the
+  /// budget for each simulation.
   void simulate(DesignTrial& trial, double max_work);
   bool has_untried_plans(const DesignTrial& trial) const;
   /// Searches the plans of all jobs on the trial's network.
@@ -64,7 +68,7 @@ class DesignTrials {
   std::optional<double> failed_uplink(const DesignTrial& trial, double max_work);
 
   std::string topology_text(const DesignTrial& trial) const;
-  /// Returns a simulated trial for compare_fabrics().
+  /// Converts a simulated trial to an input for compare_fabrics().
   FabricCandidate candidate(const DesignTrial& trial) const;
 
  private:
@@ -88,7 +92,7 @@ class DesignTrials {
   std::string own_refused_;
 };
 
-/// The name of the topology's own fabric in results.
+/// Returns the label under which results show the network that `topology` already has.
 std::string own_fabric_label(const Topology& topology);
 
 }  // namespace stepcast

@@ -17,16 +17,18 @@ namespace {
 
 constexpr double kUnlimitedWork = std::numeric_limits<double>::infinity();
 
-// The coefficients of work are fitted to the CPU times of Llama 3 70B and Qwen3 235B on 4,096 and
-// 32,768 GPUs. They only decide how many designs are simulated.
+// The functions below estimate simulation cost in the work units of JobTimer. Their coefficients
+// are fitted to the CPU time of simulating Llama 3 70B and Qwen3 235B on 4,096 and 32,768 GPUs.
+// They affect only how many designs are simulated.
 
 /// Returns the work of routing a job's transfers and of finding its equivalent ranks.
 double work_of_preparing(std::int64_t num_gpus) {
   return 0.02 + 1.2e-5 * static_cast<double>(num_gpus);
 }
 
-/// Returns the work of simulating `ranks` ranks. A transfer changes the rates of all others on its
-/// links, so the work grows faster than their number. With ECMP, fewer rates depend on each other.
+/// Returns the cost of simulating `ranks` ranks, in work units. The cost is superlinear in `ranks`,
+/// because each transfer changes the bandwidth of all transfers that share its links. With ECMP,
+/// fewer transfers affect each other, so the quadratic term is smaller.
 double work_of_running(const Job& job, std::size_t ranks, const FabricSpec& fabric) {
   std::size_t ops = 0;
   for (const Program& program : job.programs)
@@ -102,8 +104,8 @@ std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, d
   const double preparing = work_of_preparing(num_gpus_);
   const double running = work_of_running(*known.job, ranks, scenario.topology.fabric);
   work_ += preparing;
-  // Ignore the budget if the ranks are already well merged, since no other network would be
-  // cheaper.
+  // Skip a simulation that exceeds the budget, but only if more than two ranks per program remain
+  // after merging equivalent ranks. Otherwise no other network would be much cheaper to simulate.
   if (running > max_work && ranks > 2 * known.job->programs.size()) return std::nullopt;
   Report report = timer.report(scenario, *known.job, known.memory);
   const double all_runs = running * static_cast<double>(timer.simulations());
@@ -124,7 +126,8 @@ std::optional<JobStep> JobTimer::time(const std::string& topology, std::size_t p
 }
 
 std::optional<Seconds> JobTimer::time_with_failed_uplink(const JobStep& step, double max_work) {
-  // One fault typically splits each class of equivalent ranks into this many.
+  // The typical factor by which one failed link increases the number of ranks to simulate, because
+  // it splits each class of equivalent ranks.
   constexpr std::size_t kUsualSplit = 4;
   Scenario scenario = *step.scenario;
   Topology& topology = scenario.topology;

@@ -1,4 +1,5 @@
-// Times one job on many networks, with the plans that searches on a few of them have found.
+// Predicts the step time of one job on many networks. Parallelism plans are searched on only a few
+// of the networks, and reused on the others.
 #pragma once
 
 #include <functional>
@@ -17,7 +18,8 @@ namespace stepcast {
 /// A job's step on one network.
 struct JobStep {
   std::size_t plan = 0;  ///< an index among the plans of the JobTimer
-  /// The overrides that give the job's scenario its GPUs and this plan, as --set takes them.
+  /// The overrides, in the syntax of --set, that apply the GPU count and this plan to the job's
+  /// scenario.
   std::vector<std::string> settings;
   std::shared_ptr<const Scenario> scenario;
   Report report;
@@ -37,17 +39,19 @@ class JobTimer {
   JobTimer(std::string scenario, std::int64_t num_gpus, OptionsFor options_for,
            const Library& library);
 
-  /// Searches the fastest plan on `topology`, with `effort` times the asked effort, and adds it to
-  /// the known plans.
+  /// Searches for the fastest plan on `topology`, and adds it to the known plans. `effort`
+  /// multiplies the search effort that the user requested.
   ClusterAnswer search(const std::string& topology, double effort);
   std::size_t num_plans() const { return plans_.size(); }
 
-  /// Predicts a step with a known plan. Returns nothing if the ranks differ so much on this network
-  /// that the simulation would take more than `max_work`.
+  /// Predicts a step on `topology` with the known plan of index `plan`. Returns nullopt if the
+  /// simulation would cost more than `max_work`, because too few ranks behave identically and can
+  /// be merged.
   std::optional<JobStep> time(const std::string& topology, std::size_t plan, double max_work);
-  /// Returns the simulated time of `step` with one failed uplink of the first leaf. If that would
-  /// take more than `max_work`, every leaf loses one, which keeps the ranks equivalent. Returns
-  /// nothing if the network has no uplink to spare.
+  /// Returns the simulated time of `step` when one uplink of the first leaf switch has failed. If
+  /// that simulation would cost more than `max_work`, fails one uplink on every leaf instead, which
+  /// preserves the symmetry between ranks and is cheaper to simulate. Returns nullopt if the
+  /// network has no redundant uplink.
   std::optional<Seconds> time_with_failed_uplink(const JobStep& step, double max_work);
 
   double work() const { return work_; }

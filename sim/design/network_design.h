@@ -1,4 +1,4 @@
-// One design of a network, and its description in words.
+// Defines a candidate network design, and functions that describe it as text.
 #pragma once
 
 #include <algorithm>
@@ -11,13 +11,16 @@ namespace stepcast {
 
 /// The default limit on oversubscription. Llama 3's cluster has this ratio between its pods.
 inline constexpr double kUsualMaxOversubscription = 7;
-/// The default and the largest limit on parallel network planes. Few NICs can split their port
-/// among more than two planes, and none among more than eight.
+/// Limits on the number of parallel network planes. kUsualMaxPlanes is the default, because few
+/// NICs can split their port among more than two planes. kMaxDesignedPlanes is the maximum, because
+/// no NIC supports more than eight.
 inline constexpr std::int64_t kUsualMaxPlanes = 2, kMaxDesignedPlanes = 8;
 
 struct DesignLimits {
   double oversubscription = kUsualMaxOversubscription;
-  std::int64_t planes = 0;  ///< 0 means kUsualMaxPlanes, or the topology's if it has more
+  /// The maximum number of planes. 0 selects the larger of kUsualMaxPlanes and the number in the
+  /// user's topology.
+  std::int64_t planes = 0;
 
   std::int64_t max_planes(const FabricSpec& own) const {
     return planes > 0 ? planes : std::max(kUsualMaxPlanes, own.planes);
@@ -28,9 +31,11 @@ struct NetworkDesign {
   SwitchOffer offer;
   FabricSpec fabric;         ///< `rails` and `nics_per_leaf` are always set
   bool has_uplinks = false;  ///< false if the NICs of each rail fit on one switch
-  /// The bandwidth of the NICs over that of the narrowest level above them.
+  /// The total bandwidth of the NICs, divided by the bandwidth of the narrowest network level above
+  /// them.
   double oversubscription = 1;
-  /// The number of nodes under one leaf, and in one pod or dragonfly group (0 without those).
+  /// `leaf_nodes` is the number of nodes under one leaf switch. `pod_nodes` is the number in one
+  /// pod or dragonfly group, or 0 if the design has neither.
   std::int64_t leaf_nodes = 1, pod_nodes = 0;
 
   bool is_dragonfly() const {
@@ -46,8 +51,8 @@ struct NetworkDesign {
 std::string design_family(const NetworkDesign& design);
 /// Returns a short name: "Ethernet, rail-only, 3:1".
 std::string design_label(const NetworkDesign& design);
-/// Returns a text that tells all designs apart: "Ethernet with tomahawk5, 8 rails, 96 NICs per leaf
-/// at 3:1, uplinks of 800 Gb/s".
+/// Returns a description that uniquely identifies the design, such as "Ethernet with tomahawk5, 8
+/// rails, 96 NICs per leaf at 3:1, uplinks of 800 Gb/s".
 std::string design_description(const NetworkDesign& design);
 /// Formats an oversubscription ratio, such as "3:1".
 std::string ratio_text(double oversubscription);

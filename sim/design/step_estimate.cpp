@@ -6,27 +6,29 @@
 namespace stepcast {
 namespace {
 
-/// Factors on a known design's delay, for differences that may make another design faster.
+/// A simulated design's delay is multiplied by one of these factors for each advantage that the
+/// estimated design has over it, such as more rails.
 constexpr double kMayHelpMuch = 0.3, kMayHelp = 0.6, kMayHelpLittle = 0.8;
 
-/// Returns the factor on the delay if the oversubscription changes from `known` to `ratio`. Once
-/// overlap no longer hides communication, time is lost in proportion to ratio - 1. So a lower ratio
-/// reduces the delay more than proportionally, and may remove it before reaching 1.
+/// Returns the factor by which the delay changes if the oversubscription changes from `known` to
+/// `ratio`. Communication that is not hidden by overlap loses time in proportion to ratio - 1. A
+/// lower ratio also lets overlap hide more, so the delay falls more than proportionally and may
+/// vanish before the ratio reaches 1.
 double factor_of_ratio(double ratio, double known) {
   if (ratio >= known) return std::sqrt(ratio / known);
   const double share = (ratio - 1) / (known - 1);
   return share * share;
 }
 
-/// Returns the factor on the delay if a leaf or pod has `nodes` instead of `known` nodes. Larger
-/// ones keep more traffic off the uplinks.
+/// Returns the factor by which the delay changes if a leaf or pod has `nodes` instead of `known`
+/// nodes. A larger leaf or pod keeps more traffic off the uplinks, which reduces the delay.
 double factor_of_size(std::int64_t nodes, std::int64_t known) {
   if (nodes <= known || known == 0) return 1;
   return std::sqrt(static_cast<double>(known) / static_cast<double>(nodes));
 }
 
-/// Returns a measure of an uplink's speed relative to a NIC's port. ECMP collisions cost less if it
-/// is high.
+/// Returns a value proportional to an uplink's bandwidth divided by a NIC's bandwidth per plane.
+/// The higher the value, the less ECMP collisions slow transfers down.
 double uplink_width(const FabricSpec& fabric) {
   return fabric.uplink_bandwidth.value() * static_cast<double>(fabric.planes);
 }

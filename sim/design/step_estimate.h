@@ -5,9 +5,10 @@
 
 namespace stepcast {
 
-/// Returns an optimistic estimate of the fraction by which `design` lengthens the step of an ideal
-/// network, if `known` lengthens it by `known_delay`. Returns 0 if `known` says nothing about it.
-/// The estimate only chooses what to simulate, and is no part of any result.
+/// Returns an optimistic estimate of the delay of `design`: the fraction by which its step is
+/// longer than on an ideal network. It is extrapolated from `known_delay`, the simulated delay of
+/// the design `known`. Returns 0 if the designs are too different to compare. The estimate is used
+/// only to choose which designs to simulate.
 double estimated_delay(const NetworkDesign& design, const NetworkDesign& known, double known_delay);
 
 }  // namespace stepcast

@@ -26,7 +26,9 @@ SwitchOffer described_offer(const Topology& topology) {
 
 SwitchOffer catalog_offer(const Topology& topology, const NetworkKind& kind,
                           const NetworkPart& part) {
-  // RCCL has one profile, so only the routing tells its networks apart.
+  // Keep the topology's network profile if it already describes this kind of network, or if it is
+  // not an NCCL profile. RCCL has a single profile for all networks, which then differ only in
+  // their routing.
   const bool keeps_profile =
       !has_nccl_profile(topology) ||
       (&kind == &network_kind_of(topology) && has_catalog_switches(topology.network_profile));

@@ -13,10 +13,11 @@ struct SwitchOffer {
   const NetworkKind* kind = nullptr;
   /// The switch's name in the parts catalog; empty for a custom switch that the topology specifies.
   std::string part;
-  std::string label;    ///< the display name, such as "Ethernet"
-  std::string profile;  ///< the network profile; empty for the topology's
-  /// Whether this is the topology's own switch. Fields such as `switch_price` apply only to that
-  /// one.
+  std::string label;  ///< the display name, such as "Ethernet"
+  /// The name of the network profile; empty to keep the profile of the user's topology.
+  std::string profile;
+  /// Whether the user's topology already uses this switch. Topology fields such as `switch_price`
+  /// apply only in that case.
   bool is_own = false;
 
   bool is_hashed() const { return kind->queue_pairs > 0; }
@@ -24,13 +25,16 @@ struct SwitchOffer {
 
 struct SwitchOffers {
   std::vector<SwitchOffer> all;
-  std::vector<std::string> notes;  ///< sentences on how the topology's quotes limit the offers
+  /// Notes for the user on how the prices and switch specifications in the topology restrict the
+  /// designs.
+  std::vector<std::string> notes;
 };
 
-/// Returns the switches of the given `kinds` (empty: all kinds) from the topology's
-/// `switches_on_offer`, or else from the catalog. A custom switch that the topology specifies
-/// replaces the catalog's switches of its kind, and is the only offer unless others are requested.
-/// Throws Error(kUsage) for a kind without a switch.
+/// Returns the available switches of the given `kinds`, or of all kinds if `kinds` is empty. They
+/// come from the topology's `switches_on_offer` if it is set, and otherwise from the parts catalog.
+/// A custom switch in the topology replaces the catalog's switches of its kind; other switches are
+/// then returned only if `kinds` or `switches_on_offer` requests them. Throws Error(kUsage) if a
+/// requested kind has no switch.
 SwitchOffers switch_offers(const Topology& topology, std::span<const NetworkKind* const> kinds);
 
 /// Returns whether the topology states one price for all cables or transceivers, which holds only

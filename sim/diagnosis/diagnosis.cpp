@@ -23,7 +23,8 @@ std::vector<Cause> find_causes(const TracedRun& run, Hardware* hardware, Seconds
     causes.push_back(slow_gemms(run, *hardware));
   std::erase_if(causes,
                 [&](const Cause& cause) { return cause.cost <= step_time * kLeastCauseShare; });
-  // Sort by cost. A cost that is only an upper bound counts half, the middle of its range.
+  // Sort by decreasing cost. A cost that is only an upper bound is halved for sorting, because the
+  // true cost is somewhere between zero and that bound.
   std::ranges::stable_sort(causes, std::greater(), [](const Cause& cause) {
     return cause.is_upper_bound ? cause.cost / 2.0 : cause.cost;
   });

@@ -22,23 +22,27 @@ struct Diagnosis {
   StepSplit measured;            ///< the step of DiagnoseOptions::rank
   std::vector<StepSplit> ranks;  ///< the step of each traced rank
   std::optional<StepSplit> predicted;
-  std::vector<SplitPart> parts;  ///< without a prediction, the largest part first
-  std::vector<Cause> causes;     ///< the most costly one first
+  /// The components of the step, by decreasing difference from the prediction. Without a
+  /// prediction, they are ordered by decreasing measured time.
+  std::vector<SplitPart> parts;
+  std::vector<Cause> causes;  ///< the most costly one first
   std::vector<Note> warnings;
 };
 
 struct DiagnoseOptions {
   std::int64_t rank = -1;  ///< the rank whose step is broken down; -1: the lowest traced rank
-  /// If this is null, GEMMs and most collectives have no expected time to be compared with.
+  /// The cluster model that provides expected times. If it is null, GEMMs and most collectives
+  /// cannot be checked for slowness.
   Hardware* hardware = nullptr;
   const Prediction* prediction = nullptr;
 };
 
-/// Returns the trace of `rank`, or the first one for -1. Throws Error(kUsage) if there is none.
+/// Returns the trace of `rank`, or the first trace if `rank` is -1. Throws Error(kUsage) if the
+/// rank has no trace.
 const RankTimeline& trace_of_rank(const TracedRun& run, std::int64_t rank);
 
-/// Breaks down the traced step, and finds the causes of lost time. Throws as trace_of_rank() does,
-/// and Error(kUsage) if the prediction lacks that rank.
+/// Breaks down the traced step, and finds the causes of lost time. Throws Error(kUsage) if
+/// `options.rank` has no trace, or does not exist in the prediction.
 Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options = {});
 
 }  // namespace stepcast

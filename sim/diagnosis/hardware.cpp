@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Rounds a size to seven binary digits, so that all-to-alls of varying sizes share their times.
+/// Rounds a message size to seven significant bits, so that all-to-alls of slightly different sizes
+/// reuse the same cached time.
 std::int64_t rounded_size(std::int64_t bytes) {
   std::int64_t unit = 1;
   while (bytes / unit >= 128) unit *= 2;
@@ -41,7 +42,8 @@ bool Hardware::has_device_of(const RankTimeline& trace) const {
   if (!has_one_device_ || trace.on_cpu != (device_.generation == "cpu")) return false;
   if (trace.on_cpu || trace.process.device.empty()) return true;
   if (!device_.own_aliases.empty() && has_chip_of(trace.process.device, device_)) return true;
-  // The first word with a digit names the chip: H100 in H100-SXM-80GB, and 4090 in RTX-4090.
+  // Look for the chip name in the trace's device name. The chip name is the first word of the
+  // cluster's device name that contains a digit: H100 in H100-SXM-80GB, and 4090 in RTX-4090.
   for (const std::string& word : split_at(lower_case(device_.name), "- _"))
     if (word.find_first_of("0123456789") != std::string::npos)
       return lower_case(trace.process.device).find(word) != std::string::npos;
@@ -68,8 +70,9 @@ bool Hardware::spans_nodes(const std::vector<std::uint32_t>& ranks) const {
   return fabric_.node_of(first) != fabric_.node_of(last);
 }
 
-/// Returns the group `ranks` and the parallel groups that share its nodes' NICs. Process groups are
-/// shifted copies of each other: a group with every eighth rank has seven such neighbors.
+/// Returns the process group `ranks`, followed by the other groups that share its nodes' NICs.
+/// These are found by adding a constant offset to all of its ranks. For example, a group of every
+/// eighth rank shares its 8-GPU nodes with seven other groups.
 std::vector<std::vector<std::uint32_t>> Hardware::with_neighbors(
     const std::vector<std::uint32_t>& ranks) const {
   std::vector<std::vector<std::uint32_t>> groups = {ranks};

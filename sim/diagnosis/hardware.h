@@ -1,4 +1,4 @@
-// The cluster that a traced run is judged against: what its collectives and GEMMs should take.
+// Models the cluster of a traced run, to provide the expected times of its collectives and GEMMs.
 #pragma once
 
 #include <map>
@@ -18,23 +18,28 @@ class Hardware {
  public:
   /// Uses the costs and the rank placement with which predict() simulates `scenario`.
   explicit Hardware(const Scenario& scenario);
-  /// Places `world_size` ranks on the first GPUs of `cluster`, or as many as it has.
+  /// Places `world_size` ranks on the first GPUs of `cluster`. If the cluster has fewer GPUs, the
+  /// remaining ranks are omitted.
   Hardware(const Cluster& cluster, std::int64_t world_size);
-  Hardware(const Hardware&) = delete;  // The benchmarks refer to the fabric.
+  // Not copyable, because `benchmarks_` holds references to `fabric_`.
+  Hardware(const Hardware&) = delete;
 
   const std::string& name() const { return name_; }
   const Device& device() const { return device_; }
   const DeviceProfile& device_profile() const { return profile_; }
-  /// Returns whether the cluster has one type of device, on which the trace may have been recorded.
+  /// Returns whether all devices of the cluster have the same type, and that type is consistent
+  /// with the device that recorded `trace`.
   bool has_device_of(const RankTimeline& trace) const;
 
   /// Returns the expected time of `kernel`, or nothing if the device profile cannot time it.
   std::optional<Seconds> kernel_time(const Kernel& kernel) const;
-  /// Returns the time of a collective among `ranks`, while the other groups of its nodes run the
-  /// same. Returns nothing if its operation, size or ranks are unknown or not on this cluster.
+  /// Returns the expected time of a collective among `ranks`, assuming that the other process
+  /// groups on the same nodes run it concurrently. Returns nullopt if the operation, size or ranks
+  /// are unknown, or if a rank is not on this cluster.
   std::optional<Seconds> collective_time(std::string_view operation, std::int64_t bytes,
                                          const std::vector<std::uint32_t>& ranks);
-  /// Returns the share of a kernel's speed that a collective takes away while it runs.
+  /// Returns the fraction of its throughput that a kernel of `kernel_class` loses while a
+  /// collective runs concurrently.
   double loss_beside_collective(KernelClass kernel_class) const;
   bool spans_nodes(const std::vector<std::uint32_t>& ranks) const;
 

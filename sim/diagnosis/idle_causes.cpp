@@ -8,8 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Adds to `cause` the ranks whose time is at least half of the largest in `times`. Returns the
-/// index of the largest.
+/// `times` has one value per trace. Adds to `cause.ranks` each rank whose value exceeds half of the
+/// maximum, and returns the index of the trace with the maximum.
 std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& times, Cause& cause) {
   const auto worst = std::ranges::max_element(times);
   for (std::size_t t = 0; t < times.size(); ++t)
@@ -17,9 +17,9 @@ std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& tim
   return static_cast<std::size_t>(worst - times.begin());
 }
 
-/// Sets the cost of `cause` to the time saved by removing a CPU `activity`, except for the
-/// fractions in `kept`. Returns the trace that spends the most time on the activity, and its times
-/// by name.
+/// Sets the cost of `cause` to the time saved by removing `activity` from the CPU timelines. `kept`
+/// optionally gives, per trace and event name, a fraction of the time that is not removed. Returns
+/// the trace with the most removed time, and that time by event name.
 std::pair<const RankTimeline&, TimeByName> price_activity(
     const TracedRun& run, HostActivity activity, Cause& cause,
     const std::vector<TimeByName>& kept = {}) {
@@ -102,9 +102,10 @@ Cause launch_bound(const TracedRun& run) {
                   "Use CUDA graphs, torch.compile, fused operators or larger microbatches. The "
                   "profiler slows launches down itself, most of all with stacks and shapes."};
   const auto [worst, times] = price_activity(run, HostActivity::kLaunchBound, cause);
-  // Launches that are now hidden behind GPU work may become the bottleneck once the exposed ones
-  // are removed. So also consider removing all CPU time, less the gain from data loading and
-  // stalls.
+  // Launches that are now hidden behind GPU work may become the bottleneck once the exposed
+  // launches are removed, so the cost above may be too low. Compute a second estimate, the gain
+  // from removing all CPU time minus the gain from removing data loading and stalls, and use the
+  // larger one.
   const auto pauses = [](std::size_t, const HostSpan& span) {
     return span.activity == HostActivity::kDataLoading || span.activity == HostActivity::kStall
                ? 1.0

@@ -11,10 +11,10 @@
 namespace stepcast {
 namespace {
 
-/// The standard deviation of a normal distribution, in median absolute deviations.
+/// For a normal distribution, the standard deviation divided by the median absolute deviation.
 constexpr double kSigmasPerDeviation = 1.4826;
 constexpr double kLeastPointSigma = 0.02;
-/// The range of a stack's efficiencies.
+/// The valid range of a software stack's efficiency factors, such as gemm_efficiency.
 constexpr double kLeastEfficiency = 0.01, kMaxEfficiency = 2;
 
 MeasuredKernel point_of(const Kernel& kernel, std::vector<double> times) {
@@ -146,7 +146,8 @@ DeviceProfile with_points(DeviceProfile profile, const std::vector<MeasuredKerne
 std::vector<std::string> measured_stack_costs(const TracedRun& run, const RankTimeline& trace,
                                               const Scenario& scenario) {
   using enum KernelClass;
-  // The traced kernel times already include the slowdown by concurrent collectives.
+  // Predict without the slowdown that concurrent collectives cause in kernels. The traced kernel
+  // times already include that slowdown, so it becomes part of the fitted efficiencies.
   Scenario undisturbed = scenario;
   undisturbed.stack.collective_sms = undisturbed.stack.collective_memory_share = 0;
   const Prediction prediction = predict(undisturbed);

@@ -9,16 +9,18 @@
 
 namespace stepcast {
 
-/// Returns the median time of each cataloged kernel over all ranks, ordered by the kernels' names.
+/// Returns the median time, over all ranks, of each traced operator that corresponds to one of
+/// stepcast's kernels. The result is ordered by kernel name.
 std::vector<MeasuredKernel> measured_points(const TracedRun& run);
 
-/// Returns `profile` with the measured kernel times `points`. A weight-gradient GEMM is also added
-/// in its transposed form, since frameworks compute either.
+/// Returns `profile` with the measured kernel times `points` added. A weight-gradient GEMM is also
+/// added with m and n swapped, because a framework may compute either the gradient or its
+/// transpose.
 DeviceProfile with_points(DeviceProfile profile, const std::vector<MeasuredKernel>& points);
 
-/// Returns the overrides, such as "stack.gemm_efficiency=0.93", with which `scenario` has the
-/// traced compute times, launch times, stalls and inter-node bandwidth of the rank of `trace`.
-/// Throws Error(kInput) if a class of kernels differs by more than a stack can express.
+/// Returns overrides, such as "stack.gemm_efficiency=0.93", that make the prediction of `scenario`
+/// match the compute times, launch times and CPU stalls in `trace`, and the inter-node bandwidth in
+/// `run`. Throws Error(kInput) if that would need an efficiency outside the valid range.
 std::vector<std::string> measured_stack_costs(const TracedRun& run, const RankTimeline& trace,
                                               const Scenario& scenario);
 

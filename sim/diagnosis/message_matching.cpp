@@ -10,13 +10,16 @@
 namespace stepcast {
 namespace {
 
-/// Sends and receives of different ranks that end within this time belong together. CPUs need a
-/// larger tolerance, since Gloo's messages end only when the operating system wakes their threads.
+/// A send and a receive can be matched only if their end times differ by at most this many
+/// microseconds. Training on CPUs needs a larger tolerance, because a Gloo message ends only when
+/// the operating system wakes its thread.
 constexpr Micros kMessageTolerance = 100, kCpuMessageTolerance = 10'000;
 constexpr std::size_t kMaxOpenMessages = 256;
 
-/// Returns what to add to each trace's times to get those of the first. A collective ends on all
-/// its ranks at about the same time; ranks that share none keep their hosts' clocks.
+/// Returns, for each trace, the offset that converts its timestamps to the first trace's clock. The
+/// offsets are estimated from collectives, which end at about the same time on all their ranks. If
+/// no chain of collectives connects a rank to the first trace, the hosts' wall clocks are used
+/// instead.
 std::vector<Micros> clock_offsets(const TracedRun& run) {
   std::vector<std::optional<Micros>> known(run.traces.size());
   known[0] = 0;
@@ -45,7 +48,7 @@ std::vector<Micros> clock_offsets(const TracedRun& run) {
 struct TracedMessage {
   MatchedTransfer::Member member;
   const TracedCollective* what = nullptr;
-  Micros end = 0;  ///< on the first trace's clock
+  Micros end = 0;  ///< the end time, converted to the first trace's clock
   bool is_matched = false;
 };
 
@@ -87,8 +90,9 @@ class MessageMatcher {
     }
   }
 
-  /// Groups the messages that are still unmatched. A batch of sends and receives may have partners
-  /// on several ranks.
+  /// Groups the still unmatched messages that end at about the same time, and adds a
+  /// MatchedTransfer for each group. A group may have more than two members, because a batch of
+  /// sends and receives may have peers on several ranks.
   void join_the_rest() {
     std::vector<std::vector<const TracedMessage*>> sets;
     std::size_t oldest = 0;  // the first set that a message may still join
@@ -126,7 +130,8 @@ class MessageMatcher {
             (directions < 0 && may_be_peer(one, other) && may_be_peer(other, one)));
   }
 
-  /// Visits the unmatched sends or receives after message `index` that may be its other end.
+  /// Calls `visit` for each unmatched message after `messages_[index]` that could be its matching
+  /// send or receive.
   template <typename Visitor>
   void for_later_partners(std::size_t index, const Visitor& visit) {
     const TracedMessage& own = messages_[index];
@@ -140,7 +145,7 @@ class MessageMatcher {
 
   TracedRun& run_;
   Micros tolerance_;
-  std::vector<TracedMessage> messages_;  ///< ordered by group and end
+  std::vector<TracedMessage> messages_;  ///< sorted by process group, and then by end time
 };
 
 }  // namespace

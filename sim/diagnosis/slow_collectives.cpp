@@ -1,4 +1,5 @@
-// Judges the collectives by their transfer times, which exclude the wait for the last rank.
+// Finds collectives that are slower than expected. Only their data transfer time is compared,
+// without the wait for the last rank to arrive.
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -53,7 +54,7 @@ std::vector<Micros> fastest_other_groups(const TracedRun& run) {
   return expected;
 }
 
-/// The collectives of one operation in one group.
+/// All calls of one collective operation in one process group, with their total size and times.
 struct CollectiveSeries {
   std::string_view operation;
   std::vector<std::uint32_t> ranks;
@@ -72,8 +73,9 @@ struct CollectiveSeries {
   }
 };
 
-/// Returns the series that have an expected time if `judged`, and otherwise those without one. The
-/// series with the most excess time comes first.
+/// Groups the transfers by operation and process group. If `judged` is true, includes only
+/// transfers whose expected time is known; otherwise includes only the other transfers. The result
+/// is sorted by measured minus expected time, largest first.
 std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<Micros>& expected,
                                         bool judged) {
   std::map<std::pair<std::string_view, std::vector<std::uint32_t>>, std::size_t> indices;
@@ -97,8 +99,9 @@ std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<
   return all;
 }
 
-/// For each trace, the intervals in which the shortened collectives transfer data, and the fraction
-/// of each interval that is saved.
+/// Tracks which kernels benefit when collectives become faster. For each trace, stores the
+/// intervals in which the accelerated collectives transfer data, and the fraction by which each
+/// interval shrinks.
 class SavedTransfers {
  public:
   SavedTransfers(const TracedRun& run, const std::vector<Micros>& saved)
@@ -133,8 +136,8 @@ class SavedTransfers {
   std::vector<std::vector<Period>> periods_;
 };
 
-/// Gives `cause` the ranks of all series, and as its cost the time saved if their transfers took
-/// the expected times.
+/// Sets `cause.ranks` to the ranks of the collectives in `all`, and `cause.cost` to the time per
+/// step that would be saved if their transfers took the `expected` times.
 void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all,
                   const std::vector<Micros>& expected, const Hardware* hardware, Cause& cause) {
   if (all.empty()) return;
@@ -149,7 +152,8 @@ void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all
   cause.evidence.resize(std::min(cause.evidence.size(), kMaxEvidence));
   if (!all.front().is_complete)
     cause.evidence.emplace_back("These times may include waiting for ranks without a trace.");
-  // A collective that ends sooner also holds its SMs and memory bandwidth for less time.
+  // Also speed up the kernels that overlap with these collectives, because a faster collective
+  // competes with them for SMs and memory bandwidth for less time.
   const SavedTransfers transfers(run, saved);
   const auto kernel = [&](std::size_t t, const DeviceOp& op) {
     return hardware != nullptr

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// The profiler adds about this much to a kernel's time, so the times of tiny GEMMs are unreliable.
+/// The profiler adds about this much to a kernel's time. is_slow() allows for it, so that tiny
+/// GEMMs are not reported as slow.
 constexpr Seconds kTimingError(5e-6);
 
 struct GemmTimes {

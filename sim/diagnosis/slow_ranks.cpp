@@ -1,4 +1,4 @@
-// Finds the ranks that need more time for their own work than their peers.
+// Finds stragglers: ranks that spend more time in compute and CPU stalls than comparable ranks do.
 #include <algorithm>
 #include <numeric>
 #include <set>
@@ -11,13 +11,15 @@
 namespace stepcast {
 namespace {
 
-/// A rank is slow if its own work takes at least this fraction longer than that of its peers.
+/// A rank is slow if its compute and CPU stall time exceeds the median of comparable ranks by more
+/// than this fraction.
 constexpr double kLeastExcess = 0.03;
-/// The threshold between ranks of different pipeline stages is higher, since that comparison is
-/// less exact.
+/// A pipeline stage is slow if its kernels take more than this multiple of their time on the median
+/// stage. The margin is wider than kLeastExcess, because comparing different stages is less exact.
 constexpr double kLeastStageSlowdown = 1.05;
 
-/// Returns whether an op counts as a rank's compute. Tiny operators on a CPU are launch overhead.
+/// Returns whether `op` counts as a rank's compute. In training on CPUs, tiny operators are
+/// excluded, because their time counts as launch overhead.
 bool is_work(const RankTimeline& trace, const DeviceOp& op) {
   return op.computes() && !(trace.on_cpu && op.launch_bound);
 }
@@ -25,7 +27,8 @@ bool is_work(const RankTimeline& trace, const DeviceOp& op) {
 struct OwnWork {
   TimeByName kernels, stalls;
   Micros total = 0;
-  /// The counts of the collectives and, in a pipeline, of the kernels, by name.
+  /// The number of calls of each collective and, with pipeline parallelism, of each kernel. Ranks
+  /// with equal counts are peers, and are compared with each other.
   std::map<std::string_view, std::size_t> role;
 };
 
@@ -49,8 +52,8 @@ OwnWork own_work(const TracedRun& run, const RankTimeline& trace) {
   return work;
 }
 
-/// Returns the time by which each entry of `own` exceeds that of `usual`, scaled so that they add
-/// up to the difference of the totals.
+/// Returns, for each name, the time by which `own` exceeds `usual`. Names without an excess are
+/// omitted, and the remaining values are scaled to sum to total_of(own) - total_of(usual).
 TimeByName excess_over(const TimeByName& own, const TimeByName& usual) {
   const Micros difference = total_of(own) - total_of(usual);
   TimeByName excess;
@@ -68,9 +71,10 @@ TimeByName as_shares(TimeByName parts, const TimeByName& whole) {
   return parts;
 }
 
-/// Stages are compared at these percentiles of each kernel's durations. One kernel runs several
-/// shapes, and a stage may have an extra shape. That shifts only the percentiles that fall between
-/// two shapes, whereas a slow GPU shifts all of them.
+/// Pipeline stages are compared at these percentiles of each kernel's durations. Several are used
+/// because a kernel runs with several tensor shapes, and a stage may have an extra shape. An extra
+/// shape shifts only the percentiles that fall between two shapes, whereas a slow GPU shifts all of
+/// them.
 constexpr std::array kDurationPercentiles = {0.1, 0.3, 0.55, 0.8};
 using DurationsByName = std::map<std::string_view, std::array<Micros, kDurationPercentiles.size()>>;
 
@@ -86,8 +90,9 @@ DurationsByName usual_durations(const RankTimeline& trace) {
   return usual;
 }
 
-/// Returns how many times as long as in `other` the kernels of `own` take: the median over their
-/// names and percentiles, weighted by `times`. It is 1 unless most kernels are common to both.
+/// Returns the ratio of the kernel durations in `own` to those in `other`. It is the median over
+/// all kernel names and percentiles, weighted by each kernel's time in `times`. Returns 1 if the
+/// kernels common to both account for less than half of that time.
 double slowdown(const DurationsByName& own, const DurationsByName& other, const TimeByName& times) {
   std::multimap<double, Micros> ratios;
   Micros common = 0;
@@ -161,8 +166,9 @@ class SlowRankFinder {
     }
   }
 
-  /// Finds a slow node that holds all ranks of a pipeline stage, which have no faster peer. Stages
-  /// differ in their work, but run the same kernels, so their speeds can be compared.
+  /// Finds pipeline stages in which all ranks are slow, as when one slow node holds a whole stage.
+  /// compare_peers() misses these ranks, because they have no faster peer. Stages do different
+  /// amounts of work but run the same kernels, so this compares individual kernel durations.
   void compare_stages() {
     std::vector<DurationsByName> durations;
     for (const auto& traces : peers_)
@@ -199,7 +205,8 @@ class SlowRankFinder {
   const TracedRun& run_;
   RankExcess& excess_;
   std::vector<OwnWork> work_;
-  /// The sets of peers, each sorted by the time of the ranks' own work.
+  /// Groups of comparable ranks, as indices of their traces. Each group is sorted by
+  /// OwnWork::total.
   std::vector<std::vector<std::size_t>> peers_;
   std::set<std::int64_t> ranks_;
   std::multimap<Micros, std::string, std::greater<>> evidence_;

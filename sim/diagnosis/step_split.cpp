@@ -10,8 +10,9 @@ namespace stepcast {
 StepSplit measured_split(const TracedRun& run, const RankTimeline& trace) {
   const TimeSplit& split = trace.split;
   const Micros step_time = (trace.steps_end - trace.begin) / run.all_steps(trace);
-  // Kernels before the first annotated step or after the last belong to further steps, so take each
-  // part's fraction of the whole traced interval.
+  // Kernels before the first annotated step or after the last one belong to other steps, so
+  // dividing by the number of steps would overcount. Instead, compute each category's fraction of
+  // the whole traced interval, and multiply it by the step time.
   const Micros whole = std::max(split.end, trace.steps_end) - std::min(split.begin, trace.begin);
   const auto per_step = [&](Micros time) {
     return from_micros(whole > 0 ? time / whole * step_time : 0);
@@ -32,7 +33,8 @@ StepSplit predicted_split(const Prediction& prediction, std::int64_t rank) {
   const RankReport& own =
       simulation.ranks[simulation.class_of_rank[static_cast<std::size_t>(rank)]];
   StepSplit split{.rank = rank, .step_time = prediction.report.step_time};
-  // Where steps differ, the simulation is of the slowest one, and the report has their mean.
+  // If the steps of a job differ, the simulation describes the slowest step but the report has the
+  // mean step time. Scale the simulated times down to that mean.
   const double scale = std::min(split.step_time / simulation.step_time, 1.0);
   for (std::size_t kind = 0; kind < own.compute_by_kind.size(); ++kind) {
     const KernelClass kernel_class = class_named(all_kernel_rows()[kind].report_class);

@@ -1,4 +1,4 @@
-// Where one rank spends a step, in the same terms for a trace and for a prediction.
+// Breaks down one rank's step time, using the same categories for a trace and for a prediction.
 #pragma once
 
 #include <array>
@@ -10,14 +10,16 @@
 
 namespace stepcast {
 
-/// The breakdown of one rank's step. The first four parts add up to `step_time`.
+/// The breakdown of one rank's step. `compute`, `exposed_communication`, `idle` and
+/// `outside_kernels` sum to `step_time`.
 struct StepSplit {
   std::int64_t rank = 0;
   Seconds step_time = {};
   Seconds compute = {}, exposed_communication = {}, idle = {};
   /// A trace's time before its first kernel and after its last, per step.
   Seconds outside_kernels = {};
-  std::array<Seconds, kNumComputeClasses> by_class = {};  ///< the parts of `compute`
+  /// `compute`, broken down by kernel class.
+  std::array<Seconds, kNumComputeClasses> by_class = {};
   Seconds copying = {};  ///< the part of `idle` in which memory copies run
 };
 
@@ -34,8 +36,8 @@ struct SplitPart {
   Seconds difference() const { return measured - predicted; }
 };
 
-/// Returns the kernel classes, the exposed communication and the idle time, with the largest
-/// difference first. Parts that neither step has are omitted.
+/// Returns the measured and predicted time of each kernel class, of exposed communication and of
+/// idling, with the largest difference first. Omits categories that are absent from both steps.
 std::vector<SplitPart> compare_parts(const StepSplit& measured, const StepSplit& predicted);
 
 }  // namespace stepcast

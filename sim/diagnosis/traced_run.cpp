@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// A collective that takes this many times as long as at its fastest has waited for another rank.
+/// If a collective includes untraced ranks and takes more than this multiple of its fastest
+/// occurrence, the extra time is attributed to waiting for those ranks.
 constexpr double kWaitingFactor = 2;
 
 void require_one_run(const std::vector<RankTimeline>& traces) {
@@ -37,8 +38,10 @@ std::int64_t step_of(const RankTimeline& trace, Micros launch) {
   return later == trace.steps.begin() ? -1 : std::prev(later)->number;
 }
 
-/// Matches the k-th collective of a kind, group and step on each rank, provided that the ranks have
-/// equally many. Returns the sends and receives, whose order differs from rank to rank.
+/// Matches collectives across ranks, and adds them to `run.meetings`. For each operation, process
+/// group and step, the k-th call on one rank matches the k-th call on every rank with the same
+/// number of calls. Returns the sends and receives unmatched, because their order differs from rank
+/// to rank.
 std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
   using Series = std::tuple<std::int64_t, TracedCollective::GroupId, std::string_view>;
   std::map<std::pair<Series, std::size_t>, std::size_t> first_meeting;

@@ -17,8 +17,8 @@ struct MatchedTransfer {
     std::uint32_t op = 0;
   };
   std::vector<Member> members;
-  /// The shortest duration on any member rank. The other ranks spend their extra time waiting for
-  /// that rank to arrive.
+  /// The shortest duration of the op on any member rank. That rank is taken to have arrived last,
+  /// and the other ranks to have spent their extra time waiting for it.
   Micros shortest = 0;
   /// The part of `shortest` that is attributed to waiting for untraced ranks, because the same
   /// collective is much faster at other times.
@@ -28,18 +28,22 @@ struct MatchedTransfer {
 };
 
 struct TracedRun {
-  std::vector<RankTimeline> traces;       ///< ordered by rank
-  std::vector<MatchedTransfer> meetings;  ///< Every communication op belongs to one of these.
+  std::vector<RankTimeline> traces;  ///< ordered by rank
+  /// The collectives and point-to-point exchanges, matched across ranks. Every communication op
+  /// belongs to one of them.
+  std::vector<MatchedTransfer> meetings;
   /// For each trace, its communication ops in order, as pairs of the op's index and an index into
   /// `meetings`.
   std::vector<std::vector<std::pair<std::uint32_t, std::uint32_t>>> meetings_of;
-  /// The steps per trace as the user states them; 0: inferred from the traces.
+  /// The number of steps per trace, as given by the user. If it is 0, the number is inferred from
+  /// the traces.
   std::int64_t stated_steps = 0;
   std::vector<Note> warnings;
 
   /// Returns the number of training steps in a trace.
   double all_steps(const RankTimeline& trace) const;
-  /// Returns the number of steps that the trace's dependency graph covers, whose size is limited.
+  /// Returns the number of steps that the trace's dependency graph covers. This may be less than
+  /// all_steps(), because the graph is truncated at kMaxGraphOps ops.
   double steps(const RankTimeline& trace) const { return all_steps(trace) * trace.graph_share; }
   const DeviceOp& op(const MatchedTransfer::Member& member) const {
     return traces[member.trace].ops[member.op];
@@ -49,9 +53,10 @@ struct TracedRun {
   bool is_complete(const MatchedTransfer& meeting) const;
 };
 
-/// Joins the traces of a run. `steps`, unless it is 0, is the number of steps in each. Traces that
-/// state no rank are numbered in the given order. Throws Error(kInput) if two have the same rank,
-/// or differ in world size or in whether they have GPU kernels.
+/// Combines the per-rank traces of a run, and matches their collectives and messages. `steps` is
+/// the number of steps in each trace, or 0 to infer it. A trace that records no rank gets its
+/// position in `traces` as its rank. Throws Error(kInput) if two traces have the same rank or
+/// different world sizes, or if only some traces have GPU kernels.
 TracedRun join_traces(std::vector<RankTimeline> traces, std::int64_t steps = 0);
 
 /// Returns a text such as "rank 3" or "ranks 0-7, 16".

@@ -29,10 +29,12 @@ class LatestMoment {
 struct RankState {
   std::vector<Micros> end_shift;  ///< how far each op's end has shifted
   Micros host_time = 0, host_shift = 0;
-  /// The index of the next op; the three indices below also point to the next item.
+  /// `op`, `wait`, `span` and `meeting` are the indices of the rank's next device op, wait for the
+  /// device, CPU span and matched transfer.
   std::uint32_t op = 0;
   std::size_t wait = 0, span = 0, meeting = 0;
-  std::uint32_t blocked_by = kNoIndex;  ///< the collective whose end the rank needs to go on
+  /// The index of the communication op that must end before the rank can continue.
+  std::uint32_t blocked_by = kNoIndex;
 };
 
 struct MeetingState {
@@ -61,11 +63,13 @@ class WhatIf {
 
  private:
   const RankTimeline& trace(std::size_t t) const { return run_.traces[t]; }
-  /// Returns a time relative to the trace's beginning, where a double resolves small shifts.
+  /// Converts `time` to an offset from the start of trace `t`. Absolute timestamps are so large
+  /// that small shifts would be lost to rounding.
   Micros local(std::size_t t, Micros time) const { return time - trace(t).host_begin; }
 
-  /// Runs every rank as far as it can go, and returns whether all have finished. If none can go on,
-  /// collectives were matched wrongly, and one of them ends without its missing ranks.
+  /// Advances every rank until it blocks, and returns whether all ranks have finished. If no rank
+  /// makes progress, collectives were matched wrongly. The deadlock is then broken by ending one
+  /// collective without its missing ranks.
   bool run_ranks() {
     const std::size_t before = progress_;
     std::size_t blocked = ranks_.size();
@@ -106,7 +110,8 @@ class WhatIf {
     return trace(t).on_cpu && !op.communicates();
   }
 
-  /// Moves the CPU on to the traced time `until`, without the spans that the remedy removes.
+  /// Advances the CPU of trace `t` to the traced time `until`, and subtracts from `host_shift` the
+  /// CPU time that the remedy removes on the way.
   void advance_host(std::size_t t, Micros until) {
     RankState& rank = ranks_[t];
     const std::vector<HostSpan>& spans = trace(t).spans;

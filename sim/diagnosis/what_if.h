@@ -1,8 +1,10 @@
-// Simulates a traced run again with something made faster, to find what that is worth.
+// What-if analysis: replays a traced run with some of its work shortened or removed, to compute how
+// much step time that would save.
 //
-// The simulation computes how far each op shifts in time, not its absolute time. An op shifts as
-// far as the latest of its launch and its dependencies allows, and a collective as far as its last
-// rank does. So without a change nothing shifts, and the clocks of the ranks need not agree.
+// The simulation computes how far each op shifts from its traced time, not its absolute time. An op
+// moves earlier as far as its launch and its dependencies allow, and a collective as far as its
+// last-arriving rank allows. As a result, an unchanged run is reproduced exactly, and the clocks of
+// the ranks need not agree.
 #pragma once
 
 #include <functional>
@@ -14,10 +16,10 @@ namespace stepcast {
 
 inline Seconds from_micros(Micros time) { return Seconds(time / 1e6); }
 
-/// A change to a run. An empty function changes nothing. `trace` is an index into
-/// TracedRun::traces.
+/// A hypothetical speedup to apply to a traced run. A callback that is not set has no effect. The
+/// callbacks' `trace` argument is an index into TracedRun::traces.
 struct Remedy {
-  /// Returns the share of a span of the CPU's time that is removed.
+  /// Returns the fraction of the CPU interval `span` to remove.
   std::function<double(std::size_t trace, const HostSpan& span)> host = {};
   /// Returns the share of a kernel's time that is removed.
   std::function<double(std::size_t trace, const DeviceOp& op)> kernel = {};
@@ -27,8 +29,8 @@ struct Remedy {
   bool removes_unexplained_delays = false;
 };
 
-/// Returns how long after its launch and its dependencies a GPU's op began, if that is unusually
-/// long, and otherwise 0.
+/// Returns the delay between the time at which a GPU op was ready (launched, with all dependencies
+/// finished) and its start. Returns 0 if the delay is short enough to be normal.
 Micros unexplained_delay(const RankTimeline& trace, const DeviceOp& op);
 
 /// Returns by how much `remedy` shortens a step of `run`.

@@ -53,7 +53,7 @@ class StretchFinder {
   bool is_kernel(std::size_t i) const {
     return i < ops_.size() && ops_[i].is_kernel() && ops_[i].stream == Stream::kCompute;
   }
-  /// Returns whether `waiting` waits for `op` alone, and is the only op to do so.
+  /// Returns whether `op` is the only op that `waiting` waits for, and no other op waits for `op`.
   bool releases_only(const AccountOp& op, const AccountOp& waiting) const {
     return op.signal != kNone && waiters_[op.signal] == 1 && waiting.num_waits == 1 &&
            block_.waits[waiting.first_wait].signal == op.signal;

@@ -10,12 +10,13 @@
 
 namespace stepcast {
 
-/// Consecutive kernels of the compute stream, and transfers on one other stream that only these
-/// kernels start and wait for, as in layers with tensor parallelism. If the CPU is far enough ahead
-/// and the other stream is free, every op of a stretch takes the same time in every call. A kernel
-/// follows each stretch.
+/// A sequence of ops that can be accounted for as one unit. It consists of consecutive kernels on
+/// the compute stream, and of transfers on one other stream that only these kernels start and wait
+/// for, as in tensor-parallel layers. Its timing is the same in every execution, provided that the
+/// CPU's launches are far enough ahead and the other stream is free. The op after a stretch is
+/// always a kernel.
 struct KernelStretch {
-  std::uint32_t num_ops = 0;         ///< 0: no stretch begins at this op
+  std::uint32_t num_ops = 0;  ///< the number of ops in the stretch, or 0 if there is no stretch
   Stream stream = Stream::kCompute;  ///< the stream of the transfers, if there are any
   Channel last_channel{};            ///< the channel of the last transfer
   /// The seconds by which the CPU's launches must be ahead of the GPU when the stretch starts.
@@ -29,8 +30,8 @@ struct KernelStretch {
 struct AccountOp {
   enum class Kind : std::uint8_t {
     kIssue,        ///< occupies or blocks the CPU
-    kOrder,        ///< takes no time, and waits or signals
-    kKernel,       ///< a kernel that depends on this rank alone
+    kOrder,        ///< takes no time; only waits for or signals events
+    kKernel,       ///< a kernel with a fixed duration, which no transfer slows down
     kPacedKernel,  ///< a kernel that transfers may slow down
     kHostCopy,
     kOwnTransfer,  ///< a transfer among equivalent ranks, which are simulated as one
@@ -43,14 +44,15 @@ struct AccountOp {
   std::uint32_t first_wait = 0, num_waits = 0;
   std::uint32_t signal = kNone;  ///< index among the block's event signals, or kNone
   std::uint32_t ordinal = 0;     ///< index among the block's kMeeting ops
-  /// The index of the op's channel among those that its block uses (BlockIndex::place).
+  /// The index of `channel` in the list of channels that the op's block uses (BlockIndex::place).
   std::uint8_t place = 0;
   Kind kind{};
   Stream stream{};
   Channel channel{};
   KernelKind kernel{};
   bool host_waits = false;  ///< the CPU waits for `stream` after this op
-  /// The op is a kernel that neither waits nor signals, and another kernel follows it.
+  /// Whether this is a compute-stream kernel that neither waits for nor signals an event, and is
+  /// followed by another compute-stream kernel.
   bool is_plain = false;
   double exposed = 0;  ///< seconds for which the kernels of a stretch wait for this transfer
   KernelStretch stretch = {};  ///< the longest stretch that begins with this op

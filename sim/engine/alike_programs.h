@@ -1,6 +1,6 @@
-// Finds rank programs whose blocks (op sequences) take the same time, op by op, such as the middle
-// stages of a pipeline, which only run their blocks in a different order. Results that depend only
-// on the blocks are then computed once.
+// Finds rank programs whose blocks (op sequences) have identical timing, op by op. For example, the
+// middle stages of a pipeline differ only in the order in which they run their blocks. Results that
+// depend only on the blocks can be computed once for all such programs.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +14,8 @@ namespace stepcast {
 /// take the same time op by op. That may be its own index.
 std::vector<std::uint32_t> first_alike(const Job& job);
 
-/// Returns whether two jobs have the same groups, and programs that take the same time call by
-/// call.
+/// Returns whether two jobs are identical for timing purposes: they have the same process groups,
+/// and each rank runs equally timed ops in the same order.
 bool take_same_time(const Job& a, const Job& b);
 
 }  // namespace stepcast

@@ -26,7 +26,8 @@ AmpleLinks::AmpleLinks(const Fabric& fabric)
   const std::vector<Wire> wires = fabric.wires();
   const auto is_switch = [](const Vertex& vertex) { return vertex.kind >= VertexKind::kLeaf; };
   std::map<Vertex, SwitchWires> switches;
-  // The two directions of a cable follow each other, so the latest switch is tried first.
+  // Cache the last switch that was looked up. It is often needed again at once, because the two
+  // directions of a cable are adjacent in `wires`.
   auto latest = switches.end();
   const auto wires_at = [&](const Vertex& vertex) -> SwitchWires& {
     if (latest == switches.end() || latest->first != vertex)

@@ -1,14 +1,17 @@
 // Finds ample links: links that are never the bottleneck, such as the uplinks of a leaf switch with
-// as much uplink bandwidth as its NICs have in total. Max-min fair sharing gives the same rates
-// without them, and ranks that differ only in the ample links on their routes are equivalent.
+// as much uplink bandwidth as its NICs have in total. Ignoring them does not change any transfer's
+// bandwidth under max-min fair sharing, so ranks that differ only in the ample links on their
+// routes are equivalent.
 //
-// Let link l lead from u to v. Suppose that all traffic on l enters u over a set of links S whose
-// total capacity is at most that of l:
+// Let x_f be the bandwidth of transfer f, w_fl its weight on link l, and C_l the capacity of l. Let
+// l lead from switch u to switch v. Suppose that all traffic on l enters u over a set of links S
+// whose total capacity is at most C_l:
 //   load of l = sum over transfers f of x_f w_fl <= sum over f of x_f sum over s in S of w_fs
 //             = sum over s of the load of s      <= sum over s of C_s <= C_l
-// Then the constraints of S imply that of l. The first inequality is checked for the loads of every
-// transfer, the last one for the capacities. The same argument applies to the links on which the
-// traffic leaves v. It must not be circular: the links in S are either kept or ample without l.
+// Then l cannot be overloaded unless a link in S is. check() verifies the first inequality for
+// every transfer, and the constructor verifies the last one. The same argument applies to the links
+// on which the traffic leaves v. To avoid circular reasoning, each link in S must either stay in
+// the simulation or be proven ample without relying on l.
 #pragma once
 
 #include <cstdint>
@@ -26,13 +29,14 @@ class AmpleLinks {
   /// least the total capacity of the links that feed them, or of those that they feed.
   explicit AmpleLinks(const Fabric& fabric);
   bool any() const { return !sides_.empty(); }
-  /// Updates the candidates for links that are never the bottleneck with the link loads of one
-  /// transfer. A link may be a bottleneck if it carries more of the transfer than its upstream
-  /// links do, and more than its downstream links do. `loads` must list each link once.
+  /// Checks the candidate links against the link loads of one transfer. A candidate remains ample
+  /// (never the bottleneck) only if it carries no more of each transfer than its upstream links
+  /// together do, or if the same holds for its downstream links. `loads` must list each link once.
   void check(std::span<const LinkWeight> loads);
   /// Returns, indexed by link, whether the link can never be the bottleneck.
   std::vector<bool> result() const;
-  /// Forgets all transfers, for the next job on the fabric.
+  /// Undoes all calls to check(), so that the object can be reused for another job on the same
+  /// fabric.
   void reset() {
     for (Side& side : sides_) side.holds = true;
   }
@@ -48,8 +52,10 @@ class AmpleLinks {
   };
   double part(const LinkWeight& load) const { return load.weight / parts_[load.link]; }
 
-  std::vector<double> parts_;  ///< by link: the load weight that equals one whole transfer
-  std::vector<Side> sides_;    ///< at most two per link, stored next to each other
+  /// For each link, the value of LinkWeight::weight that means the link carries a whole transfer.
+  std::vector<double> parts_;
+  /// Each candidate link has up to two adjacent entries, for its upstream and its downstream side.
+  std::vector<Side> sides_;
   /// A reverse index: for each network link, the entries of `sides_` that list it as an upstream or
   /// downstream link (Side::others).
   std::vector<std::vector<std::uint32_t>> beside_;

@@ -1,13 +1,16 @@
 // A max-plus map (compile.h) computes the end times of a sequence of ops from its start times. A
-// joint map also covers a group's collectives although the members are simulated separately, such
-// as tensor-parallel ranks whose messages take different ECMP routes.
+// joint map is a max-plus map that also includes the collectives of a process group whose members
+// are simulated separately, such as tensor-parallel ranks whose messages take different ECMP
+// routes.
 //
-// The members must have the same script, and the collectives a closed form. A time within a map is
-// the longest path to it from the map's inputs. A path through one of the collectives may begin on
-// any member, and has the same length on each; any other path stays on one member. Hence
+// All members must run the same compiled ops, and the collectives' durations must have a closed
+// form. Each time within a map is given by the longest dependency path from the map's inputs. A
+// path through a collective may begin on any member, and has the same length on each. Any other
+// path stays on one member. Hence
 //     end = max(A * own inputs, B * elementwise maximum of all members' inputs)
-// where B holds only the paths through a collective. The members then meet once per map instead of
-// once per collective, and the result is the same up to rounding.
+// where A and B are max-plus matrices of path lengths, and B holds only the paths through a
+// collective. The members then synchronize once per map instead of once per collective, and the
+// result is the same up to rounding.
 #pragma once
 
 #include <algorithm>
@@ -27,12 +30,13 @@ namespace stepcast {
 /// times for one map at a time.
 class JointInputs {
  public:
-  /// `complete` is called whenever the last of the `members` has posted.
+  /// `members` is the size of the group. `complete` is called each time all members have called
+  /// post() for a map.
   JointInputs(std::size_t members, std::function<void()> complete)
       : members_(members), complete_(std::move(complete)) {}
 
-  /// Posts a member's inputs of the lane's next joint map. Returns a flag that is kUnknown until
-  /// all members have posted.
+  /// Submits one member's start times for the next joint map of `lane`. Returns a reference to a
+  /// flag that changes from kUnknown to 0 when all members have submitted theirs.
   const double& post(std::uint32_t lane, std::span<const double> inputs) {
     Round& round = rounds_[lane];
     if (round.posted++ == 0) round.gathered.assign(inputs.begin(), inputs.end());
@@ -40,7 +44,8 @@ class JointInputs {
       round.gathered[i] = std::max(round.gathered[i], inputs[i]);
     double& flag = round.flags[round.parity];
     if (round.posted < members_) return flag;
-    // Every member has posted again, so none needs the previous round any more.
+    // All members have reached this round, so the previous round's result and flag are no longer
+    // needed and can be overwritten.
     round.latest.swap(round.gathered);
     round.posted = 0;
     round.parity ^= 1;
@@ -50,7 +55,8 @@ class JointInputs {
     return flag;
   }
 
-  /// Returns the elementwise maximum of the inputs that all members have posted last in the lane.
+  /// Returns the elementwise maximum of the members' start times in the last completed round of
+  /// `lane`.
   const double* latest(std::uint32_t lane) const { return rounds_[lane].latest.data(); }
 
  private:

@@ -12,8 +12,9 @@ Bytes size_of(const std::vector<std::uint32_t>& key, const JobChannels& channels
   return Bytes(static_cast<std::int64_t>(numbers * sizeof(std::uint32_t)));
 }
 
-/// Returns whether the job can be cached. The key covers neither parameter servers nor options that
-/// distinguish ranks, such as per-rank slowdowns.
+/// Returns whether the job's channels can be cached. Jobs with parameter servers, or with options
+/// that distinguish ranks (such as per-rank slowdowns), cannot, because the cache key does not
+/// encode these.
 bool has_key(const Job& job, const SimulateOptions& options) {
   return options.fidelity == Fidelity::kFluid && options.folding == Folding::kFull &&
          options.slowdown.empty() && options.start.empty() &&

@@ -22,8 +22,8 @@ class KnownChannels {
 
   const Fabric& fabric() const { return fabric_; }
 
-  /// Returns the job's channels, from the cache or else from find_channels(). Only results for
-  /// fabric() itself are cached.
+  /// Returns the job's channels from the cache, or computes them with find_channels(). The cache is
+  /// bypassed if `fabric` is not the object that fabric() returns.
   std::shared_ptr<const JobChannels> find(const Job& job, const std::vector<ProgramIndex>& programs,
                                           const JobOps& ops, const Fabric& fabric,
                                           const SimulateOptions& options);

@@ -16,8 +16,8 @@ namespace stepcast {
 /// Together they then put the weight n * w / m on each of these links.
 class LinkFolder {
  public:
-  /// `links` groups the links into equivalence classes. `left_out` marks the links to ignore, by
-  /// link, and may be empty. Keeps references to both.
+  /// `links` groups the links into equivalence classes. Link i is ignored if `left_out[i]` is true;
+  /// an empty `left_out` ignores no link. Both arguments must outlive this object.
   LinkFolder(const Classes& links, const std::vector<bool>& left_out)
       : links_(links), left_out_(left_out), weights_(links.count(), 0) {}
 
@@ -29,7 +29,9 @@ class LinkFolder {
  private:
   const Classes& links_;
   const std::vector<bool>& left_out_;
-  std::vector<std::uint64_t> weights_;  ///< scratch sums by link class; zero between calls
+  /// Scratch space in which fold() sums the load on each class of links. All elements are zero
+  /// between calls.
+  std::vector<std::uint64_t> weights_;
 };
 
 }  // namespace stepcast

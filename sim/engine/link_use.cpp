@@ -12,8 +12,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the label of a channel's traffic. The "model" group only reduces the gradient norm, so
-/// it is labeled by that purpose.
+/// Returns the label of a channel's traffic in reports, normally its report key. The "model"
+/// process group only reduces the gradient norm, so it uses its `report_line`, which names that
+/// purpose.
 std::string whose(const ChannelRow& channel) {
   return channel.report_key == "model" ? channel.report_line : channel.report_key;
 }
@@ -33,7 +34,7 @@ std::vector<LinkUse> busiest_of_each_place(std::vector<LinkUse> uses, const Fabr
   return chosen;
 }
 
-/// Returns the number of calls by program and block.
+/// Returns how many times each block is called per step, indexed by program and then by block.
 std::vector<std::vector<std::uint32_t>> count_calls(const Job& job) {
   std::vector<std::vector<std::uint32_t>> counts;
   for (const Program& program : job.programs) {

@@ -1,5 +1,6 @@
-// The bytes that a step moved over each link, and their origin. Computed after the simulation from
-// the flow plans of all transfers, because a link's total traffic does not depend on timing.
+// Computes how many bytes a step sends over each link, and which communicators send them. A link's
+// total traffic does not depend on timing, so it is derived from the transfers' routes and sizes
+// after the simulation.
 #pragma once
 
 #include <vector>

@@ -1,5 +1,6 @@
 // Timing of asynchronous parameter servers. The time that replicas wait for the servers depends on
-// their compute time between exchanges, but not vice versa.
+// their compute time between exchanges, but the compute time does not depend on the wait. The
+// compute time is therefore simulated first, and the wait is derived from it.
 #pragma once
 
 #include <optional>

@@ -11,33 +11,40 @@ namespace stepcast {
 namespace {
 
 using Column = std::vector<double>;
-/// A lower triangle: row i has i + 1 elements.
+/// The lower triangle of a matrix, stored by rows. Row i has i + 1 elements.
 using Triangle = std::vector<Column>;
 
-/// The noise of a measurement. Repeats of one run differ by about 1 %. The assumed value is larger,
-/// because runs with equal Regimes may differ in settings that Regime does not record.
+/// The relative standard deviation of measurement noise. Repeats of one run differ by about 1 %.
+/// The assumed value is larger, because runs with equal Regimes may differ in settings that Regime
+/// does not record.
 constexpr double kRepeatSigma = 0.025;
-/// The correlations of "nearby" and "layer" terms, and of "run" terms, fall to 1 / e at these
-/// distances. Both are tuning choices.
+/// Correlation lengths: the distances between two runs (see RegimePoint) at which the correlation
+/// of an error term falls to 1 / e. kNearbyDistance applies to ErrorScope::kNearby and kLayer, and
+/// kSameRunDistance to ErrorScope::kRun. Both are tuning choices.
 constexpr double kNearbyDistance = 1.5, kSameRunDistance = 0.02;
-/// Published errors are clamped to this size, a factor of 1.65. Larger ones mostly come from
-/// settings that the source omits.
+/// The error ln(measured / simulated) of a published run is clamped to this magnitude, a factor of
+/// 1.65. Larger errors mostly come from settings that the publication omits.
 constexpr double kLargestPublishedError = 0.5;
-/// When the variance is rescaled to the user's runs, the prior counts as this many runs (see
-/// variance_scale()). It is a tuning choice.
+/// The predicted variance is rescaled according to how large the errors of the user's runs are. In
+/// that estimate, the prior has the weight of this many runs (see variance_scale()). It is a tuning
+/// choice.
 constexpr double kRunsOfPrior = 6;
-/// The assumed prior probability of each Slowdown. It is divided equally among kSlowdownFactors
-/// factors, which are spaced geometrically from kSmallestSlowdown.
+/// kSlowdownChance is the assumed prior probability of each Slowdown. It is divided equally among
+/// kSlowdownFactors possible slowdown factors, which are spaced geometrically starting at
+/// kSmallestSlowdown.
 constexpr double kSlowdownChance = 0.02, kSmallestSlowdown = 1.25;
 constexpr int kSlowdownFactors = 48;
 
-/// A sweep is a set of runs in at least three regimes. If it is measured carefully, its errors are
-/// only noise plus one common offset. These are the assumed sigmas of the two.
+/// A sweep is a set of runs with at least three different configurations. If a sweep is measured
+/// carefully, its errors consist only of per-run noise and one common offset. kSweepSigma is the
+/// assumed standard deviation of the noise, and kSweepOffsetSigma that of the offset.
 constexpr double kSweepSigma = 0.01, kSweepOffsetSigma = 0.1;
 
-/// One run can be far off for a reason that only runs like it share, such as a badly tuned plan.
+/// A kind of outlier: a run whose time is far from its prediction for a reason that affects only
+/// similar runs, such as a badly tuned parallelism plan.
 struct Exception {
-  /// `sign` is 1 for a slower run and -1 for a faster one. `weight` is the prior weight.
+  /// `sign` is 1 if the outlier is slower than predicted and -1 if it is faster, by a factor of up
+  /// to `largest_factor`. `weight` is the prior weight of this hypothesis.
   double sign, largest_factor, weight;
 };
 /// The kinds of outlier: a run up to 4 times as slow, or up to twice as fast. Their weights and
@@ -51,7 +58,8 @@ constexpr double kExceptionDistance = 0.75;
 constexpr double kSharedExceptionChance = 0.02;
 constexpr int kExceptionFactors = 12;
 
-/// Returns factor number `i` of `count`, which are spaced geometrically up to `largest`.
+/// Returns element `i` of a geometric sequence of `count` factors from kSmallestSlowdown to
+/// `largest`.
 double spaced_factor(int i, int count, double largest) {
   return kSmallestSlowdown *
          exponential(natural_log(largest / kSmallestSlowdown) * i / (count - 1));
@@ -66,12 +74,14 @@ double odds_of(double log_odds) {
 /// Returns the fraction of the error of an outlier run at `from` that also applies to a run at
 /// `to`. It decays as a Gaussian of their distance.
 double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {
-  constexpr double kFarthest = 6;  ///< exp(-6^2) is about the rounding error of a double.
+  /// Beyond this distance the result is treated as 0, because exp(-6^2) is about the rounding error
+  /// of a double.
+  constexpr double kFarthest = 6;
   const double distance = from.distance_to(to) / kExceptionDistance;
   return distance > kFarthest ? 0 : exponential(-distance * distance);
 }
 
-/// Returns the dot product over the length of `a`.
+/// Returns the dot product of `a` and the first a.size() elements of `b`.
 double dot_product(const Column& a, const Column& b) {
   return std::inner_product(a.begin(), a.end(), b.begin(), 0.0);
 }
@@ -97,7 +107,7 @@ Column solved(const Triangle& factor, Column right) {
   return right;
 }
 
-/// Returns ln det L for a Cholesky factor L, which is half that of the factorized matrix.
+/// Returns ln det L for the Cholesky factor L of a matrix M. This equals (ln det M) / 2.
 double log_determinant(const Triangle& factor) {
   double sum = 0;
   for (const Column& row : factor) sum += natural_log(row.back());
@@ -123,28 +133,34 @@ struct ErrorModel::Run {
 /// Conditions the Gaussian process on the user's runs (step 3 in error_model.h).
 class ErrorModel::OwnRuns {
  public:
-  /// A run with its weights in the whitened space of the shared constants.
+  /// A run, and its row of X (error_model.h) whitened with the posterior precision A. The dot
+  /// product of two runs' `whitened` vectors is the covariance that the shared constants
+  /// contribute.
   struct Entry {
     Run run;
     Vector whitened;
   };
 
-  /// A hypothesis about the user's runs: they have one slowdown, one exceptional run or neither,
-  /// and the Gaussian terms explain the remaining error. The first explanation has neither.
+  /// A hypothesis about the errors of the user's runs. It assumes one slow component (`slowdown`),
+  /// one outlier run (`exception`), or neither, and leaves the remaining error to the Gaussian
+  /// terms. explanations_[0] is the baseline, which assumes neither.
   struct Explanation {
     const Slowdown* slowdown = nullptr;
     const RegimePoint* exception = nullptr;
     double factor = 1;
-    Vector surprises = {};  ///< the errors minus their prior means and the slowdown, whitened
+    /// The whitened residuals: each run's error minus its prior mean and minus shift().
+    Vector surprises = {};
     double weight = 1;
 
-    /// Returns the part of the error of `run` that the slowdown or the exception explains.
+    /// Returns how much of the error of `run` this hypothesis attributes to its slowdown or
+    /// outlier.
     double shift(const Run& run) const {
       if (exception) return natural_log(factor) * reach_of_exception(*exception, run.point);
       return slowdown ? natural_log(slowdown->step_factor(*run.regime, factor)) : 0;
     }
-    /// Returns (v + r' C^-1 r) / (v + n) for n runs and v = kRunsOfPrior. As in a Student-t
-    /// process, this factor widens the variance if the runs are further off than expected.
+    /// Returns the factor by which to multiply the predicted variance: (v + r' C^-1 r) / (v + n),
+    /// for n runs with residuals r and covariance C, and v = kRunsOfPrior. As in a Student-t
+    /// process, it exceeds 1 if the residuals are larger than expected.
     double variance_scale() const {
       return (kRunsOfPrior + dot_product(surprises, surprises)) /
              (kRunsOfPrior + static_cast<double>(surprises.size()));
@@ -178,10 +194,11 @@ class ErrorModel::OwnRuns {
     return dot_product(a.whitened, b.whitened) + model_.team_covariance(a.run, b.run);
   }
 
-  /// Conditions a quantity with this prior mean and variance on the runs. `with` returns its
-  /// covariance with one run, and `shift` the amount that an explanation adds to it. The result has
-  /// the moments of the mixture of all explanations: by the law of total variance, the mean of
-  /// their variances plus the variance of their means.
+  /// Returns the posterior of a quantity with the given prior `mean` and `variance`, conditioned on
+  /// the user's runs. `with(run)` returns the quantity's covariance with a run, and
+  /// `shift(explanation)` returns the amount that a hypothesis adds to the quantity. The result is
+  /// the weighted mixture over all hypotheses. By the law of total variance, its variance is the
+  /// mean of their variances plus the variance of their means.
   template <typename With, typename Shift>
   ErrorEstimate conditioned(double mean, double variance, With with, Shift shift) const {
     Vector covariances;
@@ -203,8 +220,9 @@ class ErrorModel::OwnRuns {
   }
 
  private:
-  /// Returns whether the runs form a sweep. An offset and a slowdown factor fit any two runs
-  /// exactly, so a close fit is evidence only with three different regimes.
+  /// Returns whether the measured runs include at least three different configurations. An offset
+  /// and a slowdown factor can fit any two runs exactly, so a close fit is meaningful only with
+  /// three or more.
   bool has_three_regimes() const {
     std::vector<const RegimePoint*> distinct;
     for (std::size_t run = 0; run < surprises_.size() && distinct.size() < 3; ++run) {
@@ -217,13 +235,14 @@ class ErrorModel::OwnRuns {
     return distinct.size() == 3;
   }
 
-  /// Returns the odds that `errors` are one shared offset plus the noise of repeated runs, against
-  /// the full error model, in which each run also has an independent error. It returns 0 unless the
-  /// runs form a sweep.
+  /// Returns the likelihood ratio of a simple model to the full error model. In the simple model,
+  /// `errors` are one common offset plus measurement noise. In the full model, each run also has an
+  /// independent error. Returns 0 if the runs have fewer than three different configurations.
   double odds_if_regular(const Vector& errors) const {
     if (!is_sweep_) return 0;
-    // For n runs, the covariance is noise * I + offset^2 * 1 1'. Its eigenvalues are `of_mean`
-    // along the mean and `noise` in the other n - 1 directions, which gives the normal log density.
+    // Compute the normal log density of `errors` from the eigenvalues of their covariance. For n
+    // runs, the covariance is noise * I + offset^2 * 1 1', with the eigenvalue `of_mean` along the
+    // all-ones vector and `noise` in the other n - 1 directions.
     const auto count = static_cast<double>(errors.size());
     const double noise = kSweepSigma * kSweepSigma;
     const double of_mean = noise + count * kSweepOffsetSigma * kSweepOffsetSigma;
@@ -239,7 +258,8 @@ class ErrorModel::OwnRuns {
                                   natural_log(1 + dot_product(usual, usual) / kRunsOfPrior));
   }
 
-  /// Adds an explanation for each factor by which `slowdown` may apply.
+  /// Considers the hypothesis that `slowdown` affects the user's runs, once for each candidate
+  /// slowdown factor.
   void add_slowdowns(const Slowdown& slowdown) {
     for (int i = 0; i < kSlowdownFactors; ++i) {
       Explanation explanation{
@@ -255,7 +275,8 @@ class ErrorModel::OwnRuns {
     }
   }
 
-  /// Adds the explanations in which the run at `point` is an exception, one for each factor.
+  /// Considers the hypothesis that the run at `point` is an outlier, once for each candidate factor
+  /// by which it may be slower or faster.
   void add_exceptions(const RegimePoint& point) {
     Vector reach;
     double others = 0;
@@ -278,10 +299,13 @@ class ErrorModel::OwnRuns {
       }
   }
 
-  /// Adds `explanation` if it fits the runs better than the Gaussian terms alone. The Student-t
-  /// likelihood is proportional to variance_scale()^(-(v + n) / 2), which gives the likelihood
-  /// ratio R. The weight uses R - 1 where Bayes' rule has R, so that a slowdown that the runs do
-  /// not test gets no weight: the published errors already include that risk.
+  /// Adds `explanation` if it fits the runs better than the Gaussian terms alone, that is, if its
+  /// likelihood ratio R exceeds 1. For n runs, the Student-t likelihood is proportional to
+  /// variance_scale()^(-(kRunsOfPrior + n) / 2).
+  ///
+  /// The weight uses R - 1 where Bayes' rule has R. A slowdown that would not affect the measured
+  /// runs has R = 1 and thus gets no weight. This avoids counting its risk twice, since the errors
+  /// of published runs already include it.
   void consider(Explanation explanation, double prior_weight, double further_odds = 0) {
     const double power = (kRunsOfPrior + static_cast<double>(surprises_.size())) / 2;
     const double log_odds =
@@ -323,7 +347,8 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
       if (terms[term].is_shared())
         columns_.try_emplace({term, label_in(terms[term].scope, regime)}, columns_.size());
   }
-  // Weights include the sigmas, so the prior precision of the constants is the identity.
+  // Initialize the precision matrix of the shared constants to the identity. Their prior variance
+  // is 1, because the sigmas are folded into the weights.
   for (std::size_t i = 0; i < columns_.size(); ++i) factor_.emplace_back(i + 1).back() = 1;
   means_.resize(columns_.size());
   std::vector<Run> team;
@@ -342,13 +367,17 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
   }
   factorize(factor_);
   means_ = solved(factor_, std::move(means_));
-  // By the Woodbury identity and the matrix determinant lemma, integrating out c adds (m' A m - ln
-  // det A) / 2 to the teams' log densities.
+  // Complete the log likelihood by integrating out the shared constants c (notation of
+  // error_model.h). By the Woodbury identity and the matrix determinant lemma, this adds
+  //   (m' A m - ln det A) / 2.
   log_likelihood_ += dot_product(means_, means_) / 2 - log_determinant(factor_);
 }
 
-/// Adds one team's block of K: X' K^-1 X to factor_, X' K^-1 y to means_, and -(y' K^-1 y + ln det
-/// K) / 2 to the log likelihood.
+/// Adds one team's runs to the regression. In the notation of error_model.h, with K restricted to
+/// this team:
+///   factor_         += X' K^-1 X
+///   means_          += X' K^-1 y
+///   log_likelihood_ -= (y' K^-1 y + ln det K) / 2
 [[gnu::flatten]] void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
   Triangle covariance(runs.size());
   std::map<std::size_t, Vector> weights;  // the runs' weights for each column of X
@@ -399,7 +428,7 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   const double distance = a.point.distance_to(b.point);
   const double nearby = exponential(-distance / kNearbyDistance);
   const double layer = exponential(-a.point.layer_distance_to(b.point) / kNearbyDistance);
-  // Beyond a distance of 1, this correlation is too small to change the sum.
+  // Skip the exponential beyond a distance of 1, where it is too small to change the sum.
   const double run = distance > 1 ? 0 : exponential(-distance / kSameRunDistance);
   // The correlation of a term's constant between the two runs, indexed by ErrorScope.
   const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};

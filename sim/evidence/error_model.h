@@ -1,12 +1,15 @@
-// A Gaussian process on the errors of simulations, with the covariance of error_terms.h. Published
-// runs determine the constants that teams share, and the user's runs also those of the user's team.
+// Models the error of simulations as a Gaussian process, with the covariance terms of
+// error_terms.h. Each term has an unknown constant, which is either shared by all teams that run
+// training jobs or specific to one team. The shared constants are learned from published runs. The
+// user's measured runs also determine the constants of the user's team.
 //
 // The error of run i is y[i] = ln(measured / simulated). The model is
 //
 //   y = X c + t,   c ~ N(0, I),   t ~ N(0, K)
 //
-// c holds the constants that all teams share, and row i of X their weights in run i, times their
-// sigmas. t is the sum of the team's own terms and of noise. K is 0 between teams, and within one
+// c holds the shared constants. Row i of X holds each constant's weight in run i, multiplied by its
+// prior standard deviation (sigma). t is the sum of the team-specific terms and of noise. K is 0
+// between runs of different teams. For two runs of the same team,
 //
 //   K[i][j] = sum over terms of sigma^2 weight(i) weight(j) correlation(i, j)
 //
@@ -14,12 +17,12 @@
 //
 // 1. The constructor learns c from the published runs by Bayesian linear regression. The posterior
 //    has the precision A = I + X' K^-1 X and the mean m = A^-1 X' K^-1 y. K is block-diagonal, so
-//    the cost is cubic only in the runs of one team.
-// 2. The user is a new team. Its runs with the weights x and z have the prior means x' m and z' m,
-//    and the covariance x' A^-1 z + K(x, z).
-// 3. forecast() conditions on the user's runs. If r is their errors minus their prior means, C
-//    their covariance and k their covariance with the target, the target's mean moves by k' C^-1 r,
-//    and its variance falls by k' C^-1 k.
+//    the cost is cubic only in the number of runs of one team.
+// 2. The user is treated as a new team. Two of the user's runs with weight vectors x and z have
+//    the prior means x' m and z' m, and the covariance x' A^-1 z + K(x, z).
+// 3. forecast() conditions on the user's runs. Let r be their errors minus their prior means, C
+//    their covariance, and k their covariance with the run to predict. That run's mean error then
+//    moves by k' C^-1 r, and its variance falls by k' C^-1 k.
 //
 // These are the standard equations [Rasmussen and Williams 2006, Gaussian Processes for Machine
 // Learning, chapter 2]. To "whiten" a vector is to multiply it by L^-1, where L L' is the Cholesky
@@ -42,7 +45,8 @@
 
 namespace stepcast {
 
-/// The normal distribution of an error, or of a part of it.
+/// The normal distribution of a simulation's error, ln(measured / simulated), or of one component
+/// of that error.
 struct ErrorEstimate {
   double mean = 0, sigma = 0;
 };
@@ -57,9 +61,11 @@ struct ErrorForecast {
 
 class ErrorModel {
  public:
-  /// `ratio` selects the measurement, and runs without it are ignored. `sigmas` has the standard
-  /// deviation of each term. `published` is ordered by team, and must outlive the model. The
-  /// user's runs may reveal one of `slowdowns`.
+  /// Fits the model to the `published` runs, which must be ordered by team and must outlive the
+  /// model. `ratio` selects the measurement to model, time or memory; runs that lack it are
+  /// ignored. `sigmas` has the prior standard deviation of each of `terms`. `slowdowns` lists the
+  /// large effects, such as a very slow network, that are considered as explanations of the user's
+  /// runs.
   ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sigmas,
              double Observation::*ratio, std::span<const Observation* const> published,
              std::span<const Slowdown> slowdowns = {});
@@ -67,12 +73,13 @@ class ErrorModel {
   /// Returns the log density of the published errors, up to a constant.
   double log_likelihood() const { return log_likelihood_; }
 
-  /// Returns the error of a run in `regime` by the team that measured `own`, and will measure
-  /// `planned`.
+  /// Predicts the simulation error for a run with the characteristics `regime`, given the user's
+  /// measured runs `own`. `planned` lists runs that are yet to be measured; the uncertainty is
+  /// reduced as if they had been.
   ErrorForecast forecast(const Regime& regime, std::span<const Observation> own,
                          std::span<const Regime> planned = {}) const;
-  /// Returns the standard deviation of the difference between the errors of two runs, in the
-  /// regimes `a` and `b`, by the team that measured `own`.
+  /// Returns the standard deviation of the difference between the simulation errors of two runs
+  /// with the characteristics `a` and `b`, given the user's measured runs `own`.
   double sigma_between(const Regime& a, const Regime& b, std::span<const Observation> own) const;
 
  private:
@@ -82,8 +89,9 @@ class ErrorModel {
 
   Run run_of(const Regime& regime) const;
   Vector shared_weights(const Run& run) const;
-  /// Returns the covariance of the constants that published runs leave undetermined. `only`
-  /// restricts it to the terms of one unknown.
+  /// Returns the covariance between the errors of two runs of one team, counting only the terms
+  /// that published runs do not determine. If `only` is set, includes only the terms of that error
+  /// component.
   double team_covariance(const Run& a, const Run& b, std::optional<Unknown> only = {}) const;
   void add_team(std::span<const Run> runs, const Vector& errors);
 
@@ -91,9 +99,11 @@ class ErrorModel {
   std::span<const Slowdown> slowdowns_;
   Vector sigmas_;
   double Observation::*ratio_;  ///< the measurement that is modeled: time or memory
-  /// The column of X for each shared term and framework or GPU name.
+  /// Maps (index of a shared term, framework or GPU name) to its column in the design matrix X; see
+  /// the file comment.
   std::map<std::pair<std::size_t, std::string_view>, std::size_t> columns_;
-  /// The Cholesky factor L of the precision of the shared constants, and L^T times their means.
+  /// The posterior of the constants that all teams share. `factor_` is the Cholesky factor L of its
+  /// precision matrix, and `means_` is L^T times its mean.
   std::vector<Vector> factor_;
   Vector means_;
   double log_likelihood_ = 0;

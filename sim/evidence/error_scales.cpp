@@ -58,8 +58,8 @@ std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Obse
   return sigmas;
 }
 
-/// Returns the logarithm of the ratio `scored` of `run`, in units of the sigma that the runs of
-/// other teams give it.
+/// Returns the standardized error of `run`: ln(run.*scored), divided by the standard deviation
+/// predicted by a model that is fitted only to the runs of other teams.
 double standardized(const Observation& run, Ratio scored, Terms terms,
                     const std::vector<double>& sigmas, Ratio ratio,
                     std::span<const Observation> runs) {
@@ -85,8 +85,9 @@ double median_size(std::vector<double> errors) {
   return median(errors);
 }
 
-/// Returns all first errors, standardized. Other versions had faults that `commit` no longer has,
-/// so the errors of each are scaled to the median size of those of `commit`.
+/// Returns the standardized error of each run's first prediction. These predictions come from
+/// several versions of stepcast, some with defects that `commit` no longer has. Each version's
+/// errors are therefore scaled to the same median magnitude as the errors of `commit`.
 std::vector<double> first_errors(const std::vector<double>& sigmas,
                                  std::span<const Observation> runs, std::string_view commit) {
   std::map<std::string_view, std::vector<double>> by_commit;

@@ -1,8 +1,9 @@
-// The fitted parameters of the error models: the sigma of each term, and the ends of the intervals.
+// The fitted parameters of the error models: the standard deviation (sigma) of each error term, and
+// the percentiles that bound the prediction intervals.
 //
-// Errors on runs that were known during development are too small. Intervals of time therefore come
-// from "first errors": the error of each run's first prediction, before the model was adapted to
-// it.
+// Errors on runs that were known during development underestimate the error on new runs. Step time
+// intervals are therefore based on "first errors": the error of each run's first prediction, made
+// before the simulator was adapted to that run.
 #pragma once
 
 #include <array>
@@ -21,17 +22,20 @@ inline constexpr Percentiles kNormalPercentiles = {-1.645, -0.674, 0.674, 1.645}
 
 struct ErrorScales {
   std::vector<double> time_sigmas, memory_sigmas;  ///< the standard deviation of each ErrorTerm
-  /// The percentiles of errors in units of the sigma that the model gives each run.
+  /// The percentiles of the standardized errors. Each run's error is standardized by dividing it by
+  /// the standard deviation that the model predicts for that run.
   Percentiles time_percentiles, memory_percentiles;
 };
 
 /// The fewest errors from which a 95th percentile is estimated; a rule of thumb.
 inline constexpr std::size_t kFewestErrors = 30;
 
-/// Fits the sigmas to `runs`, which are ordered by team. The time percentiles come from all first
-/// errors, rescaled to the median size of the first errors of `commit`. The 90 % interval is at
-/// least as wide as a normal distribution's. The memory percentiles come from all runs. Throws
-/// Error(kInput) if either has fewer than kFewestErrors errors.
+/// Fits the error terms' standard deviations and the interval percentiles to `runs`, which must be
+/// ordered by team. The time percentiles come from the errors of all first predictions, rescaled to
+/// the median magnitude of the errors that the git commit `commit` made. The 90 % time interval is
+/// at least as wide as a normal distribution's. The memory percentiles come from all runs with a
+/// measured peak memory. Throws Error(kInput) if there are fewer than kFewestErrors such runs, or
+/// first predictions by `commit`.
 ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit);
 
 std::string to_json(const ErrorScales& scales);

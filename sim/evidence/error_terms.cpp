@@ -20,8 +20,9 @@ double network_weight(const Regime& regime) {
   return std::max(regime.network_wait, regime.network_load);
 }
 
-/// The latency of long rings and contention in the fabric do not show on two nodes. The weight is
-/// assumed to grow logarithmically, from 0 at 16 GPUs to the whole network wait at 512.
+/// Returns the weight of network effects that appear only at scale, such as the latency of long
+/// rings and contention in the fabric. It is assumed to grow logarithmically, from 0 at 16 GPUs
+/// (two nodes) to `network_wait` at 512 GPUs.
 double scale_weight(const Regime& regime) {
   constexpr double kTwoNodeGpus = 16, kFullWeightGpus = 512;
   return regime.network_wait * natural_log(std::max(regime.gpus / kTwoNodeGpus, 1.0)) /
@@ -32,9 +33,10 @@ double scale_weight(const Regime& regime) {
 /// CPU matters little until it is nearly the bottleneck.
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
-/// Returns the weight of a framework's overhead when it trains on CPUs. The stacks' launch times
-/// are fitted where GPUs hide most of them, so they may be several times too short. The weight is
-/// capped, because the overhead adds to the step and does not multiply it.
+/// Returns the weight of the error in a framework's operator dispatch time when it trains on CPUs.
+/// The modeled dispatch times are fitted to GPU runs, which hide most of that time, so they may be
+/// several times too short. The weight is capped, because the overhead adds to the step time,
+/// whereas an error term multiplies it.
 double dispatch_weight(const Regime& regime) {
   constexpr double kMaxWeight = 0.25;  // a tuning choice
   return std::min(regime.dispatch, kMaxWeight);
@@ -79,8 +81,9 @@ double with_longer(const Regime& regime, double factor) {
   return 1 + (factor - 1) * (regime.*share);
 }
 
-/// Returns the factor on the step time if inter-node transfers take `factor` times as long. Even
-/// overlapped transfers limit the step once they take longer than the step.
+/// Returns the factor by which the step time grows if inter-node transfers take `factor` times as
+/// long. Either the exposed communication grows by `factor`, or the busiest link's total transfer
+/// time, including overlapped transfers, becomes the step time. The larger effect applies.
 double with_slower_network(const Regime& regime, double factor) {
   return std::max(with_longer<&Regime::network_wait>(regime, factor), factor * regime.network_load);
 }
@@ -88,8 +91,8 @@ double with_slower_cpu(const Regime& regime, double factor) {
   return std::max(1.0, factor * regime.cpu_load);
 }
 
-/// The slowdowns of the whole step, GEMMs, attention, memory-bound kernels, the CPU, and the links
-/// within and between nodes. Their largest factors are assumptions.
+/// The candidate slowdowns, in order: the whole step, GEMMs, attention, memory-bound kernels, the
+/// CPU, intra-node links and inter-node links. The maximum factor of each is an assumption.
 constexpr Slowdown kSlowdowns[] = {
     {kKernels, 4, [](const Regime&, double factor) { return factor; }},
     {kKernels, 4, with_longer<&Regime::gemm>},

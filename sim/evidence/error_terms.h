@@ -1,6 +1,6 @@
-// The terms whose sum is the error of a simulation, ln(measured / simulated). Each is an unknown
-// constant times a weight that follows from the regime, such as the share of the step that the
-// constant affects.
+// Defines the terms whose sum models the error of a simulation, ln(measured / simulated). Each term
+// is an unknown constant times a weight. The weight is computed from the run's properties (Regime);
+// for example, it may be the fraction of the step spent in GEMMs.
 //
 // This is a first-order expansion: if work that takes the fraction w of a step is slower by the
 // fraction c, the error is ln(1 + w c), or about w c.
@@ -21,13 +21,15 @@ enum class ErrorScope : std::uint8_t {
   kFramework,
   kGpu,
   kTeam,
-  kSetup,    ///< one team, framework and GPU
-  kCluster,  ///< one team and cluster
-  kNearby,   ///< One team's runs have similar values, the more so the closer their regimes are.
-  /// Like kNearby, but compares only the layers as one GPU runs them, whatever the size of the job
-  /// (RegimePoint::layer_distance_to()).
+  kSetup,    ///< the runs of one team with the same framework and GPU model
+  kCluster,  ///< the runs of one team on the same cluster
+  /// The constant varies between one team's runs, with a correlation that decays with the distance
+  /// between their configurations (RegimePoint::distance_to()).
+  kNearby,
+  /// Like kNearby, but the distance considers only how one GPU executes a layer, and ignores the
+  /// size of the job (RegimePoint::layer_distance_to()).
   kLayer,
-  kRun,  ///< Only runs with almost the same regime have the same value.
+  kRun,  ///< the runs of one team with almost identical configurations
 };
 
 /// The source of an error term: the component whose real speed is unknown until the user measures
@@ -55,8 +57,8 @@ struct Slowdown {
   double (*step_factor)(const Regime&, double factor);
 };
 
-/// Returns the relative change of the step time for a relative change of the rates of `unknown`, as
-/// the terms assume it.
+/// Returns the sensitivity of the step time to the component `unknown`, as the error terms model
+/// it. If the component is 1 % slower, the step is longer by this many percent.
 double exposure_to(Unknown unknown, const Regime& regime);
 
 std::span<const Slowdown> time_slowdowns();

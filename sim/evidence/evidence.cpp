@@ -15,7 +15,8 @@
 namespace stepcast {
 namespace {
 
-// The table is longer than the strings that the standard requires a compiler to support.
+// Suppress the warning about overlong strings: the embedded table exceeds the length that the C++
+// standard requires compilers to support.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Woverlength-strings"
 constexpr EmbeddedFile kRunTable[] = {
@@ -29,7 +30,8 @@ constexpr EmbeddedFile kScalesFile[] = {
 /// An UnknownPart with a sigma below this is only rounding error, and is not reported.
 constexpr double kRoundingSigma = 1e-9;
 
-/// Returns the model of step times without the teams that published `regime` or one of `own`.
+/// Returns the cached error model for step times. It is fitted to all published runs, except those
+/// of teams that published the run `regime` or one of the runs in `own`.
 const ErrorModel& time_model(const Regime& regime, std::span<const Observation> own) {
   std::set<std::string_view> left_out;
   for (const Observation& run : shipped_runs()) {
@@ -52,8 +54,9 @@ const ErrorModel& time_model(const Regime& regime, std::span<const Observation> 
       .first->second;
 }
 
-/// Returns the factor on the model's sigmas. For a calibrated regime, it rescales the prior sigma
-/// to the uncertainty of the inputs, since the published errors do not apply.
+/// Returns the factor by which to multiply the forecast's standard deviations, normally 1. If the
+/// user has calibrated the cluster and software, the errors of published runs do not apply. The
+/// factor then makes the prior standard deviation equal to the uncertainty of the inputs.
 double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
   return regime.is_calibrated ? regime.input_sigma / forecast.sigma_without_own_runs : 1;
 }
@@ -123,7 +126,7 @@ double Correction::at(double score) const {
 }
 
 std::span<const Observation> shipped_runs() {
-  // The table is never destroyed, which would delay the end of every prediction.
+  // The table is leaked on purpose, because destroying it would slow down process exit.
   static const auto& runs = *new std::vector(read_observation_table(kRunTable[0].text));
   return runs;
 }
@@ -170,7 +173,8 @@ double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evi
   const auto part = std::ranges::find(evidence.unknowns, unknown, &UnknownPart::unknown);
   const double exposure = exposure_to(unknown, regime);
   if (part != evidence.unknowns.end() && exposure > 0) return part->sigma / exposure;
-  // The step does not depend on these rates, so use the fitted sigmas of the per-cluster terms.
+  // The step time does not depend on this component, so its uncertainty cannot be derived from the
+  // step's. Use the fitted sigmas of the component's per-cluster error terms instead.
   double variance = 0;
   const std::span<const ErrorTerm> terms = time_error_terms();
   for (std::size_t i = 0; i < terms.size(); ++i)

@@ -1,5 +1,6 @@
-// What measured runs say about a simulation: the factor by which a real run is expected to differ,
-// its range, and the run that is nearest. tools/manual/evidence.md describes the method.
+// Uses measured runs to correct a simulation. Computes the factor by which a real run is expected
+// to differ from the simulation, an interval for that factor, and the most similar measured run.
+// tools/manual/evidence.md describes the method.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +14,8 @@
 
 namespace stepcast {
 
-/// A measured run supports a prediction up to this distance (RegimePoint). It is a tuning choice.
+/// A measured run counts as similar to the predicted run if RegimePoint::distance_to() is at most
+/// this value. It is a tuning choice.
 inline constexpr double kNearRunDistance = 1.5;
 /// At or above these utilizations, the inter-node network and the CPU are reported as close to
 /// being the bottleneck. Both thresholds are tuning choices.
@@ -25,22 +27,26 @@ struct Correction {
   double sigma = 0;   ///< the standard deviation of the ratio's logarithm
   Percentiles range = {1, 1, 1, 1};
 
-  /// Returns the percentile with the standard score `score`. Between and beyond the median and the
-  /// figures of `range`, its logarithm is linear in the score.
+  /// Returns the ratio at the quantile with the z-score `score`. The ratio's logarithm is
+  /// interpolated, or extrapolated, linearly in the z-score through `factor` and the four
+  /// percentiles in `range`.
   double at(double score) const;
 };
 
 /// The part of a step time's uncertainty that one kind of measurement would remove.
 struct UnknownPart {
   Unknown unknown;
-  double sigma = 0;   ///< The squares of all parts add up to at most that of the step's sigma.
-  double factor = 1;  ///< the correction of the step time that the user's runs attribute to it
+  /// This component's contribution to the standard deviation of ln(step time). The variances of all
+  /// components sum to at most the total variance.
+  double sigma = 0;
+  /// The step time correction factor that the user's runs attribute to this component.
+  double factor = 1;
 };
 
 struct Evidence {
   Correction time;
   std::vector<UnknownPart> unknowns;  ///< sorted by sigma, the largest first
-  std::int64_t own_runs = 0;          ///< the user's runs that have a step time
+  std::int64_t own_runs = 0;  ///< the number of the user's runs that have a measured step time
   /// The most similar run with a measured step time, published or the user's. With
   /// Regime::is_calibrated, only the user's runs are considered.
   std::optional<Observation> nearest;
@@ -50,21 +56,25 @@ struct Evidence {
   bool has_near_run() const { return nearest && distance <= kNearRunDistance; }
 };
 
-/// Returns the published runs and the scales that are compiled into the program.
+/// These return the published runs and the fitted error model parameters, both of which are
+/// compiled into the program.
 std::span<const Observation> shipped_runs();
 const ErrorScales& shipped_error_scales();
 
-/// Weighs the published runs and the user's runs `own`. If `regime` or one of `own` is itself a
-/// shipped run, the published runs of its team are left out, so that no run vouches for itself.
-/// `planned` are runs that are yet to be measured: they narrow the range, but do not move it.
+/// Estimates the step time correction for a run with the properties `regime`, from the published
+/// runs and the user's measured runs `own`. If that run or one of `own` is itself a built-in
+/// published run, all published runs of its team are excluded, so that no run is used to predict
+/// itself. `planned` lists runs that are yet to be measured; they narrow the interval but do not
+/// move it.
 Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
                         std::span<const Regime> planned = {});
 
-/// Returns the correction of reserved memory. Only the user's runs change its expected value.
+/// Returns the distribution of measured / simulated reserved memory. Its median is 1 unless the
+/// user's measured runs `own` shift it.
 Correction memory_correction(const Regime& regime, std::span<const Observation> own);
 
-/// Returns the relative standard deviation of the rates that belong to `unknown`, such as the
-/// network's bandwidths, after the runs that gave `evidence`.
+/// Returns the relative standard deviation of the speed of the component `unknown`, such as the
+/// network's bandwidth, given the measured runs that `evidence` was computed from.
 double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evidence);
 
 /// Returns kNetwork or kCpu if that resource is close to being the bottleneck in `regime`, and
@@ -75,9 +85,10 @@ std::optional<Unknown> close_limit(const Regime& regime);
 /// The threshold is a convention.
 inline constexpr double kTiedFrom = 0.1;
 
-/// Returns the probability that a run in `other` is really better than one in `best`, if its
-/// expected time or cost is `ratio` times as high. It is Phi(-ln(ratio) / s), where Phi is the
-/// normal CDF and s the sigma of the difference of their errors. Errors that both share cancel.
+/// Returns the probability that the configuration `other` is better than `best` in a real run, if
+/// its expected time or cost is `ratio` times that of `best`. The result is Phi(-ln(ratio) / s),
+/// where Phi is the normal CDF and s is the standard deviation of the difference between the two
+/// prediction errors. Errors common to both configurations cancel.
 double chance_of_better(const Regime& best, const Regime& other, double ratio,
                         std::span<const Observation> own = {});
 

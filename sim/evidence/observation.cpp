@@ -22,16 +22,19 @@ namespace {
 constexpr double kLogSizeScale = 2;
 /// The scale of the logarithms of tp, pp, ep and the microbatch size: a factor of e^3 = 20.
 constexpr double kLogDegreeScale = 3;
-/// ZeRO-0 and ZeRO-1 count as equal, and ZeRO-3 is at a distance of 1 from them.
+/// The ZeRO coordinate is max(stage - 1, 0) divided by this scale. ZeRO-0 and ZeRO-1 thus coincide,
+/// and ZeRO-3 is at a distance of 1 from them.
 constexpr double kZeroStageScale = 2;
 constexpr double kLowPrecisionScale = 2, kRecomputeScale = 3;
 constexpr double kNetworkLoadScale = 0.4, kCpuLoadScale = 0.8;
-/// Another framework or GPU adds this much to the squared distance.
+/// The amounts added to the squared distance between two runs that use different frameworks, or
+/// different GPU models.
 constexpr double kOtherFrameworkSquared = 0.4, kOtherGpuSquared = 0.8;
 
 constexpr NumberRange kCountRange{.min = 1}, kShareRange{.max = 10}, kRatioRange{};
 
-/// Calls `text(key, member)` or `figure(key, member, range)` for each stored member of `run`.
+/// Visits each serialized member of `run`. Calls `text(key, member)` for a string, and `figure(key,
+/// member, range)` for a number with the valid values `range`.
 template <typename Run, typename Text, typename Figure>
 void visit_members(Run& run, Text text, Figure figure) {
   auto& regime = run.regime;
@@ -102,8 +105,8 @@ double squared_distance(std::span<const double> a, std::span<const double> b) {
   return sum;
 }
 
-/// Formats a cell of the table: a share with three decimals, a number of four to seven digits as an
-/// integer, and any other with four significant digits.
+/// Formats a number for the table. A fraction (kShareRange) is rounded to three decimals, a number
+/// with four to seven digits to an integer, and any other number to four significant digits.
 std::string table_figure(double figure, NumberRange range) {
   if (range.max == kShareRange.max) return number_text(std::round(1000 * figure) / 1000);
   if (figure >= 1000 && figure < 1e7) return number_text(std::round(figure));

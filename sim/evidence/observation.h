@@ -1,5 +1,5 @@
-// Measured runs in the form that the evidence needs: the regime of a run, and how its measurements
-// compare with its simulation.
+// Represents measured runs as input to the error model: each run's properties (Regime), and the
+// ratios of its measurements to its simulated values.
 #pragma once
 
 #include <array>
@@ -14,8 +14,8 @@
 
 namespace stepcast {
 
-/// The properties of a run that its prediction error depends on. All figures are doubles, so that
-/// one table describes them; a flag is 0 or 1.
+/// The properties of a run that its prediction error depends on. Counts and flags (0 or 1) are
+/// stored as doubles too, so that the same code can read and write all numeric fields.
 struct Regime {
   std::string model, framework, gpu, cluster;
   std::string source;  ///< where the run is published; empty if it is not
@@ -24,8 +24,8 @@ struct Regime {
   double tp = 1, pp = 1, cp = 1, ep = 1, zero_stage = 0;
   double experts = 0, low_precision = 0, adapters = 0, offload = 0, recompute = 0;
 
-  /// These are shares of the simulated step: three kinds of kernels, and the exposed communication
-  /// inside and between nodes.
+  /// The fractions of the simulated step spent in GEMMs, attention, memory-bound kernels, exposed
+  /// intra-node communication and exposed inter-node communication.
   double gemm = 0, attention = 0, memory_bound = 0, node_wait = 0, network_wait = 0;
   double network_load = 0;  ///< the utilization of the busiest link between nodes
   double cpu_load = 0;      ///< the share of the step in which the CPU launches work
@@ -34,19 +34,23 @@ struct Regime {
   /// error, because the simulation overlaps that work with the kernels, as on a GPU.
   double dispatch = 0;
   double input_sigma = 0;  ///< the relative uncertainty of the inputs (Report::input_sigma)
-  /// The share of the reserved memory that is not resident between the passes.
+  /// The fraction of the reserved memory that does not stay allocated for the whole step, such as
+  /// activations.
   double transient_memory = 0;
 
-  /// The user has measured this cluster and stack directly, so published runs do not apply.
+  /// Whether the user has measured this cluster and software stack directly. If so, the prediction
+  /// is not corrected with the errors of published runs.
   bool is_calibrated = false;
 };
 
 struct Observation {
-  std::string name;  ///< Among the shipped runs, its first word names the team.
+  /// For a built-in run, the name starts with the team that published it (see team_of()).
+  std::string name;
   Regime regime;
   /// The measured throughput. It counts samples for a model that has no tokens.
   double tokens_per_gpu_s = 0;
-  /// Measured over simulated step time and peak memory; 0 where nothing was measured.
+  /// The ratio measured / simulated for the step time and for the peak memory. Each is 0 if it was
+  /// not measured.
   double time_ratio = 0, memory_ratio = 0;
   /// The measured step time divided by the run's first prediction, made before the model was
   /// adapted to the run; 0 if unknown. `first_commit` is the commit that made that prediction.
@@ -57,21 +61,24 @@ struct Observation {
 /// Returns the team of a run with this name or id: the text before the first "-" or "/".
 std::string_view team_of(std::string_view name);
 
-/// A regime as a point. Its coordinates are scaled so that a distance of 1 is about as much as the
-/// step from a dense model to MoE, or seven times the GPUs. Distances are Euclidean, with a fixed
-/// term for another framework or GPU; observation.cpp has the scales.
+/// Maps a run's properties to a point, so that the similarity of two runs can be measured as a
+/// Euclidean distance. A distance of 1 corresponds to changing from a dense model to MoE, or to
+/// using about seven times as many GPUs. A different framework or GPU model adds a fixed term. The
+/// scale of each coordinate is in observation.cpp.
 class RegimePoint {
  public:
   explicit RegimePoint(const Regime& regime);
   double distance_to(const RegimePoint& other) const;
   /// Returns the distance without the coordinates that depend on the plan.
   double workload_distance_to(const RegimePoint& other) const;
-  /// Returns the distance between the layers as one GPU runs them, whatever the size of the job.
+  /// Returns the distance using only the coordinates that describe how one GPU executes a layer.
+  /// The size of the job is ignored.
   double layer_distance_to(const RegimePoint& other) const;
 
  private:
-  /// The coordinates are grouped in two ways, so that each distance can select its own: whether
-  /// they describe the whole job or one layer, and whether the workload or the plan sets them.
+  /// The coordinates, split into four arrays so that each distance function can select the ones it
+  /// needs. `job_*` describe the whole job, and `layer_*` one layer. `*_workload_` are given by the
+  /// workload, and `*_plan_` depend on the parallelism plan.
   std::array<double, 2> job_workload_;
   std::array<double, 5> layer_workload_;
   std::array<double, 4> job_plan_;
@@ -81,7 +88,8 @@ class RegimePoint {
   double squared_names_distance(const RegimePoint& other) const;
 };
 
-/// A stack holds at most this many measured runs, since weighing them takes cubic time.
+/// The maximum number of `measured_runs` in a software stack's description. It is limited because
+/// the error model's running time is cubic in the number of runs.
 inline constexpr std::size_t kMostOwnRuns = 200;
 
 /// Writes and reads the `measured_runs` of a stack.
@@ -92,8 +100,8 @@ std::vector<Observation> read_observations(const JsonValue& list, Problems& prob
 std::string to_json(const std::vector<Observation>& runs);
 std::vector<Observation> parse_observations(std::string text);
 
-/// Writes and reads the tab-separated table of the shipped runs. A source that repeats that of the
-/// row above is left empty.
+/// These write and read the tab-separated table of the built-in published runs. An empty "source"
+/// cell means the same source as in the row above.
 std::string observation_table(std::span<const Observation> runs);
 std::vector<Observation> read_observation_table(std::string_view text);
 

@@ -64,7 +64,8 @@ class AccelerateCheck : public FrameworkCheck {
     reject_if(has_target("linear_q* linear_kv* linear_proj") ||
                   (has_target("linear_fc*") && !training_.images),
               "training.adapters", "needs PEFT's names of the targets, such as q_proj");
-    // Transformers stores a matrix of all experts as one parameter, with gate and up joined.
+    // Transformers stores each projection of all experts in a single parameter, with gate_proj and
+    // up_proj fused. Reject adapter targets that assume separate linear modules for each expert.
     reject_if((has_experts && has_target("all_linear gate_proj up_proj down_proj gate_up_proj")) ||
                   has_target("w1 w2 w3 experts.gate_proj") ||
                   (model_.gated_mlp && has_target("experts.up_proj")),

@@ -1,5 +1,6 @@
-// The models and plans that Hugging Face's Trainer runs through Accelerate: data parallelism with
-// DDP or FSDP2 if the stack's sharding is "fsdp2", and with DeepSpeed otherwise.
+// Checks which models and parallelism plans Hugging Face's Trainer can run through Accelerate. Only
+// data parallelism is supported. It uses DDP or FSDP2 if stack.sharding is "fsdp2", and DeepSpeed
+// otherwise.
 #pragma once
 
 #include <string_view>

@@ -1,4 +1,5 @@
-// The plans that torchtune and Unsloth run. Neither is exported, so models are not checked.
+// Checks which parallelism plans torchtune and Unsloth can run. The model architecture is not
+// checked, because stepcast does not export configurations for these frameworks.
 #pragma once
 
 #include <vector>

@@ -1,4 +1,5 @@
-// The rules that all training frameworks share, and the list of problems that their rules fill.
+// The base class for checking whether a training framework can run a plan. It collects the problems
+// found, and implements the checks that several frameworks share.
 #pragma once
 
 #include <string_view>
@@ -10,8 +11,8 @@
 
 namespace stepcast {
 
-/// Collects the reasons why a framework cannot run a plan. It allocates nothing while all rules
-/// hold, because a search checks every candidate.
+/// Collects the reasons why a framework cannot run a plan. A plan search runs these checks on every
+/// candidate, so for speed no memory is allocated unless a check fails.
 class FrameworkCheck {
  public:
   /// Creates an empty list of reasons why a framework cannot run `plan`. `framework` is the name
@@ -19,15 +20,16 @@ class FrameworkCheck {
   FrameworkCheck(std::string_view framework, const Scenario& scenario, const Plan& plan)
       : framework_(framework), scenario_(scenario), plan_(plan) {}
 
-  /// Records a problem of the field `path` if `condition` holds. `reason` follows the name of the
-  /// framework: "has no ZeRO-1; use 3".
+  /// Records a problem with the scenario field `path` if `condition` is true. The message is the
+  /// framework's name followed by `reason`, such as "has no ZeRO-1; use 3".
   void reject_if(bool condition, std::string_view path, std::string_view reason) {
     if (condition) reject(path, reason);
   }
 
   /// Records an error for each feature in use that cannot be exported to any framework, such as
-  /// parameter servers. Returns false if the model is not a transformer; the caller then skips its
-  /// other checks. DeepSpeed has keys for ZeRO++ and for turning prefetching off.
+  /// parameter servers. `under_deepspeed` permits ZeRO++ and disabled prefetching, for which
+  /// DeepSpeed has options. Returns false if the model is not a transformer; the caller then skips
+  /// its other checks.
   bool check_common_features(bool under_deepspeed = false);
 
   /// Records an error for each layer feature that neither Megatron-LM nor torchtitan has.
@@ -37,12 +39,13 @@ class FrameworkCheck {
   /// biases or attention variants.
   void check_llama_like_layers();
 
-  /// Records an error for each kind of model parallelism, which `reason` explains, and for
-  /// recomputation of less than all layers.
+  /// Records an error with the message `reason` for each kind of model parallelism that the plan
+  /// uses. Also records an error for partial activation checkpointing: the plan must recompute all
+  /// layers or none.
   void check_data_parallel_only(std::string_view reason);
 
-  /// Records an error for adapters, unequal lengths and DPO, for an export that writes a
-  /// pretraining job.
+  /// Records an error for each fine-tuning feature in use: adapters, variable sequence lengths and
+  /// DPO. Call it for frameworks whose export supports only pretraining.
   void check_pretraining_only();
 
   std::vector<Problem> take() && { return std::move(problems_); }
@@ -61,7 +64,8 @@ inline BaseWeights base_weights_of(const Training& training) {
   return training.adapters ? training.adapters->base_weights : BaseWeights::kUnquantized;
 }
 
-/// Returns the text model of a model that is trained on images, and otherwise `model`.
+/// Returns the language model inside a vision-language model, or `model` itself if it is any other
+/// kind of model.
 const Model& text_model_of(const Model& model);
 
 /// Returns `scenario` with its model replaced by text_model_of(scenario.model).

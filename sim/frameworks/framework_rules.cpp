@@ -38,7 +38,8 @@ std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& sce
     // The Trainer itself has no activation offloading, but TRL and axolotl add it, so allow it.
     if (framework == Framework::kAccelerate && problem.path == "plan.offload_activations")
       return true;
-    // Accelerate has ring attention with FSDP2, and Ulysses with DeepSpeed.
+    // Allow context parallelism in the two forms that Accelerate supports: ring attention with
+    // FSDP2, and Ulysses with DeepSpeed.
     if (framework == Framework::kAccelerate && problem.path == "plan.cp")
       return scenario.traits.fsdp2
                  ? plan.zero_stage == 3 && plan.cp_exchange == ContextExchange::kRing

@@ -8,14 +8,15 @@
 
 namespace stepcast {
 
-/// Returns every reason why `framework` cannot run the scenario's model and training with `plan`,
-/// which must pass check_plan(). Each problem has the path of a field; those of the plan begin with
-/// "plan". Returns nothing for Framework::kAny.
+/// Returns every reason why `framework` cannot train the scenario's model with `plan`, which must
+/// pass check_plan(). Each problem has the path of the offending field, such as "plan.tp". Returns
+/// an empty list for Framework::kAny.
 std::vector<Problem> check_framework(Framework framework, const Scenario& scenario,
                                      const Plan& plan);
 
-/// Returns those problems of check_framework() that are limits of the framework itself: of the plan
-/// and of quantized weights. The others are limits of stepcast's exports.
+/// Like check_framework(), but returns only the limits of the framework itself, which concern the
+/// plan or quantized base weights. Omits the problems that only prevent stepcast from exporting a
+/// configuration.
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan);
 

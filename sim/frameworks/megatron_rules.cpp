@@ -59,7 +59,8 @@ class MegatronCheck : public FrameworkCheck {
     return plan_.recompute == Recompute::kModules &&
            plan_.recompute_detail.modules.contains(module);
   }
-  /// A plan's `mlp` includes MoE blocks, for which Megatron-LM needs `moe`.
+  /// Returns whether the plan recomputes MoE blocks. In stepcast, recomputing `mlp` includes MoE
+  /// blocks, whereas Megatron-LM selects them separately with `moe`.
   bool recomputes_moe() const {
     return recomputes(LayerModule::kMoe) ||
            (model_.experts.are_used() && recomputes(LayerModule::kMlp));

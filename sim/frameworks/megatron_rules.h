@@ -1,5 +1,5 @@
-// The plans that Megatron-LM runs. The rules restate what its validate_args(), TransformerConfig,
-// OptimizerConfig and initialize_model_parallel() enforce.
+// Checks which parallelism plans Megatron-LM can run. The rules mirror the checks in its
+// validate_args(), TransformerConfig, OptimizerConfig and initialize_model_parallel().
 #pragma once
 
 #include <string_view>

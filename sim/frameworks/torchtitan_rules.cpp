@@ -107,8 +107,8 @@ std::string_view titan_family_for(const Model& model, TitanVersion version) {
   const bool is_llama =
       !experts.are_used() && model.head_dim * model.num_heads == model.hidden_size;
   if (version == TitanVersion::kMain) return is_llama ? "llama3" : "";
-  // In the release, only Qwen3 can tie its embeddings, and its norms of queries and keys are
-  // optional.
+  // In the release, only the Qwen3 family supports tied embeddings. Its QK norm can be turned off,
+  // so use that family for any model that the Llama 3 family cannot represent.
   return is_llama && !model.tied_embeddings ? "llama3" : "qwen3";
 }
 
@@ -281,9 +281,10 @@ class TorchtitanCheck : public FrameworkCheck {
     static const std::string kNoSuchSchedule =
         "does not have this schedule; use " + titan_schedules_text();
     reject_if(!has_schedule, "plan.schedule", kNoSuchSchedule);
-    // PyTorch rejects a split backward pass for compiled blocks
-    // (_check_torch_compile_compatibility), and torchtitan's main branch disables its tests of it,
-    // since it fails on FlexAttention's BlockMask (tests/integration_tests/features.py).
+    // Reject schedules that split the backward pass (into input and weight gradients) with
+    // torch.compile or on torchtitan's main branch. PyTorch rejects them for compiled blocks
+    // (_check_torch_compile_compatibility). On the main branch they fail on FlexAttention's
+    // BlockMask, and their tests are disabled (tests/integration_tests/features.py).
     reject_if(has_schedule && schedule.splits_backward && (is_main_ || scenario_.traits.fused_norm),
               "plan.schedule",
               is_main_ ? "cannot run this schedule with FlexAttention; use interleaved"

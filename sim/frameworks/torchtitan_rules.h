@@ -1,5 +1,5 @@
-// The models and plans that torchtitan runs, in its last release that reads TOML and in the
-// configuration style that replaced it.
+// Checks which models and parallelism plans torchtitan can run. Two versions are covered: the last
+// release that is configured with TOML, and the main branch, which is configured in Python.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,8 @@ constexpr std::string_view name_of(TitanVersion version) {
   return version == TitanVersion::kRelease ? "torchtitan 0.2.2" : "torchtitan main of 2026-08-21";
 }
 
-/// The name under which an export adds a model whose sizes torchtitan does not have.
+/// The flavor (torchtitan's term for a model size) under which an exported configuration registers
+/// a model that matches none of torchtitan's built-in sizes.
 inline constexpr std::string_view kCustomTitanFlavor = "stepcast";
 
 /// A model in torchtitan's terms.

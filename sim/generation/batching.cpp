@@ -18,14 +18,16 @@ std::size_t group_of(std::int64_t batch) {
   return 4 * shift + (size >> shift);
 }
 
-/// Returns the number of generated tokens after which a sequence stops growing in sliding-window
-/// layers. The samples of a prompt share its cache, so each is charged 1 / samples of the prompt.
+/// Returns the number of generated tokens after which a sequence's KV cache stops growing in
+/// sliding-window layers. The `samples` responses to a prompt share the prompt's cache entries, so
+/// each is charged for 1 / samples of the prompt.
 std::int64_t tokens_to_fill_window(const CacheUse& use, std::int64_t prompt, std::int64_t samples) {
   return use.window - std::min(prompt, use.window) / samples;
 }
 
-/// Advances from one completion, preemption or full window to the next. Sequences are admitted in
-/// the order of their indices, so the newest one has the highest index.
+/// Simulates continuous batching by jumping from event to event. An event occurs when a sequence
+/// completes, is preempted, or fills its sliding window. Sequences are admitted in the order of
+/// their indices, so the newest sequence has the highest index.
 class Scheduler {
  public:
   Scheduler(std::span<const std::int64_t> responses, std::int64_t prompt, std::int64_t samples,
@@ -55,14 +57,14 @@ class Scheduler {
 
  private:
   std::int64_t batch() const { return std::ssize(running_); }
-  /// Returns the cache tokens that `generated` tokens occupy, if sliding-window layers store only
-  /// `in_window` of them.
+  /// Returns the KV cache space, in tokens, that `generated` tokens occupy if sliding-window layers
+  /// store only `in_window` of them.
   double taken_by(std::int64_t generated, std::int64_t in_window) const {
     return static_cast<double>(generated) -
            limits_.use.windowed_share * static_cast<double>(generated - in_window);
   }
   double taken_by_prompt() const { return limits_.use.of_tokens(static_cast<double>(prompt_)); }
-  /// Returns the cache tokens that one iteration adds.
+  /// Returns by how much the KV cache usage grows per iteration, in tokens.
   double growth() const { return taken_by(batch(), std::ssize(filling_)); }
   double free_tokens() const {
     return static_cast<double>(limits_.cache_tokens) -
@@ -144,15 +146,18 @@ class Scheduler {
   /// A waiting sequence has generated offsets_[i] tokens, and a running one offsets_[i] + now_.
   /// Decoding thus needs no update per sequence.
   std::vector<std::int64_t> offsets_;
-  std::vector<std::int64_t> sharers_;  ///< the running samples of each prompt
-  std::vector<std::size_t> waiting_;   ///< a stack of sequences; the last is admitted next
+  /// For each prompt, the number of running sequences that share it.
+  std::vector<std::int64_t> sharers_;
+  std::vector<std::size_t> waiting_;  ///< a stack of sequences; the last is admitted next
   std::set<std::size_t> running_;
-  /// The iteration in which each running sequence completes, and the sequence.
+  /// For each running sequence, the pair (iteration in which it will complete, sequence index).
   std::set<std::pair<std::int64_t, std::size_t>> ends_;
-  /// The iteration in which a running sequence will fill its sliding window, and the sequence.
+  /// For each running sequence whose sliding window is not yet full, the pair (iteration in which
+  /// it will be full, sequence index).
   std::set<std::pair<std::int64_t, std::size_t>> filling_;
-  /// The current iteration, the cached prompts, the tokens that the running sequences have
-  /// generated, and how many of those the sliding-window layers store.
+  /// `now_` is the current iteration, and `prompts_` is the number of prompts in the KV cache.
+  /// `generated_` counts the tokens that the running sequences have generated, of which the
+  /// sliding-window layers store `in_windows_`.
   std::int64_t now_ = 0, prompts_ = 0, generated_ = 0, in_windows_ = 0;
   BatchSchedule schedule_;
 };

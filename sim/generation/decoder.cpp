@@ -11,14 +11,14 @@ namespace {
 
 /// GEMMs are timed for 1, 2, 4, ... 8,192 tokens.
 constexpr std::size_t kTimedSizes = 14;
-/// The sampler holds 16-bit logits and their fp32 copy.
+/// The sampler's memory per logit: 2 bytes for the 16-bit value and 4 for its fp32 copy.
 constexpr double kBytesPerLogit = 6;
 /// Bytes per logit of a sampler that sorts the logits for top-k and top-p. vLLM logs 1.26 GiB for
 /// 256 sequences of Llama 3 (its pull request 10511), and 1.42 GiB for Qwen2.5 (its issue 13882).
 constexpr double kBytesPerSortedLogit = 38;
 
-/// Returns the time for `tokens`, where times[i] is that of 2^i tokens. It interpolates linearly,
-/// and is proportional to the tokens beyond the last entry.
+/// Returns the time for `tokens` tokens, where times[i] is the time for 2^i tokens. Interpolates
+/// linearly between entries. Beyond the last entry, the time is proportional to `tokens`.
 Seconds time_for(double tokens, const std::vector<Seconds>& times) {
   if (tokens <= 0) return Seconds(0);
   double size = 1;
@@ -28,8 +28,8 @@ Seconds time_for(double tokens, const std::vector<Seconds>& times) {
   return times.back() * (tokens / size);
 }
 
-/// Returns one rank's part of a GEMM for `tokens` tokens. Tensor parallelism splits the side that
-/// is not the hidden size.
+/// Returns one tensor-parallel rank's shard of `gemm`, for a batch of `tokens` tokens. Of the
+/// weight's two dimensions, the one that is not the hidden size is divided by `tp`.
 Kernel decoding_gemm(Kernel gemm, std::int64_t tokens, const Model& model, std::int64_t tp) {
   std::int64_t& split = gemm.dims[gemm.dims[1] == model.hidden_size ? 2 : 1];
   constexpr std::int64_t kAlignment = 16;  // Shards are assumed to be aligned for tensor cores.
@@ -52,8 +52,9 @@ Kernel for_active_experts(Kernel gemm, const Experts& experts) {
   return gemm;
 }
 
-/// Returns the bytes of keys and values that one rank stores for a token in one layer. Ranks beyond
-/// the key-value heads hold copies, and all hold the whole latent vector of MLA.
+/// Returns the KV cache bytes that one rank stores per token in one layer. If `tp` exceeds the
+/// number of KV heads, heads are replicated so that each rank has one. With multi-head latent
+/// attention (MLA), every rank stores the whole latent vector.
 double cache_bytes_of(const Model& layer, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
   constexpr std::int64_t kElementBytes = 2;
@@ -81,11 +82,13 @@ double state_bytes_of(const Model& model, Mixer mixer, std::int64_t tp) {
                2 * delta.key_heads * delta.key_head_dim + values);
 }
 
-/// Returns the bytes that vLLM subtracts from its memory budget after a profiling iteration: the
-/// peak of a prefill's MLP or of the sampler, and its memory outside PyTorch. CUDA graphs are
-/// outside the budget.
+/// Returns the workspace bytes that vLLM subtracts from its memory budget before it sizes the KV
+/// cache. This is the larger of the peak memory of a prefill's MLP and that of the sampler, plus
+/// memory allocated outside PyTorch. CUDA graph memory is not included, because vLLM does not count
+/// it against the budget.
 double workspace_of(const Model& model, const EngineSettings& settings, double bytes_per_logit) {
-  // vLLM logs 0.02 to 0.09 GiB outside PyTorch on one GPU, and 0.2 GiB or more with NCCL.
+  // The memory allocated outside PyTorch. vLLM's logs show 0.02 to 0.09 GiB on one GPU, and 0.2 GiB
+  // or more with NCCL.
   const double outside_gib = settings.tp > 1 ? 0.5 : 0.1;
   const double outside = outside_gib * 0x1p30;
   const std::int64_t width = model.experts.are_used()
@@ -238,7 +241,7 @@ Iteration Decoder::iteration(double sequences, double context_tokens, double pre
       .experts = time_for(tokens, expert_gemms_),
       .attention = state_update_ * sequences,
       .vector_pass = Seconds(elements / memory_bandwidth_.value()),
-      // A layer all-reduces its 16-bit hidden states twice.
+      // Each layer all-reduces its 16-bit hidden states twice, which makes 4 bytes per element.
       .all_reduces = Seconds(settings_.tp > 1 ? 4 * elements / link_bandwidth_.value() : 0)};
   for (const CacheRead& read : reads_) {
     const double attended =
@@ -265,7 +268,8 @@ Seconds Decoder::time(const Iteration& work, const EngineCosts& costs) const {
     if (moe_layers_ > 0) launches *= costs.eager_moe_factor;
     if (settings_.has_adapters) launches *= costs.eager_adapter_factor;
   }
-  // vLLM and SGLang process the sequences' outputs while the GPU runs the next iteration.
+  // This CPU time overlaps with the GPU time, because vLLM and SGLang process the sequences'
+  // outputs while the GPU runs the next iteration.
   const Seconds beside((launches + costs.sequence * work.sequences) / cpu_speed_);
   return std::max(gpu_time(work, costs), beside) + Seconds(costs.iteration / cpu_speed_);
 }

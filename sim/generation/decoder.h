@@ -1,14 +1,16 @@
-// The time of one iteration of an inference engine. GEMMs are timed by the device profile,
-// attention by the bytes of the KV cache, and all else by the engine's own costs.
+// Estimates the time of one iteration of an inference engine. GEMM times come from the device
+// profile, attention times from the size of the KV cache, and all other times from the parameters
+// in EngineCosts.
 //
 //   gpu  = GEMMs + attention + elementwise kernels + all-reduces + fixed latencies per layer
 //   host = kernel launches (none with CUDA graphs) + a cost per sequence
 //   time = max(gpu, host) + a cost per iteration
 //
-// The GPU terms add because each kernel needs the previous one's result. Each is an ideal time
-// (Iteration) scaled by a factor (EngineCosts), so a fit can vary the factors without timing
-// kernels again. Attention follows a roofline: a cached token takes the longer of its bytes at the
-// memory bandwidth and its FLOPs at the peak. sim/rl/data/costs.json has the factors.
+// The GPU terms add up because each kernel needs the previous kernel's result. Each term is an
+// ideal time (Iteration) scaled by a factor (EngineCosts), so the factors can be fitted without
+// timing kernels again. Attention follows a roofline: each cached token takes the longer of its
+// read time at the memory bandwidth and its compute time at peak FLOP/s. The factors are stored in
+// sim/rl/data/costs.json.
 #pragma once
 
 #include <cstdint>
@@ -24,20 +26,22 @@
 
 namespace stepcast {
 
-/// An iteration prefills this many tokens, as with vLLM's `max_num_batched_tokens`.
+/// The number of tokens that one iteration prefills, like vLLM's `max_num_batched_tokens`.
 constexpr double kPrefillChunk = 8192;
 
 struct EngineSettings {
   std::int64_t tp = 1;
-  double memory_utilization = 0.6;  ///< the share of a GPU for the weights and the KV cache
+  /// The fraction of GPU memory that the engine may use for weights, workspace and KV cache.
+  double memory_utilization = 0.6;
   bool cuda_graphs = true;
   std::int64_t max_num_seqs = 1024;
-  bool fp8 = false;           ///< whether the weights are FP8; the KV cache always has 16 bits
-  bool has_adapters = false;  ///< LoRA adapters are served without being merged.
+  bool fp8 = false;  ///< whether the weights are FP8; the KV cache always has 16 bits
+  /// Whether LoRA adapters are applied separately instead of being merged into the weights.
+  bool has_adapters = false;
 };
 
-/// What an engine such as vLLM or SGLang adds to its GEMMs. Times are in seconds.
-/// sim/rl/rl_costs.cpp describes each.
+/// The efficiency factors and overheads of an inference engine such as vLLM or SGLang. Times are in
+/// seconds. sim/rl/rl_costs.cpp describes each field.
 struct EngineCosts {
   double gemm_factor = 0, expert_factor = 0, attention_efficiency = 0;
   double layer = 0, moe_layer = 0, layer_bytes = 0;
@@ -46,19 +50,22 @@ struct EngineCosts {
   double iteration = 0, sequence = 0;
 };
 
-/// The work of an iteration. Times are those at the rates of the profile or the datasheet.
+/// The ideal times of one iteration's work, computed from the device profile or the hardware's peak
+/// throughput, before EngineCosts are applied.
 struct Iteration {
   double sequences = 0;
   Seconds gemms, experts, attention;
-  /// The time to move one byte for each element of the hidden states in every layer.
+  /// The time to move one byte per hidden-state element in every layer. Multiplying it by
+  /// EngineCosts::layer_bytes gives the time of the elementwise kernels.
   Seconds vector_pass;
   Seconds all_reduces;
 };
 
-/// Returns why the decoding of `model` is not modeled, or "".
+/// Returns the reason why stepcast cannot model generation with `model`, or "" if it can.
 std::string why_not_decodable(const Model& model);
 
-/// Returns the rule of vLLM that forbids `tp` GPUs for an engine of `model`, or "".
+/// Returns the reason why vLLM cannot run `model` with the tensor-parallel size `tp`, or "" if it
+/// can.
 std::string why_not_divisible(const Model& model, std::int64_t tp);
 
 class Decoder {
@@ -67,22 +74,27 @@ class Decoder {
   Decoder(const Model& model, const Topology& topology, const DeviceProfile& profile,
           const NetworkProfile& network, const EngineSettings& settings);
 
-  /// These describe one GPU of the engine. The KV cache gets memory_utilization times the GPU's
+  /// These return the size of the weights, the KV cache's capacity in tokens, and how sequences use
+  /// that capacity, for one GPU of the engine. The KV cache gets memory_utilization times the GPU's
   /// memory, minus the weights and the workspace.
   Bytes weights() const { return weights_; }
   std::int64_t cache_tokens() const { return cache_tokens_; }
   const CacheUse& cache_use() const { return cache_use_; }
-  /// Returns the smaller cache capacity under the vLLM releases whose sampler sorts all logits.
+  /// Returns the KV cache's capacity in tokens with the vLLM releases whose sampler sorts all
+  /// logits. The sort needs extra workspace, so this is at most cache_tokens().
   std::int64_t least_cache_tokens() const { return least_cache_tokens_; }
 
-  /// Returns the work to extend `sequences` by a token each, and to prefill further tokens.
+  /// Returns the work of an iteration that generates one token for each of `sequences` sequences
+  /// and also prefills `prefill_tokens` tokens. `context_tokens` is the total context length of the
+  /// sequences.
   Iteration iteration(double sequences, double context_tokens, double prefill_tokens = 0) const;
   Seconds gpu_time(const Iteration& work, const EngineCosts& costs) const;
-  /// Returns the time with the host's launches, scheduling and sampling.
+  /// Returns the total time of an iteration, including the CPU's kernel launches, scheduling and
+  /// sampling.
   Seconds time(const Iteration& work, const EngineCosts& costs) const;
 
-  /// Returns the dense GEMMs between whose times the decoder interpolates, so that `stepcast
-  /// profile` can measure them.
+  /// Returns the dense GEMMs that `stepcast profile` should measure for this decoder. Times for
+  /// other batch sizes are interpolated between them.
   const std::vector<Kernel>& kernels() const { return kernels_; }
 
  private:
@@ -93,11 +105,14 @@ class Decoder {
   double layers_ = 0, moe_layers_ = 0, hidden_ = 0, cpu_speed_ = 1;
   bool spans_nodes_ = false;
   BytesPerSec memory_bandwidth_, link_bandwidth_;
-  std::vector<Seconds> layer_gemms_, expert_gemms_, head_gemms_;  ///< for 1, 2, 4, ... tokens
+  /// The GEMM times of the layers' dense weights, the experts and the output head. Element i is for
+  /// a batch of 2^i tokens.
+  std::vector<Seconds> layer_gemms_, expert_gemms_, head_gemms_;
   std::vector<Kernel> kernels_;
   struct CacheRead {
-    Seconds per_token;  ///< the time to attend to one cached token, summed over a run of layers
-    double window = 0;  ///< 0: all tokens are read
+    /// The time to attend to one cached token, summed over consecutive identical layers.
+    Seconds per_token;
+    double window = 0;  ///< the sliding window's size in tokens, or 0 for full attention
   };
   std::vector<CacheRead> reads_;
   Bytes weights_;

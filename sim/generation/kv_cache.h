@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// The unit is a cache token: the keys and values of one token in all attention layers.
+/// Describes how much KV cache space a model's sequences need. Space is measured in cache tokens.
+/// One cache token is the size of one token's keys and values in all attention layers.
 struct CacheUse {
   double windowed_share = 0;  ///< the fraction of a token's bytes in sliding-window layers
   std::int64_t window = 0;

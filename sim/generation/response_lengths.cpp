@@ -10,14 +10,15 @@
 namespace stepcast {
 namespace {
 
-// These describe the responses of 13 GRPO runs on mathematics (Rabenda/verl_customize), whose
-// logarithms have standard deviations of 0.57 to 1.05.
+// Default parameters of the length distribution, taken from 13 GRPO runs on mathematics problems
+// (Rabenda/verl_customize). In those runs, the standard deviation of ln(response length) ranges
+// from 0.57 to 1.05.
 constexpr double kUsualSigma = 0.7, kLeastSigma = 0.05, kMaxSigma = 1;
 constexpr double kUsualClipRatio = 0.001;
 constexpr double kCorrelationInPrompt = 0.8;
 
-/// Returns the standard score below which the share `p` lies, to 5e-4 (Abramowitz and Stegun 1964,
-/// 26.2.23).
+/// Returns the inverse CDF of the standard normal distribution at `p`, with an absolute error below
+/// 5e-4 (Abramowitz and Stegun 1964, 26.2.23).
 double normal_quantile(double p) {
   const double t = std::sqrt(-2 * natural_log(std::min(p, 1 - p)));
   const double score = t - (2.515517 + t * (0.802853 + t * 0.010328)) /
@@ -28,7 +29,7 @@ double normal_quantile(double p) {
 /// Returns the value in [low, high] at which `is_below` turns false.
 template <typename IsBelow>
 double turning_point(double low, double high, const IsBelow& is_below) {
-  constexpr int kBisections = 40;  // They narrow the range by a factor of 10^12.
+  constexpr int kBisections = 40;  // enough to narrow the range by a factor of 10^12
   for (int i = 0; i < kBisections; ++i) {
     const double middle = (low + high) / 2;
     if (is_below(middle))
@@ -39,7 +40,8 @@ double turning_point(double low, double high, const IsBelow& is_below) {
   return (low + high) / 2;
 }
 
-/// A log-normal distribution in units of the limit, and a further share of responses at the limit.
+/// A distribution of response lengths, as fractions of the length limit. The fraction `excess` of
+/// the responses has length 1. The others follow a log-normal distribution that is clipped at 1.
 struct ClippedLogNormal {
   double mu = 0, sigma = kUsualSigma, excess = 0;
 
@@ -54,7 +56,8 @@ struct ClippedLogNormal {
   }
 };
 
-/// Returns the distribution with this mean and sigma, of which at least `clip_ratio` is clipped.
+/// Returns the distribution with the given `mean` and `sigma` in which at least the fraction
+/// `clip_ratio` of the responses reaches the length limit.
 ClippedLogNormal with_mean(double mean, double sigma, double clip_ratio) {
   const auto at = [&](double mu) {
     ClippedLogNormal lengths{.mu = mu, .sigma = sigma};
@@ -67,7 +70,9 @@ ClippedLogNormal with_mean(double mean, double sigma, double clip_ratio) {
   return at(turning_point(kMinMu, kMaxMu, [&](double mu) { return at(mu).mean() < mean; }));
 }
 
-/// A wider distribution clips more, so the clip ratio gives sigma.
+/// Returns the distribution with the given `mean` in which the fraction `clip_ratio` of the
+/// responses reaches the length limit. That fraction grows with sigma, so sigma is found by
+/// bisection.
 ClippedLogNormal with_clip_ratio(double mean, double clip_ratio) {
   const double sigma = turning_point(kLeastSigma, kMaxSigma, [&](double tried) {
     return with_mean(mean, tried, 0).natural_clip_ratio() < clip_ratio;
@@ -75,9 +80,10 @@ ClippedLogNormal with_clip_ratio(double mean, double clip_ratio) {
   return with_mean(mean, sigma, clip_ratio);
 }
 
-/// Returns the indices of the responses, from the shortest to the longest. They are sorted by
-/// sqrt(r) P + sqrt(1 - r) S, with standard normal P per prompt and S per sample. Two scores of one
-/// prompt then have the correlation r = kCorrelationInPrompt (a Gaussian copula).
+/// Returns the indices of the responses, from the shortest to the longest. They are sorted by the
+/// random score sqrt(r) P + sqrt(1 - r) S, where P is drawn per prompt and S per response from a
+/// standard normal distribution. The scores of two responses to the same prompt then have the
+/// correlation r = kCorrelationInPrompt (a Gaussian copula).
 std::vector<std::size_t> responses_by_length(std::int64_t prompts, std::int64_t samples) {
   RandomDraws random(1);
   std::vector<double> scores;
@@ -97,7 +103,8 @@ std::vector<std::size_t> responses_by_length(std::int64_t prompts, std::int64_t 
 std::vector<std::int64_t> response_lengths(const ResponseLengths& lengths, std::int64_t prompts,
                                            std::int64_t samples) {
   const auto count = static_cast<double>(prompts * samples);
-  // If the limit is not reached, the longest response takes its place.
+  // If the longest response is known to be shorter than `max`, clip the distribution at that length
+  // instead.
   const std::int64_t longest =
       lengths.longest > 0 ? std::min(lengths.longest, lengths.max) : lengths.max;
   const double limit = std::max(static_cast<double>(longest), lengths.mean);
@@ -105,7 +112,8 @@ std::vector<std::int64_t> response_lengths(const ResponseLengths& lengths, std::
   const double clip_ratio =
       std::max(lengths.clip_ratio.value_or(0), lengths.longest > 0 ? 1 / count : 0);
   const double assumed_clip_ratio = lengths.clip_ratio ? 0 : kUsualClipRatio;
-  // Each clipped response has the length 1, so the clip ratio cannot exceed the mean.
+  // Cap the clip ratio at the mean. Lengths are fractions of the limit here, so each clipped
+  // response has length 1, and a higher ratio is impossible.
   const ClippedLogNormal distribution = clip_ratio > 0
                                             ? with_clip_ratio(mean, std::min(clip_ratio, mean))
                                             : with_mean(mean, kUsualSigma, assumed_clip_ratio);

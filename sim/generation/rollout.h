@@ -1,8 +1,10 @@
-// The generation of all responses of a step by several engines, each with a share of the prompts.
+// Estimates the time to generate all responses of an RL step, with the prompts divided among
+// several inference engines.
 //
-// An engine's time is the sum over its groups of iterations (batching.h) of their number times the
-// time of the mean iteration (decoder.h). Prefills count as separate iterations of kPrefillChunk
-// tokens. Engines do not exchange requests, so the slowest one ends the phase.
+// An engine's decoding iterations are grouped by batch size (batching.h). Each group takes its
+// number of iterations times the duration of its average iteration (decoder.h). Prefills count as
+// separate iterations of kPrefillChunk tokens. Engines do not exchange requests, so generation ends
+// when the slowest engine finishes.
 #pragma once
 
 #include <cstdint>
@@ -16,20 +18,22 @@ namespace stepcast {
 struct RolloutRequests {
   std::span<const std::int64_t> responses;  ///< lengths in tokens, grouped by prompt
   std::int64_t prompt_tokens = 0;
-  std::int64_t samples = 1;  ///< responses to one prompt
+  std::int64_t samples = 1;  ///< the number of responses per prompt
   std::int64_t engines = 1;
   std::int64_t max_num_seqs = 1;
 };
 
 struct RolloutTimes {
   Seconds slowest_engine, mean_engine;
-  /// The time in which the slowest engine decodes at most a tenth of its largest batch.
+  /// The long tail of generation: the time during which the slowest engine's batch size is at most
+  /// a tenth of its peak.
   Seconds tail;
 };
 
 class Rollout {
  public:
-  /// Schedules the requests. A cache that is too small for one sequence counts as large enough.
+  /// Divides the requests among the engines, and simulates their batching. If the KV cache cannot
+  /// hold the longest sequence, it is treated as just large enough to hold it.
   Rollout(Decoder decoder, const RolloutRequests& requests);
 
   RolloutTimes times(const EngineCosts& costs) const;

@@ -1,4 +1,5 @@
-// StageBuffers: the weights of a stage, their gradients, and the optimizer's state.
+// The methods of StageBuffers that declare a pipeline stage's buffers for weights, gradients and
+// optimizer state.
 #include <algorithm>
 #include <set>
 #include <string>
@@ -16,8 +17,9 @@ bool is_word_embedding(const WeightBuffers& weights) {
   return weights.group().home == WeightHome::kWordEmbedding;
 }
 
-/// Returns this rank's bytes of the frozen originals that eager PEFT keeps of the modules that it
-/// trains in full (modules_to_save). DPO's reference declares them as its own weights.
+/// PEFT keeps a frozen copy of the original weights of every module that it trains in full
+/// (modules_to_save). Returns the size of these copies on this rank. Returns 0 with fused adapters,
+/// and if the DPO reference model already allocates the copies as its own weights.
 Bytes originals_size(const Step& step, const OperatorGraph& graph, const ParameterGroup& group) {
   const bool is_peft = step.traits.fp32_adapters.value_or(false) && !step.traits.fused_adapters;
   if (!step.adapters || !group.trained() || !is_peft ||
@@ -47,9 +49,10 @@ std::vector<const WeightBuffers*> GraphInstance::weights_that(bool WeightBuffers
   return result;
 }
 
-/// Returns the policy's frozen buffers that DPO's reference model reuses for `placement`, in the
-/// graph at `position` of the newest chunk. A fully trained module has none to reuse: PEFT keeps a
-/// separate copy of its original weights.
+/// With adapters, the DPO reference model shares the frozen weights of the policy model. Returns
+/// the policy's buffers that match `placement` in graph `position` of the virtual stage being
+/// declared, or nullopt if there are none. A fully trained module has no such buffers, because PEFT
+/// keeps a separate copy of its original weights.
 std::optional<WeightBuffers> StageBuffers::borrowed(const WeightPlacement& placement,
                                                     std::size_t position) const {
   if (!student_ || step_.reference != DpoReference::kAdaptersOff) return {};
@@ -127,8 +130,9 @@ BufferId StageBuffers::declare_gradients(const std::string& name,
   ProgramBuilder& program = writer_.program();
   const Bytes size((group.shards_gradients ? group.shard_of(placement.size) : placement.size) *
                    size_of(group.summed));
-  // DDP's buckets are a resident second copy of the gradients. If the reduction uses another dtype,
-  // it allocates temporary buckets instead.
+  // Allocate DDP's buckets, which hold a second copy of the gradients for the entire step. Skip
+  // them if gradients are reduced in another dtype, because that reduction allocates its own
+  // temporary buckets.
   if (step_.traits.gradient_bucket_copy && group.copies > 1 && step_.plan.zero_stage == 0 &&
       group.reduced == group.computed && !step_.keeps_half_gradients())
     program.resident(name + ".gradient_buckets", size, group.summed, kCommunication,
@@ -174,7 +178,9 @@ BufferId StageBuffers::on_host_from(Offload what, BufferId buffer) const {
   return buffer;
 }
 
-/// Declares the unsharded buffers for one use of the weights; a tied embedding has two uses.
+/// Declares the temporary full-size buffers that a graph needs while it uses `weights`: the
+/// all-gathered or cast weights, and the unreduced gradients. For a tied embedding, this is called
+/// for both the embedding and the head.
 void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const {
   const ParameterGroup& group = weights.group();
   name += (is_word_embedding(weights) ? ".words" : "") + suffix_of(group, step_);
@@ -207,11 +213,13 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
     weights.shard = declare(".parameters.shard", writer_.program().size_of(weights.parameters),
                             group.storage, pass);
   if (!group.trained()) return;
-  // FSDP2 pads gradients only when it copies them into the reduce-scatter's input.
+  // With FSDP2, exclude the padding from this buffer. FSDP2 pads gradients only when it copies them
+  // into the reduce-scatter's input.
   const std::int64_t count =
       weights.count() - (step_.uses_fsdp2() ? weights.placement->runs.back().padding : 0);
-  // With a split backward pass, norms may write their weight gradients several passes before GEMMs
-  // do, so each microbatch needs its own buffer.
+  // If the schedule computes input gradients and weight gradients in separate passes, give each
+  // microbatch its own gradient buffer. Normalization layers may write to the buffer several passes
+  // before the weight-gradient GEMMs do.
   const bool by_microbatch = step_.schedule.splits_backward && !step_.defers_grad_sync();
   const Scope scope = by_microbatch ? Scope::kMicrobatch : Scope::kStep;
   const BufferCategory category = step_.defers_grad_sync() ? kGradients : kCommunication;
@@ -220,7 +228,8 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
                                group.computed, category, scope);
 }
 
-/// All uses of a tied embedding add to one gradient, which is reduced once, after the last of them.
+/// Makes all uses of a tied embedding in `chunk` accumulate into one gradient buffer. That buffer
+/// is reduced once, after the backward pass has processed every use.
 void StageBuffers::share_word_gradient(ChunkBuffers& chunk) const {
   WeightBuffers* before = nullptr;
   for (GraphInstance& graph : chunk.graphs) {
@@ -234,8 +243,9 @@ void StageBuffers::share_word_gradient(ChunkBuffers& chunk) const {
   }
 }
 
-/// FSDP gathers the head with the embedding, as its root unit, and reduces both after the
-/// embedding's backward pass. DeepSpeed, which reshards everything, has no such unit.
+/// Puts the embedding and the head into FSDP's root unit: their weights are all-gathered together,
+/// and their gradients are reduced together after the embedding's backward pass. Does nothing for
+/// DeepSpeed, which reshards every module and has no root unit.
 void StageBuffers::join_root_unit(ChunkBuffers& chunk) const {
   const ReplicaPlan& plan = step_.plan.replicas;
   const bool is_fsdp = step_.uses_fsdp2() || !plan.reshard_root || !plan.reshard_after_forward;
@@ -266,7 +276,8 @@ const WeightBuffers& StageBuffers::word_embedding_weights() {
       graphs_.kinds()[graphs_.order().at(graphs_.first_with_words())];
   words_ = declare_weights(named("word_embedding"), embedding.graph, embedding.weights.back());
   if (!words_->group().trained()) return *words_;
-  // A tied head on another stage than the embedding is a duplicate, which the gradient norm skips.
+  // If a tied head is on a different pipeline stage than the embedding, its weights are a
+  // duplicate. Mark them so that the gradient norm does not count them twice.
   words_->counted_elsewhere = weights_.back().counted_elsewhere =
       writer_.program().facts().weights.back().counted_elsewhere =
           (shared_embedding().tokens == kNone && ends_share_words(step_.model)) || is_copy_;
@@ -324,7 +335,8 @@ void StageBuffers::declare_optimizer() {
       expert_norm_ = declare_scalar("gradient_norm.experts",
                                     has_experts() ? AtStart::kNothing : AtStart::kZero);
   }
-  // nanotron all-gathers the updated weights through two flat buffers: all weights, and one shard.
+  // Allocate the two flat buffers that nanotron uses to all-gather the updated weights: the output
+  // for all weights, and the input for this rank's shard.
   if (step_.has_accumulation_copy() && step_.shards_optimizer()) {
     const Dtype dtype = step_.weight_dtype();
     resident("parameter_gather.all", parameters() * size_of(dtype), dtype, kCommunication,
@@ -365,8 +377,8 @@ std::int64_t StageBuffers::updated() const {
 }
 
 bool StageBuffers::has_experts() const {
-  // Under DualPipe, a stage may hold only the second copy of experts, which the norm does not
-  // count.
+  // Ignore experts in DualPipe's second copy of the model, because the gradient norm does not count
+  // them. They may be the only experts on this stage.
   return std::ranges::any_of(weights_, [](const WeightBuffers& weights) {
     return !weights.group().is_dense() && !weights.counted_elsewhere;
   });

@@ -1,4 +1,5 @@
-// Records which regions of tensors a pass has written, so that a later write can accumulate.
+// Records which regions of tensors a pass has written, so that a later write to the same region can
+// accumulate instead of overwriting.
 #pragma once
 
 #include <algorithm>
@@ -24,7 +25,8 @@ class WrittenRegions {
   /// Returns whether `region` overlaps a recorded write to the tensor with this id.
   bool overlaps(std::uint32_t id, const Layout& region) const {
     const Extent extent{id, region.offset, region.end()};
-    // Fast path: hundreds of experts write their rows in order, each beyond all earlier writes.
+    // Fast path: skip the scan of individual writes if `region` lies outside their bounding range.
+    // This is common in MoE layers, where hundreds of experts write their rows in ascending order.
     if (std::ranges::none_of(hulls_, [&](const Extent& hull) { return hull.meets(extent); }))
       return false;
     const Layout::Columns columns = region.covered();
@@ -54,7 +56,7 @@ class WrittenRegions {
     Layout::Columns columns;
   };
 
-  std::vector<Extent> hulls_;  ///< one per tensor: encloses all of its regions
+  std::vector<Extent> hulls_;  ///< for each tensor, the bounding range of all writes to it
   std::vector<Region> regions_;
 };
 

@@ -15,12 +15,12 @@ namespace {
 constexpr std::int64_t kMebibyte = 1 << 20;
 constexpr std::int64_t kSmallestBlock = 512;
 constexpr std::int64_t kLargestSmallBlock = kMebibyte, kSmallSegment = 2 * kMebibyte;
-/// Requests from kLargestMediumBlock up get a segment of their own size. Smaller ones share a
-/// segment of kMediumSegment.
+/// A request of at least kLargestMediumBlock bytes gets a segment that is sized for it. Requests
+/// between kLargestSmallBlock and that limit share segments of kMediumSegment bytes.
 constexpr std::int64_t kLargestMediumBlock = 10 * kMebibyte, kMediumSegment = 20 * kMebibyte;
-/// A block that another stream has used can be reused only after the GPU has finished that work.
-/// The CPU runs ahead by at most CUDA's queue of about 1,024 launches, so the free is delayed by
-/// that many allocations.
+/// The number of allocations by which the replay delays freeing a block that another stream has
+/// used. Such a block can be reused only after the GPU has finished that stream's work, and CUDA's
+/// launch queue lets the CPU run at most about 1,024 launches ahead of the GPU.
 constexpr std::uint32_t kAllocationsAhead = 1024;
 
 std::int64_t rounded_up(std::int64_t size, std::int64_t unit) {
@@ -31,7 +31,8 @@ std::int64_t block_size_of(const Allocation& allocation) {
   return rounded_up(allocation.size.value(), kSmallestBlock);
 }
 
-/// The blocks of one stream and one size class. Best fit chooses among the free ones.
+/// The pool of memory blocks for one stream and one size class (small or large). An allocation
+/// takes the smallest free block that is large enough (best fit).
 class BlockPool {
  public:
   using Address = std::pair<std::uint32_t, std::int64_t>;  ///< a segment, and an offset in it
@@ -45,13 +46,15 @@ class BlockPool {
     return by_size_.lower_bound({size, {}}) != by_size_.end();
   }
 
-  /// Returns the bytes that the pool must reserve if it has no block for `size`.
+  /// Returns the additional bytes that the pool must reserve for a request of `size` bytes when no
+  /// free block is large enough.
   std::int64_t growth_for(std::int64_t size) const {
     if (is_expandable_) return rounded_up(size - free_tail(), page());
     return size < kLargestMediumBlock ? page() : rounded_up(size, kSmallSegment);
   }
 
-  /// Returns the address and the size of a block for `size` bytes.
+  /// Allocates a block of at least `size` bytes, growing the pool if necessary. Returns the block's
+  /// address and actual size.
   std::pair<Address, std::int64_t> take(std::int64_t size) {
     if (!has_block_for(size)) grow(growth_for(size));
     const auto [found, address] = *by_size_.lower_bound({size, {}});
@@ -76,7 +79,8 @@ class BlockPool {
     add_free(address, size);
   }
 
-  /// Returns the free segments to the driver. An expandable one keeps its addresses.
+  /// Releases all completely free segments to the driver. Expandable segments are left unchanged,
+  /// because they keep their address range.
   void release() {
     while (!unused_segments_.empty()) reserved_ -= remove_free({*unused_segments_.begin(), 0});
   }
@@ -98,7 +102,9 @@ class BlockPool {
     give_back(end, size);
   }
 
-  /// Returns the bytes of a free block that can be released: its whole pages, or its whole segment.
+  /// Returns how many bytes of a free block can be released to the driver. In an expandable
+  /// segment, all pages that lie entirely within the block can be released. Otherwise the block can
+  /// be released only if it spans its entire segment.
   std::int64_t releasable_in(Address address, std::int64_t size) const {
     if (!is_expandable_) return size == segments_[address.first] ? size : 0;
     const std::int64_t begin = rounded_up(address.second, page());
@@ -140,7 +146,8 @@ class AllocatorReplay {
   AllocatorReplay(const AllocationLog& log, Bytes capacity)
       : log_(log), capacity_(capacity.value()), blocks_(log.allocations.size()) {}
 
-  /// Returns the result without its peak, and sets `failure` if an allocation fails.
+  /// Replays the log, and returns a result with all fields set except `peak`. Stores a description
+  /// of the first failed allocation, if any, in `failure`.
   ReplayedMemory run(std::string& failure) && {
     using enum AllocatorCall::Kind;
     for (const auto [kind, id] : log_.calls) {
@@ -216,9 +223,10 @@ class AllocatorReplay {
 
   const AllocationLog& log_;
   std::int64_t capacity_;
-  std::vector<TakenBlock> blocks_;                             // indexed by allocation
+  std::vector<TakenBlock> blocks_;  // the block of each entry of AllocationLog::allocations
   std::map<std::pair<std::uint32_t, bool>, BlockPool> pools_;  // keyed by stream and size class
-  // The delayed frees: the value of `count_` at each free, and its allocation.
+  // The frees that are delayed because another stream used the block, oldest first. Each entry is
+  // (number of allocations made before the free, index of the freed allocation).
   std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed_;
   std::uint32_t count_ = 0;
   std::int64_t allocated_ = 0, reserved_ = 0, releasable_ = 0;
@@ -234,7 +242,7 @@ std::vector<bool> alive_after(const AllocationLog& log, std::size_t calls) {
   return alive;
 }
 
-/// Returns the number of calls after which most bytes are alive.
+/// Returns the number of allocator calls after which allocated memory reaches its peak.
 std::size_t calls_to_peak(const AllocationLog& log) {
   std::int64_t live = 0, most = 0;
   std::size_t calls = 0;
@@ -249,7 +257,9 @@ std::size_t calls_to_peak(const AllocationLog& log) {
   return calls;
 }
 
-/// Returns "layers.*.mlp activations" for an activation of "layers.17.mlp".
+/// Returns the label under which the memory report groups `allocation`: the module name with
+/// indices replaced by "*", followed by the category. For example, an activation of "layers.17.mlp"
+/// gets "layers.*.mlp activations".
 std::string module_row(const Allocation& allocation, const AllocationLog& log) {
   constexpr std::string_view kCategories[] = {"parameters",  "gradients", "optimizer state",
                                               "activations", "workspace", "buffers"};

@@ -1,6 +1,6 @@
-// Replays the allocations of a recorded rank through the rules of PyTorch's CUDA caching allocator,
-// which give the memory that the process reserves. The rules are those of
-// c10/cuda/CUDACachingAllocator.cpp with its default settings.
+// Computes how much GPU memory a process reserves, by replaying its recorded allocations through a
+// model of PyTorch's CUDA caching allocator. The model follows c10/cuda/CUDACachingAllocator.cpp
+// with its default settings.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,8 @@ struct Allocation {
   Bytes size;
   std::uint32_t stream = 0;
   BufferCategory category{};
-  /// These index AllocationLog::texts: the operator, its module, and its line in the user's code.
+  /// The origin of the allocation, as indices into AllocationLog::texts: the operator's name, the
+  /// module's name, and the line in the user's code.
   std::uint32_t op = 0, module = 0, source = 0;
 };
 
@@ -31,8 +32,8 @@ struct AllocatorCall {
   std::uint32_t allocation = 0;  ///< indexes AllocationLog::allocations
 };
 
-/// All calls from the start of a process. Each allocation is made once, in order, and is freed at
-/// most once.
+/// All allocator calls since the start of a process. `calls` allocates each entry of `allocations`
+/// exactly once, in index order, and frees it at most once.
 struct AllocationLog {
   std::vector<Allocation> allocations;
   std::vector<AllocatorCall> calls;
@@ -43,16 +44,18 @@ struct AllocationLog {
 };
 
 struct ReplayedMemory {
-  /// The peak of allocated memory. `peak.largest` lists modules, and `peak.cause` also names the
-  /// first allocation that fails.
+  /// The peak of allocated memory. `peak.largest` lists the modules that hold the most memory at
+  /// the peak. If the process runs out of memory, `peak.cause` also describes the first failed
+  /// allocation.
   PeakMemory peak;
   Bytes reserved;  ///< the peak of torch.cuda.memory_reserved()
-  Bytes needed;    ///< the peak of reserved memory without the blocks that could be released
+  /// The peak of reserved memory, excluding cached blocks that could be returned to the driver.
+  Bytes needed;
   bool releases_cache = false;
 };
 
-/// Replays `log` with `capacity` bytes for the allocator. It continues beyond an allocation that
-/// fails, so `needed` then exceeds the capacity.
+/// Replays `log` with an allocator that may reserve up to `capacity` bytes. The replay continues
+/// after an out-of-memory failure; the result's `needed` then exceeds `capacity`.
 ReplayedMemory replay_allocator(const AllocationLog& log, Bytes capacity);
 
 }  // namespace stepcast

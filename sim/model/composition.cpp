@@ -19,8 +19,9 @@ namespace {
 /// Facts recorded while one model component was appended to the graph.
 struct BuiltPart {
   bool can_split_context = false;
-  std::size_t layers_end = 0;  ///< end of the component's entries in GraphNotes::layers
-  /// Whether this is the embedding that takes image tokens, or a later component.
+  std::size_t layers_end = 0;  ///< the size of GraphNotes::layers after this component was added
+  /// Whether this component comes after the vision tower. True for the embedding that receives the
+  /// image tokens, and for all later components.
   bool follows_tower = false;
 };
 
@@ -285,9 +286,9 @@ class CompositionReader {
     if (ends_in_text_decoder(model_)) model_.hidden_size = head_of(model_)->width;
   }
 
-  /// Splits each token count into text tokens and fixed tokens, such as an image's. `notes` comes
-  /// from a build with a sequence length of 1; a second build with length 2 shows which tokens
-  /// scale with the text.
+  /// Splits each token count in `notes` into a multiple of the text length and a fixed number, such
+  /// as an image's tokens. `notes` must come from building the graph with sequence length 1. This
+  /// function builds it again with length 2, and uses the difference between the counts.
   void separate_fixed_tokens(GraphNotes& notes) const {
     const LocalShape shape{.batch = 1, .seq_len = 2};
     GraphBuilder longer("parts", model_, shape);
@@ -307,9 +308,9 @@ class CompositionReader {
     return composition_.parts.size() - read.size();
   }
 
-  /// Decides which components context parallelism shards: the chain that ends in the model's only
-  /// loss. The chain starts at an embedding, or at a transformer that concatenates several inputs
-  /// and keeps only its shard of them.
+  /// Sets Part::splits_context for the components whose tokens context parallelism can shard. These
+  /// form the chain that ends in the model's only loss. The chain starts at an embedding, or at a
+  /// transformer that concatenates several inputs and keeps only this rank's shard of the result.
   void settle_context(const std::vector<BuiltPart>& built) {
     std::vector<Part>& parts = composition_.parts;
     std::set<std::size_t> chain;
@@ -341,8 +342,9 @@ class CompositionReader {
                   "lm_head may follow it");
   }
 
-  /// Requires all components to have the same MoE settings, because a plan has only one
-  /// expert-parallel layout and one expert load.
+  /// Copies the components' MoE settings to the model. Throws Error(kInput) if they differ between
+  /// components, because a plan specifies only one expert-parallel layout and one distribution of
+  /// tokens over experts.
   void settle_experts() {
     for (const LayerType& layer : composition_.layers) {
       const Experts& experts = layer.model.experts;
@@ -369,9 +371,10 @@ class CompositionReader {
     return std::ranges::any_of(composition_.tasks, forks_among, &Task::parts);
   }
 
-  /// Determines the allowed tensor-parallel sizes. A graph that forks allows only 1, because a
-  /// replicated gradient would be all-reduced together with partial ones. The size must also divide
-  /// every subgraph's output, since pipeline messages may be split among the ranks.
+  /// Sets Composition::tensor_ranks, the number that the tensor-parallel size must divide. It is 1
+  /// if two components read the same output, because a replicated gradient of that output would
+  /// wrongly be all-reduced together with partial gradients. It also divides the output size of
+  /// every subgraph, because pipeline messages may be split among tensor-parallel ranks.
   void settle_tensor_ranks(const std::vector<OperatorGraph>& pieces, const GraphNotes& notes) {
     composition_.has_whole_parts = notes.has_whole_parts;
     composition_.tensor_ranks = 1;
@@ -391,8 +394,9 @@ class CompositionReader {
     for (Part& part : composition_.parts) part.last_piece = last[part.name];
   }
 
-  /// Checks where a tied word embedding is used. Its gradients can be summed only between the first
-  /// and the last subgraph, so otherwise both uses must be in the same subgraph.
+  /// Sets the model's vocabulary size and whether its embeddings are tied. Throws Error(kInput) for
+  /// an unsupported tie: the uses of the embedding weights must be either in a single subgraph, or
+  /// in the first and the last subgraph. Gradients cannot be summed between any other subgraphs.
   void settle_words(const std::vector<OperatorGraph>& pieces, std::int64_t words) {
     const auto has_words = [](const OperatorGraph& piece) {
       return piece.parameters(WeightHome::kWordEmbedding) > 0;

@@ -1,9 +1,14 @@
-// A model composed of the "parts" that a model file lists: image, audio and text modules, in one
-// chain or in several that join. Each part has a kind (part_kinds/), which appends its operators to
-// one graph for the whole model. That graph is split wherever a single tensor crosses
-// (cut_graph.h), and parts_of() passes the resulting subgraphs ("pieces") to lowering. A
-// transformer consists of the parts embedding, layers and head, whose pieces are known without
-// splitting. Other modules ask composition_of() and parts.h about any model.
+// A model composed of the components that a model file lists under "parts": image, audio and text
+// modules that form one chain, or several chains that merge.
+//
+// The builder for each kind of component (part_kinds/) appends operators to a single graph for the
+// whole model. That graph is split where only one tensor connects the two sides (cut_graph.h).
+// parts_of() supplies the resulting subgraphs, called "pieces", for generating the per-rank
+// programs.
+//
+// A plain transformer has the components "embedding", "layers" and "head", and its subgraphs are
+// known without splitting. composition_of() and the functions in parts.h work for both kinds of
+// model.
 #pragma once
 
 #include <functional>
@@ -36,14 +41,17 @@ struct Part {
   std::int64_t images = 0;
   ModuleNames modules = {};
   PartBuild build = {};
-  /// The index of the subgraph in which this component ends; a negative one counts from the end.
+  /// The index of the subgraph that contains this component's last operator. A negative index
+  /// counts from the end, so -1 is the last subgraph.
   std::int64_t last_piece = 0;
-  /// Whether context-parallel ranks shard this component's tokens; otherwise each computes all.
+  /// Whether this component's tokens are sharded across context-parallel ranks. If false, every
+  /// such rank processes all tokens.
   bool splits_context = true;
 };
 
-/// One task of multi-task training, which a fraction of the microbatches trains. Tasks share all
-/// model components up to the last tensor that all of them read.
+/// One task of multi-task training. Each task is trained on a fraction of the microbatches. All
+/// tasks share a trunk, which consists of the model components up to the last tensor that every
+/// task reads.
 struct Task {
   std::string name;
   double share = 1;                     ///< fraction of the microbatches; all shares add up to 1
@@ -54,19 +62,21 @@ struct Task {
 
 struct Composition {
   std::vector<Part> parts;
-  std::vector<Task> tasks = {};                ///< the tasks; if empty, every sample has all losses
-  std::optional<std::int64_t> task_seed = {};  ///< seeds the random order of microbatches
+  /// The tasks of multi-task training. If empty, all losses are computed for every sample.
+  std::vector<Task> tasks = {};
+  /// The seed for the random order of the tasks' microbatches.
+  std::optional<std::int64_t> task_seed = {};
   /// The original JSON of the model file's "parts" (its components) and "tasks" (for multi-task
   /// training).
   std::optional<JsonValue> written = {}, written_tasks = {};
 
-  /// The plural name of a batch's samples, such as "images". Empty if a sample has a text of
-  /// Training::seq_len tokens.
+  /// The plural noun for the samples in a batch, such as "images". Empty if each sample contains a
+  /// text of Training::seq_len tokens, in which case batches are counted in tokens.
   std::string samples = {};
   Flow sample = {};          ///< the shape of a sample's image or audio clip, if it has one
   std::int64_t classes = 0;  ///< number of classes, if samples have a class label
-  /// The upper limit of Training::seq_len: the number of rows of the smallest position embedding
-  /// that its sequences index.
+  /// The largest allowed Training::seq_len, which is the number of rows in the smallest position
+  /// embedding table that the text uses.
   std::optional<std::int64_t> max_seq_len = {};
   /// The tensor-parallel size must divide this number. If it is 0, only the sizes of the
   /// transformer layers restrict the tensor-parallel size.
@@ -74,7 +84,7 @@ struct Composition {
   /// Whether some component of the model is replicated on all tensor-parallel ranks instead of
   /// being sharded.
   bool has_whole_parts = false;
-  std::int64_t max_elements = 0;  ///< size of the largest tensor, for one sample
+  std::int64_t max_elements = 0;  ///< number of elements in the largest tensor, for one sample
   /// The reason why a model component can only be simulated, not executed on real devices; see
   /// Program::timing_only.
   std::string timing_only = {};
@@ -85,12 +95,13 @@ struct Composition {
   /// The number of tokens per sequence whose embeddings come from a vision tower instead of the
   /// embedding table.
   std::int64_t image_tokens = 0;
-  /// The original transformer (with its Model::vision) if with_images() built this model from one;
-  /// otherwise null.
+  /// If with_images() built this model from a transformer that has a vision tower (Model::vision),
+  /// points to that original transformer. Otherwise null.
   std::shared_ptr<const Model> text_model = {};
 
-  /// The model's subgraphs in forward order, run-length encoded so that consecutive identical
-  /// subgraphs form one entry. Also, the index of the first occurrence of each distinct subgraph.
+  /// `runs` lists the model's subgraphs in forward order, run-length encoded so that consecutive
+  /// identical subgraphs form one entry. `first_of_kind` holds, for each distinct subgraph, the
+  /// index of its first occurrence.
   std::vector<ModelParts::Run> runs = {};
   std::vector<std::size_t> first_of_kind = {};
 };
@@ -103,8 +114,8 @@ void read_composition(const JsonValue& parts, Fields& fields, Model& model, Prob
 /// Writes the members "tasks" and "task_seed", if the model has them.
 void write_tasks(JsonWriter& json, const Composition& composition);
 
-/// Returns the components of any model. A plain transformer has three that carry only a name:
-/// "embedding", "layers" and "head".
+/// Returns the components of any model. For a plain transformer, returns three placeholders without
+/// build functions, named "embedding", "layers" and "head".
 const Composition& composition_of(const Model& model);
 
 /// Returns the index of the subgraph in which `part` of the model ends.
@@ -133,8 +144,8 @@ inline std::string part_of(const Operator& op) { return op.name.substr(0, op.nam
 /// and a decoder) into the subgraphs that can be assigned to pipeline stages. Returns them in
 /// forward order.
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape);
-/// Returns the subgraphs of a model that is composed of components, as the graph builders from
-/// which per-rank programs are generated. parts_of() calls it for such models.
+/// Implements parts_of() for a model that is composed of components. Returns a builder function for
+/// each distinct subgraph, and the order in which the subgraphs run.
 ModelParts parts_of_composition(const Model& model);
 
 /// Returns whether a batch is counted in samples instead of tokens.

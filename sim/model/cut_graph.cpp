@@ -103,8 +103,8 @@ class GraphPiece {
     piece_.weights.back().name = own_name(piece_.weights.back().name, weight_names_);
     return moved;
   }
-  /// Makes `name` unique ("conv1", "conv1'2"), since merged operator ranges may repeat a layer
-  /// name.
+  /// Returns a unique version of `name`: the first use is unchanged ("conv1"), and later uses get a
+  /// number ("conv1'2"). Operator ranges that are merged into one graph may repeat a layer name.
   static std::string own_name(const std::string& name, std::map<std::string, int>& uses) {
     const int number = ++uses[name];
     return number == 1 ? name : name + "'" + std::to_string(number);

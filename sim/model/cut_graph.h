@@ -15,7 +15,9 @@ namespace stepcast {
 struct Stretch {
   std::string name;
   std::uint32_t first_operator = 0;
-  bool recomputes = false, frozen = false;  ///< copied to the OperatorGraph fields of these names
+  /// `recomputes` is true if activation checkpointing applies to the range, and `frozen` if its
+  /// weights are not trained. Both are copied to the resulting OperatorGraph.
+  bool recomputes = false, frozen = false;
 };
 
 /// Splits `whole` at the starts of the operator ranges `stretches`, and returns the subgraphs in
@@ -30,7 +32,9 @@ std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
 /// its operators reads.
 OperatorGraph without_unread_weights(OperatorGraph graph);
 
-/// Returns whether two graphs are identical except for names.
+/// Returns whether two graphs have the same name, end in the same model component and are
+/// structurally identical. The names of individual tensors, weights and operators are otherwise
+/// ignored.
 bool are_alike(const OperatorGraph& one, const OperatorGraph& other);
 
 }  // namespace stepcast

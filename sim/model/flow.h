@@ -14,19 +14,20 @@ namespace stepcast {
 struct Flow {
   enum class Form : std::uint8_t { kTokens, kPlanes };
 
-  TensorId tensor = kNoTensor;  ///< kNoTensor: the raw input samples, before any layer
+  TensorId tensor = kNoTensor;  ///< the tensor, or kNoTensor for the model's raw input samples
   Form form = Form::kPlanes;
   std::int64_t features = 0;  ///< channels, or the width of a token
   std::int64_t height = 1, width = 1;
 
   std::int64_t positions() const { return height * width; }
-  std::int64_t elements() const { return features * positions(); }  ///< per sample
+  /// Returns the number of elements per sample.
+  std::int64_t elements() const { return features * positions(); }
   bool is_data() const { return tensor == kNoTensor; }
 };
 
-/// The operand id (OperandRef::id) that selects a batch's raw input values, such as pixels or
-/// audio, in the data type of activations. It applies to operands that read the input batch
-/// (Source::kTokens), for which id 0 selects the token IDs.
+/// For an operand that reads the input batch (Source::kTokens), OperandRef::id selects the data. ID
+/// 0 selects the token IDs. This ID selects the raw values, such as pixels or audio, in the dtype
+/// of activations.
 inline constexpr std::uint32_t kSampleNumbers = 1;
 
 }  // namespace stepcast

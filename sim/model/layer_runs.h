@@ -18,7 +18,7 @@ inline void append_layer(std::vector<LayerRun>& runs, const LayerRun& layer) {
     runs.push_back(layer);
 }
 
-/// Returns one entry, whose count is 1, for each layer of `model`.
+/// Expands the run-length encoded layers of `model` into one entry per layer, each with count 1.
 inline std::vector<LayerRun> single_layers(const Model& model) {
   const LayerRun plain{.num_heads = model.num_heads,
                        .num_kv_heads = model.num_kv_heads,

@@ -1,4 +1,4 @@
-// The CPU kernels of kernels/shapes/optimizer.h.
+// CPU kernels of the Adam, LAMB and SGD optimizers (described in kernels/shapes/optimizer.h).
 #pragma once
 
 #include <cstdint>

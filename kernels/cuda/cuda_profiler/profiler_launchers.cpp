@@ -33,12 +33,14 @@ std::byte* element_at(const LiveOperand& operand, std::int64_t index) {
   return operand.memory + (operand.layout.offset + index) * size_of(operand.dtype);
 }
 
-/// Device arrays of scales that are all 1, so that their layout does not matter.
+/// Provides device arrays of quantization scales that are all 1. Since all elements are equal, an
+/// array is valid for any scale layout that a kernel expects.
 class UnitScales {
  public:
   explicit UnitScales(DeviceContext& /*context*/) {}
 
-  /// Returns at least `count` scales in the number format of `blocks`.
+  /// Returns a device array of at least `count` ones, encoded as E8M0, E4M3 or fp32, as the scaling
+  /// mode `blocks` requires.
   const void* get(BlockScale blocks, std::int64_t count) {
     constexpr std::uint32_t kFp32 = 0x3f800000, kFourE8m0 = 0x7f7f7f7f, kFourE4m3 = 0x38383838;
     const std::uint32_t ones = blocks == BlockScale::kRow32E8m0   ? kFourE8m0
@@ -54,7 +56,9 @@ class UnitScales {
   std::map<std::uint32_t, DeviceArray<std::uint32_t>> arrays_;
 };
 
-/// Transformer Engine spreads the GEMMs of the experts over four streams.
+/// Four CUDA streams that run the GEMMs of MoE experts concurrently, as Transformer Engine does.
+/// fork() makes these streams wait for the main stream, and join() makes the main stream wait for
+/// them.
 class ExpertStreams {
  public:
   explicit ExpertStreams(DeviceContext& main) : main_(main) {}
@@ -82,10 +86,12 @@ class ExpertStreams {
   std::array<Lane, 4> lanes_;
 };
 
-/// Sets the formats and scales of an FP8 or FP4 GEMM, as Transformer Engine's recipes have them.
+/// Sets the operand formats and scale factors of the FP8 or FP4 GEMM `product` to match the given
+/// Transformer Engine scaling recipe.
 void set_scaling(const Launch& launch, ScaleRecipe recipe, cuda::Product& product) {
   const KernelKind kind = launch.kernel.kind;
-  // From Blackwell on, cuBLASLt lacks scales of 128 elements, so they are converted to MXFP8.
+  // Use MXFP8 instead of blockwise scaling on Blackwell and later GPUs, where cuBLASLt does not
+  // support scaling blocks of 128 elements.
   if (recipe == ScaleRecipe::kBlockwise && launch.device->facts().major >= 10)
     recipe = ScaleRecipe::kMxfp8;
   if (recipe == ScaleRecipe::kNvfp4) {
@@ -98,9 +104,11 @@ void set_scaling(const Launch& launch, ScaleRecipe recipe, cuda::Product& produc
   } else if (kind == KernelKind::kGemmForward) {
     product.fast_accumulation = true;
   } else {
-    product.fp8_a = cuda::Fp8::kE5m2;  // the gradient of the output
+    // In the backward pass, operand A is the output gradient, which uses E5M2.
+    product.fp8_a = cuda::Fp8::kE5m2;
   }
-  // cuBLASLt pads the scales to 128 rows and 4 blocks. Both operands read the same array.
+  // Both operands share one array of scales, so size it for the larger operand. Leave room for
+  // padding: cuBLASLt rounds the scale matrix up to multiples of 128 rows and 4 blocks per row.
   const Gemm& g = product.shape;
   const std::int64_t block = format_of(recipe).in_a_row;
   const std::int64_t count = block == 0 ? 1 : (std::max(g.m, g.n) + 128) * (g.k / block + 4);
@@ -109,8 +117,8 @@ void set_scaling(const Launch& launch, ScaleRecipe recipe, cuda::Product& produc
 }
 
 /// Launches the GEMM of one expert, whose tokens start at row `first` of the activations. FP8 and
-/// FP4 operands are read with k contiguous in all three passes, as frameworks store a transposed
-/// copy for cuBLASLt.
+/// FP4 operands are treated as contiguous along k in the forward, dgrad and wgrad GEMMs alike,
+/// because frameworks store a transposed copy to give cuBLASLt that layout.
 void launch_expert_gemm(const Launch& launch, ScaleRecipe recipe, std::int64_t expert,
                         std::int64_t first, std::int64_t tokens, DeviceContext& context) {
   const auto [m, n, k, batch] = product_dims(launch.kernel);
@@ -149,7 +157,8 @@ void launch_profiled_gemm(const Launch& launch) {
   const std::int64_t tokens = launch.kernel.kind == KernelKind::kGemmWgrad ? k : m;
   if (experts == 1) return launch_expert_gemm(launch, recipe, 0, 0, tokens, *launch.device);
 
-  // Frameworks pad the tokens of an expert to whole blocks of scales.
+  // For FP8 and FP4, make each expert's token count a multiple of the scaling block size (at least
+  // 32), because frameworks pad the tokens in this way.
   const std::int64_t multiple =
       is_narrow ? std::max<std::int64_t>(format_of(recipe).in_a_row, 32) : 1;
   if (tokens < multiple)
@@ -189,7 +198,7 @@ void launch_profiled_attention(const Launch& launch) {
   for (std::size_t slot = 0; slot < (call.backward ? 9 : kLogSumSlot); ++slot) {
     if (slot == kLogSumSlot) continue;
     const Layout& layout = launch.operands[slot].layout;
-    // cuDNN checks the stride of a dimension even if its extent is 1.
+    // Pass a valid stride even for a dimension of extent 1, because cuDNN checks all strides.
     call.tensors.push_back(
         {.data = element_at(launch.operands[slot], 0),
          .sequence = layout.outer.count > 1 ? layout.outer.stride : layout.rows * layout.row_stride,

@@ -1,7 +1,8 @@
-// The launchers that the profiler times: those of live mode, and kernels that only frameworks run.
-// These are cuDNN's attention, FP8 and FP4 GEMMs, grouped GEMMs with unequal groups, and NF4
-// dequantization. They expect the dense operands of default_case(), except for attention, and all
-// their scales are 1.
+// The kernel launchers that the profiler times. They include all launchers of live mode, plus
+// kernels that training frameworks use but live mode does not: cuDNN attention, FP8 and FP4 GEMMs,
+// grouped GEMMs with unequal group sizes, and NF4 dequantization. Except for attention, these extra
+// launchers require the contiguous operands that default_case() creates. They set all quantization
+// scales to 1.
 #pragma once
 
 #include "kernels/cuda/ops/device_context.h"
@@ -11,7 +12,8 @@ namespace stepcast {
 
 LauncherTable profiler_launchers();
 
-/// Selects the kernels that profiler_launchers() run on `context` from now on.
+/// Sets the kernel variants, such as the FP8 recipe and the attention backend, that the launchers
+/// of profiler_launchers() use for later launches on `context`.
 void select_variants(const KernelVariants& variants, DeviceContext& context);
 
 }  // namespace stepcast

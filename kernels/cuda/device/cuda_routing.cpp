@@ -7,8 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the router's expert-selection bias in fp32. It is an untrained weight, stored in the
-/// dtype of the other weights.
+/// Returns the router's expert-selection bias as an fp32 array. The bias is not trained, but is
+/// stored in the dtype of the other weights, so a 16-bit bias is converted into scratch memory.
 const float* bias_of(const Launch& launch) {
   const LiveOperand& bias = launch.operands[1];
   if (!bias || size_of(bias.dtype) == sizeof(float)) return elements<float>(bias);

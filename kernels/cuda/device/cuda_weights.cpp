@@ -1,5 +1,5 @@
-// Launchers for 2:4 sparse and fake-quantized weights. A sparse weight is unpacked for a dense
-// GEMM.
+// Kernel launchers for 2:4 sparse and fake-quantized weights. A sparse GEMM is computed by
+// unpacking the weight into scratch memory and running a dense GEMM.
 #include <algorithm>
 #include <array>
 

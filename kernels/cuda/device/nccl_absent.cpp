@@ -1,4 +1,5 @@
-// A build without NCCL, whose ranks communicate through host memory.
+// Stubs of the functions in nccl_library.h for builds without NCCL. In such builds, ranks
+// communicate through host memory.
 #include "kernels/cuda/device/nccl_library.h"
 #include "sim/base/error.h"
 

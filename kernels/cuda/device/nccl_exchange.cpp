@@ -58,7 +58,8 @@ void all_to_all(const ExchangePart& part, ncclComm* communicator, StreamHandle s
   }
 }
 
-/// Sends `from` to the next member of a ring, and receives `to` from the previous one.
+/// Sends `part.from` to the next rank of a ring, and receives `part.to` from the previous rank.
+/// `index` is the caller's rank in `communicator`.
 void shift_in_ring(const ExchangePart& part, int index, ncclComm* communicator,
                    StreamHandle stream) {
   int members = 0;
@@ -74,14 +75,17 @@ ncclUniqueId new_id() {
   return id;
 }
 
-/// One direction of messages between two ranks.
+/// A one-way point-to-point connection between two ranks. Each link gets its own NCCL communicator.
 struct MessageLink {
   Rank sender = 0, receiver = 0;
   Channel send_channel{}, receive_channel{};
-  int round = 0;  ///< links of one round have no rank in common, and are created concurrently
+  /// The setup round in which the link's communicator is created. Links in the same round have no
+  /// rank in common, so their communicators are created concurrently.
+  int round = 0;
 };
 
-/// Returns all links of a job, ordered by round.
+/// Returns all point-to-point links of a job, in the order in which their communicators are
+/// created.
 std::vector<MessageLink> message_links(const Job& job) {
   std::vector<MessageLink> links;
   std::set<std::pair<Rank, int>> busy;  // (rank, round) pairs that already have a link
@@ -114,8 +118,9 @@ NcclExchange::NcclExchange(const Job& job, Rank own, const LiveRank& rank)
   join_peers(job, own, *rank.world);
 }
 
-/// A rank that fails keeps its communicators until its process ends: it would otherwise wait for
-/// the other members, and never report its error.
+/// Destroys the communicator, unless an exception is propagating. A failing rank leaks its
+/// communicators because ncclCommDestroy() would wait for the other ranks, and the error would
+/// never be reported.
 void NcclExchange::Destroy::operator()(ncclComm* communicator) const {
   if (std::uncaught_exceptions() == 0) (void)ncclCommDestroy(communicator);
 }
@@ -128,7 +133,8 @@ std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& conte
 std::string nccl_version() {
   int version = 0;
   check_nccl(ncclGetVersion(&version));
-  // Since 2.9 the minor has two digits (NCCL_VERSION in nccl.h).
+  // Since NCCL 2.9, the version is encoded as major * 10000 + minor * 100 + patch (NCCL_VERSION in
+  // nccl.h).
   return std::to_string(version / 10000) + "." + std::to_string(version % 10000 / 100) + "." +
          std::to_string(version % 100);
 }

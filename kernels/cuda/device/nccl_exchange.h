@@ -1,19 +1,21 @@
-// Communication by NCCL, where each rank has a GPU of its own: collectives and messages are kernels
-// of the rank's streams, and the host does not wait.
+// Implements communication between ranks with NCCL, for jobs with one GPU per rank. Collectives and
+// point-to-point messages run as kernels on the rank's CUDA streams, asynchronously to the host.
 //
-// A rank has a communicator for each of its channels: one per group, and one per peer and direction
-// of messages. The kernels of a communicator run one after the other, so messages that shared one
-// could not overlap.
+// A rank has one communicator per process group, and one per peer and direction for point-to-point
+// messages. Separate communicators let messages overlap, because NCCL serializes the kernels of
+// each communicator.
 //
-// NCCL requires all ranks to issue the operations of all communicators in one order [NCCL user
-// guide, "Using multiple NCCL communicators concurrently"]. Ranks follow the order of
-// message_order.h, which explains why it cannot deadlock. No NCCL group spans two communicators, so
-// the host may block in any call: when NCCL connects two ranks at their first transfer, when CUDA
-// loads a kernel or frees memory, and under CUDA_LAUNCH_BLOCKING=1.
+// NCCL requires all ranks to issue the operations of all communicators in the same order [NCCL user
+// guide, "Using multiple NCCL communicators concurrently"]. message_order.h defines this order and
+// explains why it cannot deadlock. No ncclGroupStart()/ncclGroupEnd() pair spans two communicators,
+// so it is safe for the host to block in any call. The host does block when NCCL connects two ranks
+// at their first transfer, when CUDA loads a kernel or frees memory, and under
+// CUDA_LAUNCH_BLOCKING=1.
 //
-// One assumption remains: kernels that wait for their peers must leave SMs for earlier work. NCCL
-// 2.26 and later ensure this with NCCL_LAUNCH_ORDER_IMPLICIT, which load_gpu_module() sets. With
-// older versions, the kernels of a rank's communicators must fit on the GPU together.
+// To avoid deadlock, NCCL kernels that wait for their peers must also leave SMs free for work that
+// was issued earlier. NCCL 2.26 and later ensure this with NCCL_LAUNCH_ORDER_IMPLICIT, which
+// load_gpu_module() sets. With older versions, the kernels of all of a rank's communicators must
+// fit on the GPU at the same time.
 #pragma once
 
 #include <nccl.h>
@@ -46,7 +48,7 @@ class NcclExchange final : public Exchange {
   struct Destroy {
     void operator()(ncclComm* communicator) const;
   };
-  /// This rank's end of a communicator.
+  /// An NCCL communicator, and this rank's index within that communicator.
   struct Member {
     ncclComm* communicator = nullptr;
     int index = 0;

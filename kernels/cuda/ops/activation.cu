@@ -16,7 +16,7 @@ constexpr float kCubicOfSlope = 3 * 0.044715f * kTwiceRootTwoOverPi;
 constexpr float kRootHalf = 0.7071067812f;
 constexpr float kOneOverRootTwoPi = 0.3989422804f;
 
-/// 1 / (1 + 2^exponent): the sigmoid of -exponent / kLog2E.
+/// Returns 1 / (1 + 2^exponent). To get the sigmoid of x, pass exponent = -x * kLog2E.
 __device__ __forceinline__ float sigmoid(float exponent) {
   return reciprocal_approximate(1 + exp2_approximate(exponent));
 }

@@ -64,7 +64,7 @@ __global__ void __launch_bounds__(kThreads)
   if (threadIdx.x % kWarp == 0) *log_sum = most + logf(total);
 }
 
-/// Returns a grid with one warp for each head of each query.
+/// Returns the dimensions of a launch grid that has one warp per (sequence, head, query).
 dim3 warp_per_query(const AttentionShape& shape) {
   const std::int64_t rows = shape.batch * shape.heads * shape.queries;
   return dim3(static_cast<unsigned>((rows + kThreads / kWarp - 1) / (kThreads / kWarp)));
@@ -92,8 +92,9 @@ void check(const AttentionShape& shape) {
                                              std::to_string(kWidestGpuHead));
 }
 
-/// The kernels' grids have a block in z for each sequence, so a large batch runs in parts. Calls
-/// run(the shape of a part, its first sequence, its first log-sum-exp) for each.
+/// Splits the batch into chunks that fit the device's limit on gridDim.z, because the attention
+/// kernels use blockIdx.z as the sequence index. Calls `run` for each chunk with three arguments:
+/// the chunk's shape, the index of its first sequence, and its offset in the log-sum-exp array.
 template <typename Run>
 void for_parts_of_batch(const AttentionShape& shape, const DeviceFacts& device, Run run) {
   AttentionShape part = shape;
@@ -154,7 +155,8 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
         });
   const std::int64_t rows = shape.batch * shape.heads * shape.queries;
   const bool on_tensor_cores = for_tensor_cores<T>(shape, q, k, v, dout, dq, dk, dv);
-  const std::int64_t delta_floats = (rows + 3) / 4 * 4;  // keeps the workspace aligned
+  // Round up to 16 bytes, so that the workspace stored after the deltas is aligned.
+  const std::int64_t delta_floats = (rows + 3) / 4 * 4;
   const std::int64_t workspace_floats =
       on_tensor_cores ? attention_backward_mma_workspace(shape, context.facts()) / 2 : 0;
   float* const deltas = context.scratch_floats(delta_floats + workspace_floats);

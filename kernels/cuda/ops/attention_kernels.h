@@ -17,11 +17,13 @@ struct AttentionOperands {
   HeadsView<const T> q = {}, k = {}, v = {}, out = {}, dout = {};
   HeadsView<T> result = {}, dq = {}, dk = {}, dv = {};
   float* log_sums = nullptr;
-  const float* deltas = nullptr;  ///< (batch, heads, queries): sums of out * dout over the head
+  /// The dot product of out and dout for each query and head, with shape (batch, heads, queries).
+  const float* deltas = nullptr;
 };
 
 /// Attention kernels that use fp32 arithmetic instead of tensor cores, for a head_dim up to 256.
-/// Throws Error(kUnsupported) if even the smaller tiles exceed the device's shared memory.
+/// They throw Error(kUnsupported) if the device has too little shared memory even for their
+/// smallest tile size.
 template <typename T>
 void attention_forward_fp32(const AttentionShape& shape, const AttentionOperands<T>& operands,
                             const DeviceContext& context);
@@ -39,13 +41,13 @@ template <typename T>
 void attention_backward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
                             T* workspace, const DeviceContext& context);
 
-/// Returns the number of 16-bit elements of attention_backward_mma()'s workspace, which must be
-/// aligned to 16 bytes. It takes at most 256 KiB per SM.
+/// Returns the size, in 16-bit elements, of the workspace that attention_backward_mma() needs. The
+/// workspace is at most 256 KiB per SM, and must be aligned to 16 bytes.
 std::int64_t attention_backward_mma_workspace(const AttentionShape& shape,
                                               const DeviceFacts& device);
 
-/// Returns the number of keys that a query attends to: keys 0 .. query + keys - queries with a
-/// causal mask, and all keys otherwise.
+/// Returns the number of keys that a query attends to, ignoring any sliding window. With a causal
+/// mask these are the keys 0 to query + shape.keys - shape.queries; without one, all keys.
 STEPCAST_ATTENTION_SHARED inline std::int64_t keys_seen(const AttentionShape& shape,
                                                         std::int64_t query) {
   const std::int64_t count = shape.causal ? query + 1 + shape.keys - shape.queries : shape.keys;
@@ -59,7 +61,8 @@ STEPCAST_ATTENTION_SHARED inline std::int64_t first_query(const AttentionShape& 
   return first < 0 ? 0 : first;
 }
 
-/// Returns the number of leading keys that have left the sliding window of a query.
+/// Returns the index of the first key inside the query's sliding window, or 0 if there is no
+/// window.
 STEPCAST_ATTENTION_SHARED inline std::int64_t keys_passed(const AttentionShape& shape,
                                                           std::int64_t query) {
   const std::int64_t passed = shape.window > 0 ? keys_seen(shape, query) - shape.window : 0;

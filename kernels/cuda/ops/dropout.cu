@@ -6,7 +6,8 @@
 namespace stepcast::cuda {
 namespace {
 
-/// The keys of Philox's ten rounds, precomputed because all elements use the same ones.
+/// The keys for the ten rounds of the Philox random number generator. They depend only on the seed,
+/// so they are computed once for all elements.
 struct PhiloxKeys {
   std::uint32_t first[10], second[10];
   explicit PhiloxKeys(std::uint64_t seed) {
@@ -44,7 +45,8 @@ struct Keep {
   std::uint32_t threshold;
   float scale;
 
-  /// The number of rows must fit in 31 bits.
+  /// Creates the dropout mask for a tensor of shape `of_tensor`, which must have fewer than 2^31
+  /// rows.
   explicit Keep(const DropoutShape& of_tensor, const Dropout& dropout)
       : shape(of_tensor),
         by_block(of_tensor.rows_per_block == 0 ? 1 : of_tensor.rows_per_block),
@@ -64,8 +66,10 @@ struct Keep {
     return static_cast<std::uint64_t>(row * shape.global_cols + shape.first_col + col);
   }
 
-  /// Scales the kept values and zeroes the dropped ones. If N > 1, the first element's index must
-  /// be a multiple of 4 (see whole_counters()).
+  /// Applies dropout to N consecutive elements starting at (row, col): scales the kept values and
+  /// zeroes the dropped values. If N > 1, the first element's index in the unsharded tensor must be
+  /// a multiple of 4, because each Philox counter yields four random numbers (see
+  /// whole_counters()).
   template <int N>
   __device__ __forceinline__ void apply(std::int64_t row, std::int64_t col,
                                         float (&values)[N]) const {

@@ -7,7 +7,7 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Finds the rows of a batch of matrices in memory.
+/// Computes the memory offsets of rows in a strided batch of matrices.
 class BatchRows {
  public:
   BatchRows(std::int64_t rows, std::int64_t stride, const MatrixBatch& batch)
@@ -33,10 +33,13 @@ class BatchRows {
   std::int64_t stride_, outer_stride_, inner_stride_;
 };
 
-/// Numbers the distinct rows of a destination, in which `repeat` matrices share their memory.
+/// Maps a flat row number to a (matrix, row) pair of a destination batch. Where `repeat`
+/// consecutive matrices alias the same memory, their rows are counted only once, so no row is
+/// written twice.
 struct DistinctRows {
   struct Row {
-    int matrix, row;  ///< `matrix` is the first of those that share the row.
+    /// If several matrices alias the same memory, `matrix` is the lowest of their indices.
+    int matrix, row;
   };
 
   DistinctRows(std::int64_t matrix_rows, const MatrixBatch& batch)
@@ -55,7 +58,8 @@ struct DistinctRows {
   std::int64_t count;
 };
 
-/// Returns whether every row of a batch starts a multiple of `width` elements after the first.
+/// Returns whether the offset of every row in the batch is a multiple of `width` elements, as
+/// vectorized loads and stores require.
 bool has_aligned_rows(std::int64_t stride, const MatrixBatch& batch, int width) {
   return stride % width == 0 && (batch.outer == 1 || batch.outer_stride % width == 0) &&
          (batch.inner == batch.repeat || batch.inner_stride % width == 0);
@@ -155,8 +159,8 @@ struct ColumnBody {
   }
 };
 
-/// The number of warps per block in slices_kernel, large enough that each warp sums only a few
-/// slices.
+/// The number of warps per block in slices_kernel. It is large so that each warp has only a few
+/// rows of partial sums to add.
 constexpr int kSlicesDown = 32;
 
 /// Reduces the partial column sums `partial` (slices, cols) into `sums`. Each thread block handles

@@ -16,14 +16,17 @@ namespace stepcast::cuda {
 struct MatrixBatch {
   std::int64_t outer = 1, inner = 1;
   std::int64_t outer_stride = 0, inner_stride = 0;
-  std::int64_t repeat = 1;  ///< The number of consecutive matrices that share their memory.
+  /// The number of consecutive matrices that alias the same memory; 1 if all matrices are distinct.
+  std::int64_t repeat = 1;
 
   std::int64_t matrices() const { return outer * inner; }
 };
 
-/// Copies each matrix of `from` to the same one of `to`, or with `add` adds it, in one launch.
-/// Destinations that share their memory get the sum of their sources. Sums are fp32 and are rounded
-/// once. To and From are the same type, or one is float. The arrays do not overlap.
+/// Copies each matrix of `from` to the corresponding matrix of `to` in one kernel launch, or
+/// accumulates into `to` if `add` is set. If several destination matrices alias the same memory
+/// (to_batch.repeat > 1), that memory receives the sum of their source matrices. Sums are computed
+/// in fp32 and rounded once. To and From must be the same type, or one of them must be float.
+/// `from` and `to` must not overlap.
 template <typename To, typename From>
 void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
           const MatrixBatch& from_batch = {}, const MatrixBatch& to_batch = {});
@@ -32,8 +35,8 @@ void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceCont
 template <typename T>
 void blend(std::int64_t n, float a, const T* x, float b, const T* y, T* z, DeviceContext& context);
 
-/// Adds the column sums of x (rows, cols), rows `stride` apart, to sums (cols): the gradient of a
-/// bias.
+/// Adds the sum of each column of x (rows, cols) to sums (cols), which is how a bias gradient is
+/// accumulated. The rows of x are `stride` elements apart.
 template <typename T>
 void add_column_sums(std::int64_t rows, std::int64_t cols, std::int64_t stride, const T* x,
                      float* sums, DeviceContext& context);

@@ -25,8 +25,9 @@ __device__ __forceinline__ unsigned nearest(const float* middles, float value) {
   return low;
 }
 
-/// Each thread block updates one quantization block. It computes the new moments twice: first to
-/// find their scales, and then to quantize them.
+/// Applies an 8-bit Adam update, with one thread block per quantization block. The new moments are
+/// computed twice: first to find their largest magnitudes, which become the new scales, and then to
+/// update the weights and quantize the moments.
 template <typename G>
 __global__ void __launch_bounds__(kThreads)
     adam_8bit_kernel(AdamFactors step, Clip clip, QuantizeShape shape, const ByteScale* scales,
@@ -108,7 +109,8 @@ struct ColumnSumBody {
   }
 };
 
-/// Updates the moving averages `moments` with `sums`, and writes their fp64 sum to `total`.
+/// Updates Adafactor's moving averages, moments = kept * moments + (1 - kept) * sums, and writes
+/// the fp64 sum of the updated moments to `total`.
 __global__ void __launch_bounds__(kThreads)
     move_kernel(std::int64_t n, float kept, const float* sums, float* moments, double* total) {
   double sum = 0;

@@ -1,6 +1,7 @@
-// GPU kernels of optimizers whose state is smaller than two floats per weight. kernels/cpu/ defines
-// the results (adam_8bit.h, adafactor.h, and optimizer.h for momentum and frozen_adam). Weights,
-// gradients and directions are fp32 unless a type is named.
+// GPU kernels of optimizers whose state is smaller than two floats per weight. They compute the
+// same results as the CPU kernels in kernels/cpu/optimizers/ (adam_8bit.h, adafactor.h, and
+// optimizer.h for momentum and frozen_adam). Weights, gradients and update directions are fp32,
+// except where a template parameter gives their type.
 #pragma once
 
 #include <vector>

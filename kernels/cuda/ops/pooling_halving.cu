@@ -36,8 +36,9 @@ struct Block {
   }
 };
 
-/// The input elements under two adjacent pooling windows. Padding has the value `outside`, except
-/// that the row above the plane repeats the first row.
+/// Loads the input elements covered by two adjacent pooling windows. The padding column left of the
+/// image is filled with `outside`. The padding row above the image is filled with a copy of the
+/// first image row, which callers must account for.
 template <int kWindow>
 struct Cells {
   static constexpr int kPadding = Blocks<kWindow>::kPadding;
@@ -56,7 +57,7 @@ struct Cells {
       if constexpr (kPadding == 1) cells[i][0] = block.column > 0 ? row[-1] : outside;
     }
   }
-  /// Element (i, j) of window k.
+  /// Returns the element in row i and column j of pooling window k (0 or 1).
   __device__ __forceinline__ float get(int k, int i, int j) const { return cells[i][2 * k + j]; }
 };
 
@@ -132,16 +133,17 @@ struct PlaceBody {
           const float value = cells.get(k, i, j);
           if (value > largest) best = place_of(i, j), largest = value;
         }
-      // The padding row above the plane repeats the first row, so redirect the maximum there.
+      // The padding row above the image is a copy of the first image row. If the maximum was found
+      // in that copy, move its position down one row to the real element.
       if (kPadding == 1 && block.row == 0 && best < place_of(1, 0)) best += place_of(1, 0);
       places[2 * at + k] = static_cast<std::uint8_t>(best);
     }
   }
 };
 
-/// Computes one tile of dx by gathering dy from the windows that overlap it: up to three outputs in
-/// each of the tile's own output row and the next. `places` holds the argmax positions, and is null
-/// for average pooling.
+/// Computes one 2 x 4 tile of the input gradient dx by summing dy over the pooling windows that
+/// overlap the tile. These windows span at most two output rows and three output columns. `places`
+/// holds the argmax position of each window for max pooling, and is null for average pooling.
 template <int kWindow, bool kMaximum>
 struct GatherBody {
   Blocks<kWindow> s;

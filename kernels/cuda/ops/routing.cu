@@ -11,8 +11,8 @@ namespace {
 
 constexpr int kWarps = kThreads / kWarp;
 constexpr std::int64_t kMaxGroups = 64;
-/// The number of tokens whose expert assignments one thread block counts, with one thread per
-/// expert.
+/// The number of tokens per thread block in the kernels that count each expert's tokens and assign
+/// them to buffer rows. Within a block, each expert is handled by one thread.
 constexpr std::int64_t kChunk = 256;
 
 unsigned blocks_for(std::int64_t count, std::int64_t of_block) {
@@ -21,8 +21,8 @@ unsigned blocks_for(std::int64_t count, std::int64_t of_block) {
 
 // ---- Expert selection, with one warp per token ----
 
-/// Maps a float to an unsigned sort key with the same ordering. The key 0 is below that of any
-/// number.
+/// Maps a float to an unsigned sort key with the same ordering. Every number gets a key above 0, so
+/// the key 0 can mark an expert as excluded from selection.
 __device__ __forceinline__ unsigned in_order(float x) {
   const auto bits = static_cast<unsigned>(__float_as_int(x + 0.0F));  // adding 0 turns -0 into +0
   return bits >> 31 != 0 ? ~bits : bits | 0x80000000U;
@@ -36,8 +36,9 @@ struct Best {
   int place;
 };
 
-/// Removes and returns the largest key in orders[first .. last); ties go to the lower index. All
-/// lanes of the warp must call it, and all get the result.
+/// Returns the largest sort key in orders[first .. last) and its index, and sets that key to 0 so
+/// that the next call finds the next largest. Ties go to the lower index. All lanes of the warp
+/// must call this function, and all get the result.
 __device__ __forceinline__ Best take_best(unsigned* orders, int first, int last) {
   const int lane = static_cast<int>(threadIdx.x % kWarp);
   std::uint64_t best = 0;
@@ -92,7 +93,8 @@ __device__ void find_scores(const RouteShape& shape, const T* logits, float* sco
 /// Excludes the experts outside the selected groups from the top-k selection.
 __device__ void hide_other_groups(const RouteShape& shape, Choice& choice, const float* bias) {
   const int size = static_cast<int>(shape.experts / shape.groups);
-  // Every lane selects the same groups, and records them in a bit mask.
+  // Score each expert group by the sum of its top scores, and record the best groups in the bit
+  // mask `chosen`. Every lane of the warp computes the same result.
   float sums[kMaxGroups];
   for (int g = 0; g < shape.groups; ++g) {
     sums[g] = 0;
@@ -138,8 +140,9 @@ __device__ __forceinline__ std::int64_t own_warp() {
   return static_cast<std::int64_t>(blockIdx.x) * kWarps + threadIdx.x / kWarp;
 }
 
-/// Selects each token's experts and weights. The expert indices are written to the slots array,
-/// where a later kernel replaces them with row indices.
+/// Selects each token's experts and computes their routing weights. The caller passes its `slots`
+/// array as `experts`; place_kernel later replaces the expert indices in that array with row
+/// indices.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     choose_kernel(RouteShape shape, const T* logits, const float* bias, float* weights,
@@ -182,8 +185,9 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-/// Replaces each expert's per-chunk counts with their exclusive prefix sum. Loads are issued in
-/// batches to overlap their latency.
+/// `counts` (chunks, experts) holds the number of tokens that each chunk of tokens routes to each
+/// expert. This kernel replaces the counts with their exclusive prefix sum over the chunks. Loads
+/// are issued in batches to overlap their latency.
 __global__ void __launch_bounds__(kThreads)
     add_up_kernel(std::int64_t experts, int chunks, int* counts) {
   constexpr int kTogether = 8;
@@ -268,7 +272,7 @@ struct MarkBody {
   }
 };
 
-/// Zeroes the rows to which no token is assigned. Each warp checks 32 rows.
+/// Zeroes the rows of the experts' buffer to which no token is assigned. Each warp checks 32 rows.
 template <int N, typename T>
 __global__ void __launch_bounds__(kThreads)
     clear_kernel(std::int64_t rows, std::int64_t width, const std::uint8_t* taken, T* to) {
@@ -317,7 +321,7 @@ struct CombineBody {
   std::int64_t width, chosen;
   const T* rows;
   const std::int32_t* slots;
-  const float* weights;  ///< null: all weights are 1
+  const float* weights;  ///< the routing weights, or null to use a weight of 1 for every expert
   T* y;
   bool add;
   template <int N>
@@ -360,8 +364,9 @@ void combine(const DispatchShape& shape, const T* rows, const std::int32_t* slot
                            context.stream());
 }
 
-/// Computes the gradients of the unpermutation, with one warp per slot. A token's slots go to
-/// adjacent warps, so their reads of its gradient hit L1.
+/// Computes the gradients of the MoE unpermutation, with one warp per (token, selected expert)
+/// pair. The pairs of one token go to adjacent warps, so that their repeated reads of the token's
+/// dy hit L1.
 template <int N, typename T>
 __global__ void __launch_bounds__(kThreads)
     return_kernel(DispatchShape shape, const T* dy, const T* rows, const std::int32_t* slots,
@@ -408,8 +413,8 @@ std::size_t chunk_bytes_of(const RouteShape& shape) {
   return static_cast<std::size_t>(kChunk * shape.chosen) * sizeof(int);
 }
 
-/// Checks that `shape` fits the device's limits. Only dynamic shared memory counts, since the
-/// routing kernels have no static shared memory.
+/// Throws Error(kUnsupported) if routing for `shape` needs more shared memory than the device has.
+/// Only dynamic shared memory is counted, since the routing kernels use no static shared memory.
 void check(const RouteShape& shape, const DeviceFacts& device) {
   STEPCAST_CHECK(shape.groups <= kMaxGroups, "experts fall into more than 64 groups");
   const std::size_t bytes = std::max(kWarps * Choice::bytes(shape), chunk_bytes_of(shape));

@@ -15,8 +15,9 @@ namespace {
 /// not fit in the block's registers are reloaded from L1.
 constexpr int kHeldForward = 8, kHeldBackward = 4;
 
-/// Locates one query's row of scores, and counts the leading scores that a causal mask leaves
-/// visible.
+/// Describes the row of attention scores that this thread block processes. `first` is the offset of
+/// the row. `seen` is the number of scores at the start of the row that are not hidden by the
+/// causal mask.
 struct SeenRow {
   std::int64_t first;
   int seen;
@@ -133,8 +134,9 @@ __global__ void __launch_bounds__(kMaxRowThreads)
   });
 }
 
-/// Launches one thread block per row. `kernels` holds the variants for one vector per thread, for
-/// up to `held` vectors per thread, and for longer rows.
+/// Launches a softmax kernel with one thread block per row, choosing the variant by row length.
+/// kernels[0] is for rows that one warp covers with one vector per thread, kernels[1] for rows that
+/// fit in registers with `held` vectors per thread, and kernels[2] for longer rows.
 template <typename Kernel, typename... Arguments>
 void over_rows(const std::array<Kernel, 3>& kernels, int width, int held, const SoftmaxShape& shape,
                DeviceContext& context, Arguments... arguments) {

@@ -32,9 +32,10 @@ class CountingTask final : public BatchSource {
   std::uint64_t seed_;
 };
 
-/// Makes DPO's pairs from sequences of `seq_len` tokens. The first half of an even-numbered
-/// sequence is the prompt, and the rest is the chosen answer. The next sequence has the same
-/// prompt, and the reversed answer as the rejected one. Keeps a reference to `texts`.
+/// Builds synthetic DPO preference pairs from `texts`, whose sequences have `seq_len` tokens. In an
+/// even-numbered sequence, the first half is the prompt and the rest is the chosen response. The
+/// next sequence has the same prompt, followed by the rejected response, which is the chosen
+/// response in reverse order. `texts` must outlive this object.
 class PreferencePairs final : public BatchSource {
  public:
   PreferencePairs(const BatchSource& texts, std::int64_t seq_len)
@@ -46,9 +47,10 @@ class PreferencePairs final : public BatchSource {
   std::int64_t seq_len_;
 };
 
-/// Splits a packed sequence of `tokens` into documents, and appends each token's position in its
-/// document to `positions`. The number of the `sequence` decides which `lengths` are drawn. The
-/// last document is cut to fit, so there is no padding.
+/// Splits a packed sequence of `tokens` tokens into documents, and appends each token's position
+/// within its document to `positions`. Document lengths are sampled from `lengths`, with the
+/// sequence number `sequence` as the seed. The last document is truncated to fit, so there is no
+/// padding.
 void append_positions(std::span<const std::int64_t> lengths, std::int64_t sequence,
                       std::int64_t tokens, std::vector<std::int32_t>& positions);
 

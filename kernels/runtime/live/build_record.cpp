@@ -8,7 +8,8 @@
 namespace stepcast {
 
 std::string why_left_out(std::string_view component, const std::filesystem::path& file) {
-  constexpr std::string_view kLeftOutMark = "left out";  // a component's status, as CMake writes it
+  // The status that CMake writes for a component that is missing from the build.
+  constexpr std::string_view kLeftOutMark = "left out";
   std::ifstream record(file);
   for (std::string line; std::getline(record, line);) {
     const std::vector<std::string> fields = split_at(line, "\t");

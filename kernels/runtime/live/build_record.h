@@ -10,8 +10,9 @@ namespace stepcast {
 
 inline constexpr const char* kBuildRecord = "components.tsv";
 
-/// Returns the reason why `component` ("CUDA", "cuDNN" or "NCCL") is missing and the fix, from the
-/// record `file`. If the file has no entry for it, returns instructions for finding the reason.
+/// Returns a message that explains why `component` ("CUDA", "cuDNN" or "NCCL") is missing from the
+/// build and how to add it. The explanation is read from `file`, the build's components.tsv. If the
+/// file has no such entry, the message explains how to find the reason.
 std::string why_left_out(std::string_view component, const std::filesystem::path& file);
 
 }  // namespace stepcast

@@ -22,7 +22,8 @@ struct OpRunner {
   const Program& program() const { return executor.program_; }
   const LiveRank& rank() const { return executor.rank_; }
 
-  /// Returns this rank's elements of `view`, or an empty operand if it has none.
+  /// Resolves `view` to the memory and layout that this rank accesses. Returns an empty operand if
+  /// the view has no buffer, or applies only to another rank of the process group.
   LiveOperand live(const View& view) const {
     if (view.buffer == kNone) return {};
     if (view.first_only && rank().index(*view.first_only) != 0) return {};
@@ -123,7 +124,8 @@ struct OpRunner {
       compute_on_host(kernel, on_host[static_cast<std::size_t>(kernel.kernel.kind)]);
   }
 
-  /// Inputs in device memory, such as the gradient norm, are copied to the host first.
+  /// Runs the kernel `op` on the CPU with `launcher`. Inputs that are in device memory, such as the
+  /// gradient norm, are copied to the host first.
   void compute_on_host(const Compute& op, Launcher launcher) const {
     const Launch launch = launch_of(op);
     std::deque<std::vector<std::byte>> copies;
@@ -180,7 +182,8 @@ Executor::Executor(const Program& program, const LiveRank& rank, const ExecutorO
   initialise_master_copies();
 }
 
-/// Initializes all resident buffers, so that no result depends on uninitialized memory.
+/// Zeroes all resident (permanently allocated) buffers, so that no result depends on uninitialized
+/// memory.
 void Executor::initialise_residents() {
   for (BufferId id = 0; id < program_.buffers.size(); ++id)
     if (program_.buffers[id].resident) {
@@ -210,8 +213,8 @@ void Executor::initialise_weights() {
   }
 }
 
-/// Initializes the host copies of weights that the CPU updates, by running their host-to-device
-/// copies in reverse.
+/// Initializes the host copies of the weights for a CPU-offloaded optimizer. Finds each op that
+/// copies updated weights from the host to the device, and runs it once in the opposite direction.
 void Executor::initialise_host_weights() {
   const OpRunner run{*this, 0, Stream::kCompute};
   for (const Block& block : program_.blocks)
@@ -227,8 +230,9 @@ void Executor::initialise_host_weights() {
   host_copies_.clear();
 }
 
-/// Initializes the fp32 master copies from the weights. The optimizer kernels' operands show which
-/// belong together: each "master" operand follows its "weight" operand.
+/// Initializes the fp32 master copies from the weights. The pairs are found in the operand lists of
+/// the optimizer kernels, where each "master" operand belongs to the nearest "weight" operand
+/// before it.
 void Executor::initialise_master_copies() {
   for (const Block& block : program_.blocks)
     for (const Op& op : block.ops) {
@@ -249,7 +253,8 @@ void Executor::initialise_master_copy(const Compute& update) {
     const View &weight = update.operands[of].view, &master = update.operands[i].view;
     if (!run.live(master)) continue;
     if (options_.observer) options_.observer->prepares(program_.buffers[weight.buffer].name);
-    // The device widens the weights, which may be too large for the host's memory.
+    // Convert the weights to fp32 with a device copy instead of staging them in host memory, where
+    // they might not fit.
     run(HostCopy{.from = weight, .to = master, .size = program_.buffers[master.buffer].size});
     device_.wait(Stream::kCompute);
     host_copies_.clear();
@@ -352,8 +357,9 @@ void Executor::run_step(const BatchSource& source) {
       left_out = true;
       continue;
     }
-    // Memory reuse relies on chains of waits between ops. A skipped op may break a chain, so
-    // synchronize all streams.
+    // Synchronize all streams if the preceding ops were skipped in this step. Reusing memory is
+    // safe only because of chains of event waits between ops, and a skipped op may break such a
+    // chain.
     if (left_out) device_.wait_for_all();
     left_out = false;
     for (std::uint32_t i = 0; i < ops.size(); ++i, ++flat) {
@@ -392,7 +398,8 @@ void Executor::issue(std::uint32_t call, std::uint32_t op) {
   if (observer) observer->ended(call, op);
 }
 
-/// Returns whether the op is a postponed send, and if so keeps it for issue_postponed().
+/// If the op is a send that must be issued later than its position in the program (see
+/// message_order.h), saves it for issue_postponed() and returns true. Otherwise returns false.
 bool Executor::postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat) {
   const Op& what = program_.blocks[program_.calls[call].block].ops[op];
   const auto* const send = std::get_if<Send>(&what.what);
@@ -405,7 +412,8 @@ bool Executor::postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat
 
 void Executor::issue_postponed(std::uint32_t flat) {
   const std::optional<WaitingSend> send = std::exchange(waiting_sends_.at(flat), std::nullopt);
-  if (!send) return;  // This step skips its block.
+  // Nothing is pending if the send belongs to a block that does not run in this step.
+  if (!send) return;
   const Call& call = program_.calls[send->call];
   const Op& op = program_.blocks[call.block].ops[send->op];
   if (options_.observer) options_.observer->begins(send->call, send->op);

@@ -5,7 +5,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kPiece = 64 << 20;  ///< about 10 ms to copy from a GPU to the host
+/// The number of bytes copied between two heartbeats. Copying them from a GPU to the host takes
+/// about 10 ms.
+constexpr std::size_t kPiece = 64 << 20;
 
 }  // namespace
 

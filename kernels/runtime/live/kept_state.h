@@ -1,5 +1,5 @@
-// A host copy of the state that persists across steps (weights and optimizer state). It is needed
-// because timing kernels in isolation modifies that state.
+// Saves the weights and optimizer state to host memory and restores them. This lets a run benchmark
+// individual kernels between training steps, even though the benchmarks overwrite that state.
 #pragma once
 
 #include <cstddef>
@@ -20,14 +20,16 @@ class KeptState {
             RankContext& context);
 
   /// take() copies the weights and optimizer state to the host, and restore() copies them back.
-  /// Both take seconds per few billion parameters, and send a heartbeat after every 64 MiB.
+  /// Copying a few billion parameters takes seconds, so both send a heartbeat for every 64 MiB to
+  /// show that the rank has not hung.
   void take();
   void restore();
 
  private:
   struct Copy {
-    std::span<std::byte> memory;         ///< the original buffer, on the device
-    std::unique_ptr<std::byte[]> bytes;  ///< its host copy; untouched until the first take()
+    std::span<std::byte> memory;  ///< the original buffer, on the device
+    /// The host copy of `memory`; uninitialized until the first take().
+    std::unique_ptr<std::byte[]> bytes;
   };
   /// Calls visit(device bytes, bytes of the host copy) for each segment, of at most 64 MiB, of the
   /// weights and optimizer state.

@@ -22,8 +22,9 @@ struct LiveRank {
   /// The communicator of all ranks of the job.
   std::unique_ptr<Communicator> world;
   /// The communicators for point-to-point messages. Each direction of traffic has a separate
-  /// communicator of all ranks, so that its messages may overtake those of other directions. The
-  /// array index is the lower of the sender's and the receiver's Channel number.
+  /// communicator that spans all ranks, so that messages in one direction never queue behind
+  /// messages in another. The array index is the lower of the sender's and the receiver's Channel
+  /// number.
   std::array<std::unique_ptr<Communicator>, kMaxChannels> ways;
   std::unique_ptr<LiveDevice> device;
   std::unique_ptr<Exchange> exchange;  ///< transfers data between the ranks' devices

@@ -19,7 +19,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns, for all blocks of all programs, whether they run in a step.
+/// Returns one flag for each block of ops in the job's programs: whether the block runs in training
+/// step `step`.
 std::vector<bool> blocks_of_step(const Job& job, std::int64_t step) {
   std::vector<bool> runs;
   for (const Program& program : job.programs)
@@ -76,8 +77,10 @@ class RankRun {
   bool on_gpu() const { return !options_.platform->on_cores(); }
 
   void step(std::int64_t round, bool timed) {
-    // In the first step of each kind, CUDA loads kernels, cuDNN plans and NCCL connects ranks. The
-    // other ranks wait for that inside CUDA, where they have no heartbeat either.
+    // Mark the rank as starting, which extends its hang timeout, whenever a step runs a new
+    // combination of blocks on a GPU. In such a step, CUDA loads kernels, cuDNN builds plans and
+    // NCCL connects ranks. Neither this rank nor the ranks that wait for it inside CUDA can send
+    // heartbeats meanwhile.
     const bool is_starting =
         on_gpu() && kinds_of_steps_.insert(blocks_of_step(job_, executor_.steps() + 1)).second;
     if (is_starting) context_.set_starting(true);
@@ -93,7 +96,9 @@ class RankRun {
     if (is_starting) context_.set_starting(false);
     double lost = now.lost - before.lost;
     if (on_gpu() && round >= 0) {
-      // A preempted host delays the step only while the GPU waits for it.
+      // Cap the time lost to CPU preemption at the time that the GPU spent waiting for the host,
+      // because preemption delays the step only then. If the preemption time is unknown, use the
+      // cap itself.
       const double most = seconds_waiting_for_host(recorder_.compute_ops(), begin, begin + wall);
       lost = lost_.known() ? std::min(lost, most) : most;
     }
@@ -174,8 +179,10 @@ class RankRun {
                        share_, recorder_, options_.adam);
     KeptState kept(program_, executor_, *rank_.device, context_);
     for (std::int64_t round = 0; round < options_.rounds; ++round) {
-      // One step of a period, repeated without the others, need not train stably: DiLoCo's outer
-      // step then diverges. So each round of it starts from the same weights.
+      // Save the training state, which the benchmarks below overwrite. If one step of a periodic
+      // schedule is being repeated, save the state only once, so that every round restarts from the
+      // same weights. Training could otherwise diverge, as it does if DiLoCo's outer step is
+      // repeated alone.
       if (round == 0 || options_.repeated_step == 0) kept.take();
       context_.begin_operation("timing kernels and collectives by themselves");
       const std::vector<double> times = bench.run_round();
@@ -194,13 +201,16 @@ class RankRun {
   StepRecorder recorder_;
   Executor executor_;
   LostTime lost_;
-  std::array<double, kMaxChannels> waited_before_{};  ///< each channel's wait time before this step
-  std::set<std::vector<bool>> kinds_of_steps_;        ///< blocks_of_step() of all steps run so far
+  /// Each channel's cumulative wait time, in seconds, at the start of this step.
+  std::array<double, kMaxChannels> waited_before_{};
+  /// The distinct results of blocks_of_step() for the steps run so far on a GPU. Used to detect the
+  /// first step of each kind.
+  std::set<std::vector<bool>> kinds_of_steps_;
   std::unique_ptr<StepHook> hook_;
 };
 
-/// Returns the buffer size for point-to-point messages, allowing a receiver to lag by all the
-/// messages of a step.
+/// Returns the size in bytes of the buffer for point-to-point messages. The buffer is large enough
+/// for a receiver to fall behind by all the messages of one step.
 std::size_t room_for_messages(const Job& job) {
   std::size_t most = 0;
   for (const Program& program : job.programs) {
@@ -240,8 +250,9 @@ std::vector<double> mean_losses(const Job& job, const std::vector<std::vector<do
   return sums;
 }
 
-/// Returns the total number of steps. A comparison runs one extra step to record where the buffers
-/// are placed.
+/// Returns the total number of training steps in a live run. A run that compares measured with
+/// predicted times (options.rounds > 0) includes one extra step, which records the buffers'
+/// addresses.
 std::size_t steps_of(const LiveOptions& options) {
   const std::int64_t compared =
       options.rounds > 0 ? 1 + options.rounds * options.steps_per_round : 0;
@@ -295,10 +306,12 @@ std::size_t room_to_keep(const Job& job, const LiveOptions& options) {
   return (std::size_t{1} << 20) + (bytes + 63) / 64 * 64;
 }
 
-/// Returns whether a kernel keeps in 16 bits what the GPU kernels keep in fp32: weights without a
-/// master copy, moments or probabilities.
+/// Returns whether `compute` uses 16 bits for data that the GPU kernels support only in fp32. This
+/// is the case for 16-bit weights updated without a master copy, 16-bit optimizer moments, and
+/// 16-bit cross-entropy probabilities.
 static bool keeps_half_state(const Program& program, const Compute& compute) {
-  // A copy converts any type, such as that of the messages between sites.
+  // Always accept the copy kernel, which handles any dtype. For example, it converts the messages
+  // exchanged between sites (data centers).
   if (compute.kernel.kind == KernelKind::kCopy) return false;
   const Signature& signature = signature_of(compute.kernel.kind);
   const bool is_loss = compute.kernel.kind == KernelKind::kCrossEntropyForward;
@@ -356,7 +369,9 @@ void run_live_rank(RankContext& context, const Job& job, const LiveOptions& opti
   {
     RankRun rank(context, job, options);
     rank.run();
-    context.set_starting(on_gpu);  // Destroying communicators sends no heartbeat either.
+    // Extend the hang timeout again, because `rank` sends no heartbeats while its destructor
+    // destroys the communicators.
+    context.set_starting(on_gpu);
   }
   context.set_starting(false);
 }

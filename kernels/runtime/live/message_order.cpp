@@ -15,10 +15,10 @@ namespace {
 
 /// A collective, a send or a receive of one rank.
 struct TransferOp {
-  std::uint32_t op = 0;  ///< the op's index, counted over all calls
+  std::uint32_t op = 0;  ///< the op's index among all ops of the rank's step
   Channel channel{};
   ChannelKind kind{};
-  Channel peer_channel{};  ///< the channel of the other participants
+  Channel peer_channel{};  ///< the Channel that the other participants use for this transfer
 };
 
 std::vector<TransferOp> transfers_of(const Program& program) {
@@ -46,8 +46,8 @@ class BlockingRun {
 
   std::vector<std::vector<PostponedSend>> run() && {
     for (;;) {
-      // Prefer transfers that delay no postponed send, so that those sends are issued as early as
-      // possible.
+      // First complete the transfers that do not push a postponed send further back, so that
+      // postponed sends are issued as early as possible.
       if (finish_transfers_that_delay_no_send() || finish_any_transfer()) continue;
       const auto blocked =
           std::ranges::find_if(ranks_, [](const Progress& rank) { return !rank.ahead.empty(); });
@@ -58,9 +58,11 @@ class BlockingRun {
 
  private:
   struct Progress {
-    std::span<const TransferOp> ahead;    ///< remaining transfers; the rank is blocked at the first
+    /// The rank's remaining transfers; it is blocked at ahead.front().
+    std::span<const TransferOp> ahead;
     std::vector<TransferOp> unsent = {};  ///< postponed sends that are still pending, oldest first
-    std::uint32_t last_issued = 0;        ///< the latest op that it issued in program order
+    /// The highest op index among the transfers that the rank has issued.
+    std::uint32_t last_issued = 0;
 
     bool is_at(Channel channel) const { return !ahead.empty() && ahead.front().channel == channel; }
     TransferOp pass_next() {
@@ -74,7 +76,8 @@ class BlockingRun {
     return std::ranges::count(ranks_[rank].unsent, channel, &TransferOp::channel) > 0;
   }
 
-  /// Returns a participant of the rank's next transfer that has not reached it.
+  /// Returns a rank that `rank` is waiting for: a participant in its next transfer that has not yet
+  /// reached that transfer. Returns nullopt if all participants are ready.
   std::optional<Rank> awaited_by(Rank rank) const {
     const TransferOp& next = ranks_[rank].ahead.front();
     const std::uint32_t other = job_.ranks[rank].at(next.channel);
@@ -95,7 +98,8 @@ class BlockingRun {
     return !ahead.empty() && ahead.front().kind != ChannelKind::kSend && !awaited_by(rank);
   }
 
-  /// Returns whether a participant would issue the rank's next transfer before a postponed send.
+  /// Returns whether completing the rank's next transfer would further delay a postponed send that
+  /// one of the transfer's participants has not yet issued.
   bool delays_a_send(Rank rank) const {
     const TransferOp& next = ranks_[rank].ahead.front();
     const std::uint32_t other = job_.ranks[rank].at(next.channel);
@@ -115,7 +119,8 @@ class BlockingRun {
     return has_moved;
   }
 
-  /// Finishes the transfer of the rank that has made the least progress.
+  /// Among the transfers that can complete, completes the one with the lowest op index. Returns
+  /// false if no transfer can complete.
   bool finish_any_transfer() {
     std::optional<Rank> first;
     for (Rank rank = 0; rank < ranks_.size(); ++rank)
@@ -153,8 +158,8 @@ class BlockingRun {
       last_issued = transfer.op;
   }
 
-  /// Follows the chain of ranks that wait for each other from `rank`, and returns the cycle in
-  /// which it ends. Call it only when no transfer can finish.
+  /// Returns the ranks of a wait cycle, found by starting at `rank` and repeatedly moving to the
+  /// rank that is being waited for. Must be called only when no transfer can complete.
   std::vector<Rank> cycle_from(Rank rank) const {
     std::vector<Rank> path;
     while (std::ranges::find(path, rank) == path.end()) {
@@ -166,8 +171,9 @@ class BlockingRun {
     return {std::ranges::find(path, rank), path.end()};
   }
 
-  /// Postpones the send that is followed most closely by another transfer, so that as little
-  /// computation as possible is issued before it.
+  /// Breaks the wait cycle `cycle` by postponing one rank's send. Chooses the send with the fewest
+  /// ops between it and the rank's next transfer, so that the send is delayed by as little
+  /// computation as possible.
   void postpone_one_send(const std::vector<Rank>& cycle) {
     constexpr std::uint32_t kNoSend = std::numeric_limits<std::uint32_t>::max();
     const auto ops_until_next_transfer = [&](Rank rank) {
@@ -185,9 +191,9 @@ class BlockingRun {
   }
 
   const Job& job_;
-  std::vector<std::vector<TransferOp>> transfers_;  ///< indexed by program
+  std::vector<std::vector<TransferOp>> transfers_;  ///< the transfers of each program of the job
   std::vector<Progress> ranks_;
-  std::vector<std::vector<PostponedSend>> postponed_;  ///< indexed by rank
+  std::vector<std::vector<PostponedSend>> postponed_;  ///< the postponed sends of each rank
 };
 
 }  // namespace

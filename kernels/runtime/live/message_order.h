@@ -1,23 +1,26 @@
-// Puts all transfers of a training step (collectives and messages) into one order that every rank
-// follows, for communication libraries whose sends block until they are received.
+// Computes one global order for all transfers (collectives and point-to-point messages) of a
+// training step. Every rank follows this order, which prevents deadlock with communication
+// libraries whose sends block until they are received.
 //
-// Ranks on CPUs issue ops in program order, and their sends return at once. With blocking sends,
-// that order deadlocks as soon as two ranks send to each other before they receive:
+// CPU ranks issue ops in program order, and their sends return immediately. With blocking sends,
+// program order deadlocks as soon as two ranks send to each other before they receive:
 //
 //   program order     stage 0: send, receive     stage 1: send, receive
-//   order of issue    stage 0: send, receive     stage 1: receive, send
+//   issue order       stage 0: send, receive     stage 1: receive, send
 //
-// So the step is played through with ranks that stop at every transfer until all its participants
-// have reached it. When the ranks wait in a cycle, one of them postpones its send and goes on; it
-// issues the send when the receiver has reached the receive. A cycle without a send would also
-// deadlock on CPUs, so every job that trains there has such an order.
+// To find the issue order, the step is simulated with ranks that block at every transfer until all
+// its participants have reached it. When ranks wait for each other in a cycle, one rank postpones
+// its send and continues. It issues the send once the receiver has reached the matching receive. A
+// cycle without a send would also deadlock on CPU ranks, so an order exists for every job that can
+// train on CPUs.
 //
-// The order cannot deadlock. Take the first transfer in it that has not finished. On each of its
-// ranks, everything issued earlier is a finished transfer or work that depends only on such
-// transfers, so all ranks reach it and it finishes. This holds whatever makes an op or the host
-// wait for earlier work of its own rank: streams, events, reused memory (step_plan.h), a shared
-// hardware queue, a full launch queue, or a call that synchronizes the device. Steps that skip
-// periodic blocks skip the same transfers on all ranks, which leaves the rest in order.
+// To see that the order cannot deadlock, consider its first unfinished transfer. On each
+// participating rank, everything issued earlier is either a finished transfer or work that depends
+// only on finished transfers. All participants therefore reach the transfer, and it finishes. The
+// argument covers any mechanism that makes an op or the host wait for earlier work of the same
+// rank: streams, events, reused memory (step_plan.h), a shared hardware queue, a full launch queue,
+// or a call that synchronizes the device. A step that skips periodic blocks of ops skips the same
+// transfers on all ranks, so the remaining transfers stay in order.
 #pragma once
 
 #include <cstdint>
@@ -27,17 +30,18 @@
 
 namespace stepcast {
 
-/// A send that is issued later than its program says. Ops are counted in program order over all
-/// calls.
+/// A send that is issued later than its position in the program, to avoid a deadlock. Both fields
+/// are indices into the sequence of all ops of the rank's step, in program order.
 struct PostponedSend {
-  std::uint32_t op = 0;     ///< the send
-  std::uint32_t after = 0;  ///< a later transfer of the same rank, which is issued first
+  std::uint32_t op = 0;     ///< index of the send
+  std::uint32_t after = 0;  ///< index of the transfer after which the send is issued
   bool operator==(const PostponedSend&) const = default;
 };
 
-/// Returns the postponed sends of each rank, in the order of their issue. The result depends only
-/// on `job`, which has passed verify(), so all ranks compute the same one. Throws
-/// Error(kUnsupported) if the receives and collectives alone wait in a cycle.
+/// Returns the postponed sends of each rank, in the order in which they must be issued. `job` must
+/// have passed verify(). The result depends only on `job`, so every rank can compute it
+/// independently. Throws Error(kUnsupported) if there is a wait cycle of only receives and
+/// collectives, which postponing sends cannot break.
 std::vector<std::vector<PostponedSend>> find_postponed_sends(const Job& job);
 
 }  // namespace stepcast

@@ -49,7 +49,7 @@ struct Touched {
   void operator()(const auto&) const {}
 };
 template <typename Visit>
-Touched(Visit) -> Touched<Visit>;  // clang before 17 does not deduce it
+Touched(Visit) -> Touched<Visit>;  // This deduction guide is needed for clang versions before 17.
 
 /// Tracks the ops that last used each freed memory range.
 class LastUses {
@@ -57,8 +57,8 @@ class LastUses {
   void give_back(std::int64_t offset, std::int64_t size, const Clock& uses) {
     if (size > 0) ranges_[offset] = {size, uses};
   }
-  /// Marks a range as allocated again, and returns the combined last uses of the freed memory in
-  /// it.
+  /// Marks a memory range as allocated again. Returns, for each stream, the last op that used any
+  /// part of the range before it was freed. The new allocation must wait for those ops.
   Clock take(std::int64_t offset, std::int64_t size) {
     Clock uses{};
     const std::int64_t end = offset + size;
@@ -124,9 +124,10 @@ class Planner {
   /// One allocation of a dynamically allocated buffer.
   struct Instance {
     std::int64_t offset = -1;
-    Clock before{};  ///< last uses of this memory by earlier allocations
+    /// For each stream, the last op that used this memory in an earlier allocation.
+    Clock before{};
     Clock uses{};
-    int unsent = 0;  ///< postponed sends that still have to read this buffer
+    int unsent = 0;  ///< the number of postponed sends that still have to read this buffer
     /// The stream and the call that sent this buffer to another pipeline stage, if any.
     std::optional<std::pair<std::size_t, const Call*>> sent_by = {};
   };
@@ -171,7 +172,8 @@ class Planner {
     signal(op, microbatch);
   }
 
-  /// Appends an op to a stream, and returns its number there.
+  /// Appends the op with step-wide index `flat` to a stream, and returns the op's 1-based position
+  /// in that stream.
   std::uint32_t append(std::size_t stream, std::uint32_t flat) {
     ops_[stream].push_back(flat);
     return known_[stream][stream] = static_cast<std::uint32_t>(ops_[stream].size());
@@ -183,8 +185,10 @@ class Planner {
         known_[static_cast<std::size_t>(op.stream)];
   }
 
-  /// Handles a send at its place in the program. A postponed send signals its event twice: here,
-  /// for the ops that are issued before it, and again after it.
+  /// Handles a send when the planner reaches its position in the program: issues it now, or saves
+  /// it for later if it is postponed. A postponed send signals its event twice. The first signal,
+  /// here, is for ops that wait on the event but are issued before the send. The second follows the
+  /// actual send.
   void reach_send(const Op& op, const Call& call) {
     Instance& instance = at(std::get<Send>(op.what).buffer, call.microbatch);
     ++instance.unsent;
@@ -249,7 +253,8 @@ class Planner {
     const Bytes size = program_.buffers[buffer].size;
     Memory& memory = memory_of(program_.buffers[buffer]);
     memory.placement.give_back(instance.offset, size);
-    // Uses by earlier allocations may still be running if no op waited for them, so pass them on.
+    // Make the next allocation of this memory also wait for the ops of earlier allocations. Those
+    // ops may still be running if no op of this allocation waited for them.
     join(instance.uses, instance.before);
     memory.last.give_back(instance.offset, ArenaPlacement::rounded(size), instance.uses);
   }
@@ -270,10 +275,12 @@ class Planner {
   std::array<std::vector<std::uint32_t>, kMaxStreams> ops_{};
   std::vector<Clock> events_;  ///< each event's vector clock, indexed by Mark
   std::vector<std::vector<Instance>> buffers_;
-  /// Freed buffers whose memory is not released yet.
+  /// Buffers that the program has freed, but whose memory cannot be reused yet because a send may
+  /// still read it (see is_kept_for_send()).
   std::vector<std::pair<BufferId, Instance>> freed_;
-  std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< keyed by op index
-  std::array<const Call*, kMaxStreams> last_sender_{};  ///< by stream: the call of its latest send
+  std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< the postponed sends, keyed by op index
+  /// For each stream, the Call that issued its most recent send.
+  std::array<const Call*, kMaxStreams> last_sender_{};
   std::map<std::uint32_t, Mark> marked_;  ///< the event recorded after an op, keyed by op index
 };
 

@@ -21,8 +21,10 @@ struct NameOf {
   std::string operator()(const auto&) const { return {}; }
 };
 
-/// Returns whether a kernel uses the operand to address memory, and an earlier op of the step wrote
-/// it. Token IDs and labels address memory, too, but they are resident.
+/// Returns whether the operand is an input of indices that an earlier op of the step computed, such
+/// as MoE routing slots. The recorder copies such operands, so that replaying the kernel later does
+/// not read invalid indices from reused memory. Token IDs and labels are indices too, but need no
+/// copy because their buffers are never freed.
 bool is_index_input(const OperandSlot& slot) {
   return slot.access == Access::kRead && (slot.name == "slots" || slot.name == "indices");
 }

@@ -57,7 +57,8 @@ std::int64_t along_axis(const WeightShape& shape, std::int64_t ranks, std::int64
   return at;
 }
 
-/// Returns the end of the section that contains index `at` along a shard's split axis.
+/// Returns the end index of the section that contains index `at` along a shard's split axis. A
+/// section is a separately sharded part of a fused weight, such as Q, K or V.
 std::int64_t section_end(const WeightShape& shape, std::int64_t at) {
   std::int64_t end = 0;
   for (const std::int64_t section : shape.sections)

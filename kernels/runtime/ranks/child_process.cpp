@@ -19,7 +19,8 @@ ChildProcess::~ChildProcess() {
 bool ChildProcess::has_ended() const {
   if (is_reaped_) return false;
   siginfo_t info{};
-  // The call fails if the system has reaped the child, which it does when SIGCHLD is ignored.
+  // Treat a failure of waitid() as an exit. The call fails if the operating system has already
+  // reaped the child, which happens when SIGCHLD is ignored.
   return ::waitid(P_PID, static_cast<id_t>(pid_), &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
          info.si_pid != 0;
 }

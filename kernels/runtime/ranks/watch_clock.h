@@ -1,4 +1,4 @@
-// The clock by which a monitor times stalled ranks.
+// The clock and timeouts that a monitor uses to detect ranks that have stopped sending heartbeats.
 #pragma once
 
 #include <algorithm>
@@ -6,27 +6,32 @@
 
 namespace stepcast {
 
-/// A monitor that did not run for longer than this was probably suspended together with the ranks
+/// The longest gap, in seconds, between two heartbeat checks that counts in full toward a stall
+/// timeout. A longer gap probably means that the monitor was suspended together with the ranks
 /// (Ctrl-Z, a paused virtual machine).
 inline constexpr double kLongestAbsenceS = 0.5;
 
-/// Returns the seconds without a heartbeat after which a rank counts as stalled. A rank that starts
-/// its GPU libraries (RankContext::set_starting) gets 300 s by default, instead of 10 s:
-/// ncclCommInitRank alone has taken 55 s [github.com/NVIDIA/nccl/issues/1646].
+/// Returns the number of seconds without a heartbeat after which a rank counts as stalled. The
+/// normal timeout is `stand_still_s`, 10 s by default. It is 30 times longer while the rank
+/// initializes its GPU libraries (RankContext::set_starting), because ncclCommInitRank alone has
+/// been reported to take 55 s [github.com/NVIDIA/nccl/issues/1646].
 inline double stall_limit(double stand_still_s, bool is_starting) {
   constexpr double kStartUpFactor = 30;
   return is_starting ? kStartUpFactor * stand_still_s : stand_still_s;
 }
 
-/// Counts the seconds during which the monitor was running. A gap between two checks counts for at
-/// most `longest_absence_s`. A suspension then neither looks like a stall nor delays the detection
-/// of one, and the clock still advances on a machine so busy that every check is late.
+/// A clock for stall timeouts that excludes time during which the monitor was suspended. Each gap
+/// between two heartbeat checks advances the clock by at most `longest_absence_s`. A suspension is
+/// therefore not mistaken for a stall, and does not restart the timeout either. Long gaps are
+/// capped rather than ignored, so that the clock still advances on a machine so busy that every
+/// check is late.
 class WatchClock {
  public:
   explicit WatchClock(double longest_absence_s = kLongestAbsenceS)
       : longest_absence_s_(longest_absence_s) {}
 
-  /// Records a check at `wall_s` on a monotonic clock, and returns the seconds counted so far.
+  /// Advances the clock for a heartbeat check at time `wall_s`, in seconds of a monotonic clock.
+  /// Returns the total number of seconds counted so far.
   double advance(double wall_s) {
     counted_s_ += std::min(absence(wall_s), longest_absence_s_);
     checked_at_s_ = wall_s;

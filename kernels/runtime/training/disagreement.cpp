@@ -20,8 +20,8 @@ std::map<std::string, BufferId> buffers_of_weights(const Program& program) {
   return buffers;
 }
 
-/// Returns the rank's weight buffers that exist at every site. Task-specific heads are thus not
-/// compared.
+/// Returns the weight buffers of `rank` that the corresponding rank of every other site also has.
+/// This excludes task-specific heads from the comparison. `places` is the number of ranks per site.
 std::map<std::string, BufferId> common_buffers(const Job& job, std::size_t rank,
                                                std::size_t places) {
   auto common = buffers_of_weights(job.programs[job.ranks[rank].program]);
@@ -42,8 +42,9 @@ void read_widened(const Executor& executor, BufferId buffer, Dtype dtype, std::s
 
 }  // namespace
 
-// Gossiping sites have no common process group, so the all-reduces span all ranks, and handle one
-// rank position within a site at a time.
+// Sites that synchronize by gossip share no process group, so the weights are summed with
+// all-reduces over all ranks. In iteration `place` of the outer loop, the rank with that index in
+// each site contributes its weights, and all other ranks contribute zeros.
 double disagreement(const RankAtWork& work, std::int64_t sites) {
   const auto reduce = [&](std::span<double> numbers, ReduceOp how) {
     const auto bytes = std::as_writable_bytes(numbers);

@@ -28,8 +28,9 @@ inline constexpr std::int64_t kKept = 3;
 /// and the last has `steps` steps. Each round has a third of the trials and three times the steps
 /// of the previous one.
 std::vector<Rung> rungs_of(std::int64_t trials, std::int64_t steps, int halvings);
-/// Returns the successive halving schedule that narrows `trials` trials down to one or two, which
-/// train for `steps` steps. It has fewer rounds if the first would otherwise be under one step.
+/// Returns the successive halving schedule that narrows `trials` trials down to one or two
+/// finalists, which train for `steps` steps. The number of rounds is reduced if necessary so that
+/// the first round trains for at least one step.
 std::vector<Rung> successive_halving(std::int64_t trials, std::int64_t steps);
 /// Returns the Hyperband brackets for trials of at most `steps` steps. Each bracket is a successive
 /// halving schedule with separate trials.
@@ -40,7 +41,7 @@ std::vector<std::vector<Rung>> hyperband(std::int64_t steps);
 struct TrialLosses {
   struct Behind {
     std::int64_t steps = 0;
-    double loss = 0;  ///< infinity where the training diverged
+    double loss = 0;  ///< infinity if training diverged
   };
   std::vector<Behind> rungs;
 };

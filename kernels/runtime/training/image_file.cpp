@@ -45,7 +45,7 @@ RgbImage decode_jpeg(const std::string& path, const std::string& bytes) {
                           &colours) != 0)
     refuse_image(path, tjGetErrorStr2(decoder.get()));
   RgbImage image = black_image(path, height, width);
-  // The accurate DCT gives the same pixels on every processor.
+  // Request the accurate DCT, so that the decoded pixels are the same on every processor.
   if (tjDecompress2(decoder.get(), data, bytes.size(), image.pixels.data(), width, 0, height,
                     TJPF_RGB, TJFLAG_ACCURATEDCT) != 0)
     refuse_image(path, tjGetErrorStr2(decoder.get()));

@@ -51,13 +51,14 @@ std::vector<LabelledFile> files_by_class(const std::string& folder) {
   return files;
 }
 
-/// Pixels [first, last) of a side of an image.
+/// A range [first, last) of rows, columns or color channels of an image.
 struct PixelRange {
   std::int64_t first = 0, last = 0;
 };
 
-/// Returns the source pixels that output pixel i of `count` covers, when the central `used` pixels
-/// of a side of length `side` are resized.
+/// Returns the range of source pixels that are averaged into output pixel i, along one image axis.
+/// The source axis has `side` pixels, of which the central `used` pixels are resized to `count`
+/// output pixels.
 PixelRange covered_by(std::int64_t i, std::int64_t count, std::int64_t used, std::int64_t side) {
   const std::int64_t margin = (side - used) / 2, first = margin + i * used / count;
   return {first, std::max(first + 1, margin + (i + 1) * used / count)};

@@ -1,5 +1,5 @@
-// Lowers the learning rate where the loss on held-out data has stopped falling, as PyTorch's
-// ReduceLROnPlateau does [torch/optim/lr_scheduler.py].
+// Lowers the learning rate when the evaluation loss stops improving, like PyTorch's
+// ReduceLROnPlateau [torch/optim/lr_scheduler.py].
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,10 @@
 namespace stepcast {
 
 struct PlateauSettings {
-  std::int64_t patience = 0;  ///< evaluations without improvement before a decay; 0: never
-  double factor = 0.5;        ///< multiplies the learning rate at each decay
+  /// The number of evaluations without improvement after which the learning rate is lowered. 0
+  /// disables the scheduler.
+  std::int64_t patience = 0;
+  double factor = 0.5;  ///< multiplies the learning rate at each decay
 };
 
 /// The state of the ReduceLROnPlateau learning rate scheduler after the evaluations so far.

@@ -14,8 +14,9 @@
 namespace stepcast {
 
 /// Returns the TensorBoard scalars of training step `index`, which all ranks must have completed:
-/// `loss`, `step_time_s`, `tokens_per_s` and `learning_rate`. With LiveOptions::keeps_channels,
-/// also `wait/...` (seconds) and `bytes_sent/...`: means over ranks, by kind of communication.
+/// `loss`, `step_time_s`, `tokens_per_s` and `learning_rate`. If LiveOptions::keeps_channels is
+/// set, the result also has `wait/...` (in seconds) and `bytes_sent/...` for each kind of
+/// communication, averaged over the ranks.
 std::vector<EventScalar> scalars_of_step(const Job& job, std::span<const RankRecords* const> ranks,
                                          std::size_t index, double tokens_per_step);
 
@@ -25,16 +26,17 @@ class RunEvents {
   /// constructor. `job` must outlive this object.
   RunEvents(const std::string& folder, const Job& job, double tokens_per_step);
 
-  /// Logs to TensorBoard the steps, evaluations and weight drifts that were added to `ranks` since
-  /// the last call; `ranks` must still contain the earlier ones. Throws Error(kIo) if the file
-  /// cannot be written.
+  /// Logs to TensorBoard the records of steps, evaluations and weight drift that were appended to
+  /// `ranks` since the last call. `ranks` must hold all records since the start of the run. Throws
+  /// Error(kIo) if the file cannot be written.
   void update(std::span<const RankRecords* const> ranks);
 
  private:
   const Job& job_;
   double tokens_per_step_;
   EventFile file_;
-  std::size_t steps_ = 0, evaluations_ = 0, disagreements_ = 0;  ///< records logged so far
+  /// The number of records of each kind logged so far.
+  std::size_t steps_ = 0, evaluations_ = 0, disagreements_ = 0;
 };
 
 }  // namespace stepcast

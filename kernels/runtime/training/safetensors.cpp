@@ -113,7 +113,8 @@ std::string safetensors_header(const std::vector<StoredTensor>& tensors, const M
   json.end_object();
   std::string text = json.text();
   while (!text.empty() && text.back() == '\n') text.pop_back();
-  text.resize((text.size() + 7) / 8 * 8, ' ');  // so that the data are aligned
+  // Pad the header with spaces, so that the tensor data that follows is 8-byte aligned.
+  text.resize((text.size() + 7) / 8 * 8, ' ');
   const std::uint64_t length = text.size();
   std::string header(kLengthBytes, '\0');
   std::memcpy(header.data(), &length, kLengthBytes);

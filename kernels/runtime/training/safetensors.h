@@ -1,5 +1,5 @@
-// Files of named tensors in the format safetensors, which Python reads with the package of that
-// name, and any language in some twenty lines:
+// Reads and writes files of named tensors in the safetensors format. Python can load them with the
+// safetensors package, and a reader in any other language takes about twenty lines. The layout is:
 //
 //   8 bytes   length of the header, little-endian
 //   header    JSON: {"layer0.mlp.up.weight": {"dtype": "F32", "shape": [64, 16],

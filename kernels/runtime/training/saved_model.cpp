@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// The number of tensor elements that a checkpoint averages across ranks at a time. Their sums and
-/// counts take 12 MiB.
+/// The number of tensor elements that are averaged across ranks at a time while saving a
+/// checkpoint. The buffers for their fp64 sums and int32 counts take 12 MiB.
 constexpr std::int64_t kPiece = 1 << 20;
 
 /// Returns a weight's dimensions in the checkpoint. A single row is stored as a 1D tensor.
@@ -40,9 +40,9 @@ const Program& program_of(const RankAtWork& work) {
 bool is_adapter(const std::string& name) { return name.find(".lora_") != std::string::npos; }
 bool is_trained(const WeightTensor& tensor) { return tensor.gradients != kNone; }
 
-/// Returns the slices of this rank's state, `all`, that go into the checkpoint tensor `entry`. A
-/// trained weight is saved from its fp32 master copy or, without one, from the elements that this
-/// rank updates.
+/// Selects from `all`, this rank's slices of training state, the slices to save in the checkpoint
+/// tensor `entry`. A trainable weight is saved from its fp32 master copy. If it has none, the rank
+/// contributes only the elements that its own optimizer updates, since the others may be stale.
 std::vector<StateSlice> saved_slices(const std::vector<StateSlice>& all,
                                      const ModelLayout::Entry& entry, const Program& program) {
   const auto tensor = std::ranges::find(program.weights, entry.weight, &WeightTensor::name);
@@ -67,8 +67,9 @@ ModelLayout::Entry::Otherwise fallback_of(const WeightTensor& tensor) {
   return is_adapter(tensor.name) ? kInitial : kMissing;
 }
 
-/// Returns the name of the weight from which `weight` or its state is initialized if the checkpoint
-/// lacks it.
+/// Returns the name of the checkpoint tensor to load as a fallback when an entry for `weight` is
+/// missing. For a weight of DPO's reference model, this is the corresponding trained weight;
+/// otherwise it is `weight` itself.
 std::string origin_of(const std::string& weight) {
   return weight.starts_with(kReferencePrefix) ? weight.substr(kReferencePrefix.size()) : weight;
 }
@@ -93,7 +94,8 @@ std::byte* place_of(const StateSlice& held, const RankAtWork& work) {
 /// This rank's values of one checkpoint tensor, in host memory.
 struct Contribution {
   std::vector<float> values;
-  std::vector<ElementRun> runs;  ///< ElementRun::local is an index into `values`
+  /// Maps ranges of `values` (ElementRun::local) to ranges of the unsharded tensor.
+  std::vector<ElementRun> runs;
 };
 
 Contribution contribution_of(const StateSlice& held, const RankAtWork& work,
@@ -154,9 +156,9 @@ class Output {
   std::string wrong_;
 };
 
-/// Averages one tensor across ranks and writes it, in chunks that each count as a heartbeat. The
-/// sum of n equal fp32 values is exact in fp64, so identical replicas are saved without rounding
-/// error.
+/// Averages one tensor across the ranks that hold it, and writes it to the checkpoint. Works in
+/// chunks, and sends a heartbeat for each chunk. The sum of n equal fp32 values is exact in fp64,
+/// so identical replicas are saved without rounding error.
 void write_entry(const ModelLayout::Entry& entry, const std::vector<Contribution>& mine,
                  const RankAtWork& work, Output& output) {
   Communicator& world = *work.rank.world;
@@ -304,7 +306,8 @@ void load_model(const Safetensors& file, const ModelLayout& layout, const SavedP
   const Program& program = program_of(work);
   std::vector<float> values;
   for (const StateSlice& held : held_numbers(program, work.rank)) {
-    if (held.what == kUpdated) continue;  // the kWeightItself slices already cover it
+    // Skip kUpdated slices: their memory is part of the kWeightItself slices, which are loaded.
+    if (held.what == kUpdated) continue;
     const std::string& name = program.weights[held.tensor].name;
     work.context.begin_operation("reading " + name);
     const std::string what = held.what == kMasterCopy ? std::string(kWeightItself) : held.what;

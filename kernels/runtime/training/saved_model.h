@@ -1,12 +1,13 @@
-// Checkpoints that do not depend on the parallelism plan: one file holds every weight tensor
-// unsharded, as on a single rank, and its optimizer state unless it is frozen. Any plan can resume
-// from it.
+// Saves and loads checkpoints that any parallelism plan can resume from. One file holds every
+// weight tensor unsharded and without vocabulary padding, plus the optimizer state of each
+// trainable weight. The tensors are named as follows:
 //
-//   layer3.attention.qkv.weight                       rows (or elements) are the model's own;
-//   optimizer.moment1.layer3.attention.qkv.weight     vocabulary padding is omitted
-//   sites.velocity.layer3.attention.qkv.weight        if sites synchronize periodically
+//   layer3.attention.qkv.weight                       a weight
+//   optimizer.moment1.layer3.attention.qkv.weight     its optimizer state
+//   sites.velocity.layer3.attention.qkv.weight        its outer optimizer state, as in DiLoCo
 //
-// The metadata records the progress ("steps", "sequences", "seed") and the "model" and "optimizer".
+// The metadata records the training progress ("steps", "sequences", "seed") and the names of the
+// "model" and the "optimizer".
 #pragma once
 
 #include <cstdint>
@@ -28,9 +29,10 @@ struct ModelLayout {
     /// kWeightItself for the weights, which also covers their fp32 master copy.
     std::string what;
     StoredTensor stored;
-    /// Selects the fallback for a checkpoint without this tensor: kMissing fails, kWeights copies
-    /// the weights, and kInitial keeps the initial values. The last two let a resumed run switch to
-    /// a method with more state, such as DiLoCo, or DPO with its reference model.
+    /// What to do when a loaded checkpoint lacks this tensor: kMissing reports an error, kWeights
+    /// initializes the tensor from the corresponding weight, and kInitial keeps its initial values.
+    /// kWeights and kInitial let a resumed run switch to a method with more state, such as DiLoCo,
+    /// or DPO with its reference model.
     enum class Otherwise : std::uint8_t { kMissing, kWeights, kInitial } otherwise{};
   };
   std::vector<Entry> entries;

@@ -21,9 +21,10 @@ bool is_in_codes(std::string_view name) {
   return name.starts_with("codes") || name.starts_with("scales");
 }
 
-/// Calls visit(name, state, weights) for each per-weight state that an optimizer kernel keeps; both
-/// views have the same number of elements. Also calls it with the name kUpdated for the weights
-/// that the kernel updates.
+/// Calls visit(name, state, weights) for each per-weight optimizer state, such as "moment1", among
+/// the operands of the program's optimizer kernels. `state` and `weights` are views of the state
+/// and of the weights that it belongs to, and have the same number of elements. Also calls
+/// visit(kUpdated, weights, weights) for the weights that each kernel updates.
 template <typename Visit>
 void for_kept_numbers(const Program& program, Visit visit) {
   for (const Block& block : program.blocks)
@@ -55,7 +56,8 @@ void for_kept_numbers(const Program& program, Visit visit) {
     }
 }
 
-/// Returns a buffer's name without its fragment number: "sites.velocity" for "sites.velocity3".
+/// Returns the name of an outer optimizer state, which is its buffer's name without the trailing
+/// fragment number. For example, "sites.velocity3" gives "sites.velocity".
 std::string name_by_sites(const Buffer& buffer) {
   return buffer.name.substr(0, buffer.name.find_last_not_of("0123456789") + 1);
 }
@@ -91,7 +93,7 @@ void for_numbers_of_sites(const Program& program, Visit visit) {
 }
 
 struct Stretch {
-  std::int64_t first = 0, count = 0;  ///< elements of the buffer
+  std::int64_t first = 0, count = 0;  ///< a range of elements within a buffer
 };
 
 /// Returns the range of `view` that belongs to this rank.
@@ -117,8 +119,8 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
                       .first = part.first,
                       .count = part.count});
   }
-  // Moments may be paired with the fp32 master copy instead of the weights, so locate master copies
-  // first.
+  // Locate the fp32 master copies before the other optimizer states. A state is matched to a tensor
+  // through its kernel's weight operand, and that operand may be a master copy.
   std::size_t known = held.size();
   const auto find = [&](std::string_view name, const View& view, const View& of) {
     const Stretch numbers = own(view, rank), updated = own(of, rank);
@@ -144,7 +146,9 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
   for_kept_numbers(program, [&](std::string_view name, const View& view, const View& of) {
     if (name != kMasterCopy) find(name, view, of);
   });
-  std::vector<std::pair<BufferId, std::int64_t>> found;  // avoids duplicates if ops share a state
+  // The (buffer, offset) of each outer optimizer state added so far, so that a state used by
+  // several ops is added only once.
+  std::vector<std::pair<BufferId, std::int64_t>> found;
   for_numbers_of_sites(program, [&](const View& view, const View& of, bool) {
     const std::pair place(view.buffer, view.layout.offset);
     if (std::ranges::find(found, place) != found.end()) return;

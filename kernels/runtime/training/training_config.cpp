@@ -65,8 +65,8 @@ class TrainingHook final : public StepHook {
     keep_record(work_.context, RecordKind::kEvaluation, std::as_bytes(std::span(&record, 1)));
   }
 
-  /// Returns the loss summed over all replicas. The tensor-parallel ranks of a last stage hold the
-  /// same value, so only the first contributes.
+  /// Returns the loss summed over all data-parallel replicas. All tensor-parallel ranks of the last
+  /// pipeline stage hold the same loss, so only TP rank 0 contributes to the all-reduce.
   double shared_loss() const {
     double loss = work_.rank.place.tp_index == 0 ? work_.executor.loss() : 0;
     const auto bytes = std::as_writable_bytes(std::span(&loss, 1));

@@ -1,7 +1,7 @@
-// Training configuration around the steps: resuming, the learning rate schedule, evaluation and
-// checkpointing.
+// Configures what a live training run does between steps: resuming from a checkpoint, scheduling
+// the learning rate, evaluating and saving checkpoints. Usage:
 //
-//   options.make_hook = training_hook(config);  // config outlives the run
+//   options.make_hook = training_hook(config);  // config must outlive the run
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,9 @@ namespace stepcast {
 
 struct TrainingConfig {
   RateSettings rate = {};
-  std::int64_t last_step = 0;  ///< final training step, counting the steps before a resume
+  /// The number of the final training step. In a resumed run, the numbering includes the steps
+  /// before the checkpoint.
+  std::int64_t last_step = 0;
 
   struct Resumed {
     Safetensors file;
@@ -37,9 +39,10 @@ struct TrainingConfig {
   PlateauSettings plateau = {};
   Plateau before = {};  ///< ReduceLROnPlateau state restored from the checkpoint
 
-  /// The number of sites: groups of data-parallel replicas that synchronize only periodically. If
-  /// it is above 1, the drift between the sites' weights is recorded after each step. The rank's
-  /// record buffer has space for the drift if LiveOptions::keeps_channels is set.
+  /// The number of sites: groups of data-parallel replicas that synchronize only periodically. With
+  /// more than one site, the drift between the sites' weights is recorded after each step.
+  /// LiveOptions::keeps_channels must then be set, because it reserves the buffer space for these
+  /// records.
   std::int64_t compared_sites = 1;
 };
 

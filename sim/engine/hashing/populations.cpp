@@ -12,7 +12,8 @@ namespace {
 
 struct Population {
   std::vector<std::uint32_t> channels;
-  /// A population has either process groups or point-to-point pairs, one for each channel.
+  /// Only one of `groups` (for collectives) and `pairs` (for point-to-point messages) is filled. It
+  /// has one element for each entry of `channels`.
   std::vector<const GroupGeometry*> groups;
   std::vector<PairGeometry> pairs;
 };

@@ -1,5 +1,6 @@
-// Groups a job's channels into populations: the channels of one kind in one pipeline stage of one
-// job, such as its data-parallel groups. They send at the same time, so their flows collide.
+// Finds contention between channels (communicators and point-to-point connections) that send at the
+// same time. Such a set of channels is called a population. It consists of all channels of one kind
+// in one pipeline stage of one job, such as the stage's data-parallel groups.
 #pragma once
 
 #include <vector>
@@ -8,12 +9,14 @@
 
 namespace stepcast {
 
-/// Returns the collisions of each channel. The result is empty unless the fabric has hashed cables.
+/// Returns the ECMP hash collisions of each channel's flows. The result is empty if no link of the
+/// fabric uses ECMP routing.
 std::vector<Collisions> find_collisions(const Job& job, const JobChannels& channels,
                                         const Fabric& fabric);
 
-/// Returns the highest demand of any population on each link between nodes, as a multiple of its
-/// capacity (CollisionModel::add_demand()). Transfers below 1 MiB are too short to count.
+/// Returns, for each inter-node link, the highest bandwidth that any set of concurrently sending
+/// channels demands, as a multiple of the link's capacity (CollisionModel::add_demand()). Transfers
+/// below 1 MiB are ignored, because they are too brief to matter.
 std::vector<double> find_peak_demand(const PreparedJob& job, const JobCosts& costs);
 
 }  // namespace stepcast

@@ -44,7 +44,7 @@ std::string line(double x1, double y1, double x2, double y2) {
 /// Maps the values of one axis to pixels.
 struct Axis {
   std::vector<double> ticks;
-  double from = 0, to = 0;  ///< pixels
+  double from = 0, to = 0;  ///< the pixel coordinates of the first and the last tick
 
   double at(double value) const {
     return from + (to - from) * (value - ticks.front()) / (ticks.back() - ticks.front());

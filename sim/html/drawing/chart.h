@@ -21,8 +21,8 @@ struct ChartPanel {
 /// Returns an SVG line chart with the panels side by side. Axes begin and end at round numbers.
 std::string chart_svg(const std::string& title, const std::vector<ChartPanel>& panels);
 
-/// Returns up to about `count` round tick values from `low` to `high`, including those just
-/// outside.
+/// Returns axis ticks at round values that cover the range from `low` to `high` in at most about
+/// `count` steps. The first and last tick may lie outside that range.
 std::vector<double> round_ticks(double low, double high, int count);
 
 }  // namespace stepcast

@@ -11,15 +11,16 @@ namespace stepcast {
 
 struct LinkMark {
   bool is_faulty = false;  ///< Faults have reduced the link's capacity.
-  double peak = 0;         ///< demand over capacity, in the busier direction
+  /// The peak bandwidth demand divided by the capacity, in the link's busier direction.
+  double peak = 0;
   auto operator<=>(const LinkMark&) const = default;
 };
 
 struct LinkMarks {
   std::map<std::pair<Vertex, Vertex>, LinkMark>
       between;  ///< keyed by the link's two endpoints, in ascending order
-  /// The NIC whose node the drawing should include: it is at or below a faulty NIC or leaf link, or
-  /// else the most loaded one.
+  /// A NIC whose node the drawing should include, so that the worst NIC link or leaf uplink is
+  /// visible. A faulty link counts as worst; otherwise the link with the highest load does.
   Vertex featured;
 };
 

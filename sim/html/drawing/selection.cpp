@@ -7,16 +7,19 @@
 namespace stepcast {
 namespace {
 
-// Up to these counts, all nodes, GPUs or switches are drawn. Beyond them, only the first few are.
-// The last node is drawn too, since it shows how far the switches reach.
+// Limits on how many nodes, GPUs and switches are drawn. If there are more, only a few are drawn
+// and the others are counted in a label. The last node is always drawn, because it shows how far
+// the switches reach.
 constexpr std::int64_t kAllNodes = 4;
 constexpr std::int64_t kGridSide = 8;
 constexpr std::size_t kAllInNode = 16, kSomeInNode = 8;
 constexpr std::size_t kMaxSwitches = 16;
-// An abridged drawing shows all switches of a level that has up to kWholeLevel. In a larger level,
-// it shows only those connected to drawn parts. Above such a level, the limit is kWholeUpperLevel.
+// When nodes are omitted from a drawing, a level of switches is drawn in full only if it has at
+// most kWholeLevel switches. Otherwise only the switches connected to drawn components appear. Once
+// a level has been shortened, the levels above it use the limit kWholeUpperLevel.
 constexpr std::size_t kWholeLevel = 10, kWholeUpperLevel = 4;
-// An abridged cluster shows this many GPUs of an NVSwitch node, so that it fits a page unscaled.
+// When nodes are omitted from a drawing, each drawn NVSwitch node shows only this many GPUs, so
+// that the drawing fits a page without scaling.
 constexpr std::size_t kAbridgedNode = 4;
 
 void cut(Row& row, std::size_t all, std::size_t some) {
@@ -56,8 +59,9 @@ void cut_to_plane(DrawnNode& node, const Grid& grid) {
   node.gpus.vertices = std::move(plane);
 }
 
-/// Returns a level of up to `whole` switches in full. Of a larger one, it returns the switches that
-/// a drawn vertex leads to, and those `on_route`.
+/// Returns the switches of `level` to draw. If the level has at most `whole` switches, returns all
+/// of them. Otherwise returns only the switches that are connected to a vertex in `drawn` or are in
+/// `on_route`.
 Row drawn_level(const NetworkSurvey& survey, int level, std::size_t whole,
                 const std::set<std::uint32_t>& drawn, const std::set<std::uint32_t>& on_route) {
   const std::vector<int>& levels = survey.level_of_vertex;
@@ -79,8 +83,8 @@ Row drawn_level(const NetworkSurvey& survey, int level, std::size_t whole,
 
 void select_switches(const NetworkSurvey& survey, std::set<std::uint32_t> drawn,
                      Selection& selection) {
-  // In a dragonfly, the route between the drawn nodes adds the routers with the global link between
-  // their groups.
+  // Also draw the switches on the route between the first and the last drawn node. In a dragonfly,
+  // this adds the routers whose global link connects the two nodes' groups.
   std::set<std::uint32_t> on_route;
   for (const GraphArc& arc :
        survey.direct_route(survey.fabric.first_gpu_of(selection.nodes.front().node),

@@ -31,10 +31,12 @@ int thickness(double bytes_per_s) {
   return tenths;
 }
 
-constexpr double kFull = 1.005;  ///< A demand up to this ratio is printed as 100 % of the capacity.
+/// A link counts as overloaded only if demand / capacity exceeds this value, because ratios from 1
+/// up to this value are printed as 100 %.
+constexpr double kFull = 1.005;
 
-// The styles of a drawing with link loads. A phone shrinks the picture, so the labels are larger
-// there.
+// The CSS for a drawing with link loads. It enlarges the labels on narrow screens, where the
+// drawing is scaled down.
 constexpr EmbeddedFile kLoadStyle[] = {
 #include "link_loads_css.inc"
 };
@@ -105,7 +107,8 @@ class TopologyDrawing {
       hint += printed(", peak demand %.0f %%%s", 100 * mark.peak, mark.is_faulty ? ", faulty" : "");
     }
     const Point middle = draw_line(a, b, capacity > 0 ? thickness(capacity) : 10, css, hint);
-    // The labels of the levels inside nodes go to the first drawn node.
+    // Record the link's midpoint, for placing its level's label. Intra-node links are recorded only
+    // for the first drawn node, so that their label appears on that node.
     const Vertex& first_gpu = graph_.vertices[layout_.places.begin()->first];
     if (graph_.vertices[b].kind >= VertexKind::kNic || graph_.vertices[b].group == first_gpu.group)
       middles_[connection.place].push_back(middle);
@@ -143,7 +146,8 @@ class TopologyDrawing {
     return "idle";
   }
 
-  /// Puts the label of each level on its links, below any label that is already there.
+  /// Draws each network level's lost-time label at the mean position of its links. A label that
+  /// would overlap an earlier one is moved down.
   void draw_losses() {
     constexpr int kLetter = 7, kPadding = 24, kHeight = 24;
     std::vector<int> taken;
@@ -265,7 +269,8 @@ class TopologyDrawing {
   LinkMarks marks_;
   DrawingLayout layout_;
   Svg svg_;
-  std::set<std::string_view> overloaded_;  ///< the levels with a demand above a link's capacity
+  /// The network levels in which the demand on at least one link exceeds its capacity.
+  std::set<std::string_view> overloaded_;
   std::map<std::string_view, std::vector<Point>> middles_;  ///< the links' midpoints, by level
   bool free_drawn_ = false, idle_drawn_ = false, faint_drawn_ = false;
 };

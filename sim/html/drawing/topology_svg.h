@@ -17,11 +17,12 @@ namespace stepcast {
 /// count the omitted parts. Equal topologies give identical bytes.
 std::string topology_svg(const NetworkSurvey& survey);
 
-/// A color class for network levels, chosen by the fraction of the step time that a level loses.
+/// A color category for network levels. A level gets the first category whose `below` exceeds the
+/// fraction of the step time that is lost at that level.
 struct LossClass {
   double below = 0;
   const char *css = "", *legend = "";
-  std::size_t page_colour = 0;  ///< the same color in the palette of a page
+  std::size_t page_colour = 0;  ///< the index of this color in the palette of the HTML pages
 };
 inline constexpr std::array kLossClasses = {
     LossClass{0.01, "cool", "loses under 1 % of the step", 5},
@@ -36,15 +37,16 @@ struct DrawnLevel {
   double lost_fraction = 0;
 };
 
-/// The load of a step, to be drawn on its topology.
+/// The network load of a training step, to be overlaid on the drawing of the topology.
 struct DrawnLoad {
-  std::vector<double> peak_of_link;  ///< demand over capacity, by link of the Fabric
+  /// For each link of the Fabric, its peak bandwidth demand divided by its capacity.
+  std::vector<double> peak_of_link;
   std::vector<DrawnLevel> levels;
 };
 
-/// Draws each level in the color of its LossClass, with its label, and faulty links dashed. The
-/// drawn nodes include one below the link with the highest demand. The page adds the legend of the
-/// colors.
+/// Returns an SVG of the topology with `load` overlaid. Each network level is labeled and colored
+/// by its LossClass, and faulty links are dashed. One of the drawn nodes is chosen to show a faulty
+/// or heavily loaded link. The SVG has no color legend; the enclosing HTML page adds it.
 std::string topology_svg(const NetworkSurvey& survey, const DrawnLoad& load);
 
 }  // namespace stepcast

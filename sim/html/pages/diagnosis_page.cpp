@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// The chart has bars for at most this many ranks; the others appear only in the table.
+/// With more ranks than this, the per-rank bar chart is omitted and only the table is shown.
 constexpr std::size_t kMaxRankBars = 32;
 
 using NamedSplits = std::vector<std::pair<std::string, StepSplit>>;

@@ -30,7 +30,8 @@ class BlockWriter {
     page_.end_group();
   }
   void add(const Document::Gap&) {}
-  // A page omits commands, since its reader may not have the files that they name.
+  // Suggested shell commands are omitted from HTML pages, because the reader may not have the files
+  // that the commands refer to.
   void add(const Document::Command&) {}
   void add(const Document::Details&) { page_.fold_sections(); }
   void add(const Document::Heading& heading) { page_.heading(heading.text); }
@@ -45,8 +46,8 @@ class BlockWriter {
     figures_.at(figure.name)(page_);
   }
 
-  /// Merges an untitled first column, which has marks, into the text column after it. On a page,
-  /// every column needs a header.
+  /// If the first column has no title and the second holds text, prepends the first column's cells
+  /// (row markers) to the second and drops the first. Every column of an HTML table needs a header.
   static Table with_marks_joined(Table table) {
     if (table.columns.size() < 2 || !table.columns[0].title.empty() || !table.columns[1].is_text)
       return table;
@@ -80,8 +81,8 @@ class BlockWriter {
       longest_note = std::max(longest_note, text.size());
       notes.push_back({cells.front(), cells.at(1), std::move(text)});
     }
-    // Long notes would be squeezed beside the numbers, so they get a table of their own, whose
-    // first two columns name the rows.
+    // Short notes become an extra column. Long notes would not fit next to the numbers, so they go
+    // in a second table, which repeats the first two columns to identify the rows.
     constexpr std::size_t kLongestBeside = 70;
     if (longest_note > 0 && longest_note <= kLongestBeside) {
       header.push_back(table.notes_title);

@@ -16,7 +16,7 @@ using Figures = std::map<std::string, std::function<void(Page&)>>;
 /// Adds the blocks of `document` to a page that has its own title.
 void add_document(Page& page, const Document& document, const Figures& figures);
 
-/// Ends the last section, names the version of stepcast, and returns the page.
+/// Closes the last section, appends a footer with stepcast's version, and returns the page's HTML.
 std::string finished_page(Page& page);
 
 /// Returns `document` as an HTML page. The document must begin with its title. `add_opening`, if it

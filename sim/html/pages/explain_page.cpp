@@ -13,8 +13,8 @@ namespace {
 
 constexpr int kNames = 210, kBarHeight = 22;
 
-/// Draws the tornado chart. Each hardware rate has a bar around the predicted step time, from the
-/// step time at the rate's best value to that at its worst.
+/// Draws the tornado chart. Each uncertain input, such as a link's bandwidth, gets a bar around the
+/// predicted step time. The bar spans the step times at the two ends of that input's 90 % interval.
 void add_tornado(Page& page, const Explanation& explanation) {
   double low = explanation.step_time.value(), high = low;
   const std::vector<ExplanationRow> rows = explanation_rows(explanation);

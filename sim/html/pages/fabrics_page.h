@@ -1,5 +1,5 @@
-// The page from which an architect chooses a network: a picture of the recommended one, the prices
-// against the step times, and its parts.
+// HTML page that compares networks. It shows a drawing of the recommended network, a plot of price
+// against step time for all networks, and the recommended network's parts list.
 #pragma once
 
 #include <string>
@@ -10,11 +10,12 @@
 
 namespace stepcast {
 
-/// Plots the price of each network against its step time: the figure "networks" of a document.
+/// Adds a plot of each network's price against its step time. This draws the Document::Figure named
+/// "networks".
 void add_price_plot(Page& page, const FabricComparison& comparison);
 
-/// Returns the page of a comparison. It simulates the chosen network's step several times, to find
-/// the time that each network level loses.
+/// Returns the HTML page for a comparison of networks. This simulates a step on the chosen network
+/// several times, to find the time lost at each network level.
 std::string fabrics_page(const FabricComparison& comparison);
 /// Like the overload above, but takes the page's text from `document`, which must begin with a
 /// title and include the chart "networks".

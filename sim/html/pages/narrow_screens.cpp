@@ -65,7 +65,7 @@ std::string with_units_attached(const std::string& text) {
         is_listed(word.substr(0, word.find_first_of(".,;:)/")), kUnitsAfterNumbers);
     if (begin > 0) result += is_unit ? kNoBreakSpace : " ";
     result += word;
-    // A unit may follow a multiplier, as in "73.3 k USD".
+    // Treat a multiplier as part of the number, so that the unit in "73.3 k USD" is attached too.
     follows_number = (is_unit && is_listed(word, "k M B T")) ||
                      (!word.empty() && word.back() >= '0' && word.back() <= '9');
     begin = end + 1;
@@ -75,7 +75,9 @@ std::string with_units_attached(const std::string& text) {
 
 std::string stacking_class(const TableRow& header, const std::vector<TableRow>& rows) {
   constexpr double kPadding = 1, kSwatch = 1.4, kNarrowestScreen = 24;
-  constexpr int kStep = 4;  // Tables of similar widths share their rules.
+  // Widths are rounded up to a multiple of this many em, so that similar tables share one CSS
+  // class.
+  constexpr int kStep = 4;
   double width = kSwatch;
   for (std::size_t column = 0; column < header.size(); ++column) {
     double widest = width_of_title(header[column]);

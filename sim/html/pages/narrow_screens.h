@@ -1,4 +1,4 @@
-// Keeps a page readable on a narrow screen, without a script.
+// Helpers that keep an HTML page readable on a narrow screen, without JavaScript.
 #pragma once
 
 #include <cstddef>
@@ -9,20 +9,22 @@
 
 namespace stepcast {
 
-/// Returns whether the cell in `column` is long enough to wrap. Remarks in the last column wrap
-/// first.
+/// Returns whether the cell in `column` is long enough to wrap. The last column, which holds
+/// remarks, has a lower length threshold.
 bool is_long_cell(const TableRow& cells, std::size_t column);
 
-/// Returns `text` with a no-break space between each number and its unit. A quantity at the end of
-/// a quoted string stays as it is, since the reader may copy it into a scenario.
+/// Returns `text` with a no-break space between each number and its unit. A unit followed by a
+/// closing quote keeps its ordinary space, because the reader may copy the quoted value into a
+/// scenario file.
 std::string with_units_attached(const std::string& text);
 
-/// Returns the CSS class for the estimated width of a table, or "" if the table fits any screen.
+/// Returns a CSS class such as "stacks-below-40em", which shows the table's rows as cards when less
+/// than its estimated width is available. Returns "" if the table fits any screen.
 std::string stacking_class(const TableRow& header, const std::vector<TableRow>& rows);
 
-/// Returns the CSS rules for a class of stacking_class(). If the table is too wide for its
-/// container, they show each row as a card, whose first line has the cells without the attribute
-/// data-label.
+/// Returns the CSS rules for the class `name`, a result of stacking_class(). If the table is too
+/// wide for its container, the rules show each row as a card. Cells without a data-label attribute
+/// form the card's first line.
 std::string stacking_style(const std::string& name);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// The sections about a network that several pages have: where it limits a step, and its parts.
+// Sections about the network that several HTML pages share: the step time lost at each network
+// level, and the parts list.
 #pragma once
 
 #include "sim/html/pages/page.h"

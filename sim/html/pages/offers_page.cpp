@@ -22,9 +22,9 @@
 namespace stepcast {
 namespace {
 
-/// The decision prints on one sheet of A4 or Letter, and the details are for the screen.
-/// The scripts of `stepcast serve` find the table and the saving by the classes "ranking" and
-/// "saving".
+/// The page's CSS. In print, collapsed detail sections are hidden, and the recommendation fits on
+/// one A4 or Letter sheet. The JavaScript of `stepcast serve` relies on the class names "ranking"
+/// and "saving" to find the table and the suggested saving.
 constexpr EmbeddedFile kDecisionStyle[] = {
 #include "offers_page_css.inc"
 };
@@ -52,14 +52,15 @@ void add_sentences(Page& page, const std::string& name, const std::vector<std::s
   page.end_group();
 }
 
-/// Returns a copy whose savings name another cluster by its GPUs, and not by flags.
+/// Returns a copy of `comparison` for display. Each suggested saving that switches to another
+/// cluster is described by that cluster's GPUs instead of by command-line flags.
 OfferComparison with_named_savings(OfferComparison comparison) {
   for (Saving& saving : comparison.savings)
     if (!saving.choice.empty()) saving.flags = saving.choice;
   return comparison;
 }
 
-/// Writes the page of a comparison that has at least one choice.
+/// Writes the HTML page for a comparison in which at least one offer can run the job.
 class DecisionWriter {
  public:
   DecisionWriter(Page& page, const OfferComparison& comparison, std::chrono::year_month_day today)
@@ -98,13 +99,14 @@ class DecisionWriter {
   }
   const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
 
-  /// Returns `plan` with ranges that hold 90 % of runs, whatever the confidence of the limits.
+  /// Returns `plan` repriced with 90 % intervals for its time and cost, regardless of the
+  /// confidence level requested for the deadline and budget.
   PricedPlan with_usual_ranges(const PricedPlan& plan) const {
     return priced_plan(unlimited_, plan.offer, plan.answer);
   }
 
-  /// Returns whether the page needs the summary sentence. For an hourly rental within the limits,
-  /// the cards already have all of its facts.
+  /// Returns whether the page needs the summary sentence. It is omitted for an hourly rental that
+  /// meets the deadline and budget, because the cards at the top of the page show the same facts.
   bool needs_summary() const {
     return !first_.meets_limits() || first_.bill.owned ||
            comparison_.offers[first_.offer].min_hours > 0;
@@ -155,7 +157,9 @@ class DecisionWriter {
     add_sentences(page_, "cautions", sentences);
   }
 
-  /// Returns the leading choices, without those so far behind that they would squeeze the others.
+  /// Returns the top-ranked choices to plot. Beyond the first kAlwaysCharted, omits choices that
+  /// cost at least kFarBehind times as much as the best, because they would stretch the cost axis
+  /// too far.
   std::vector<const PricedPlan*> charted_choices() const {
     constexpr std::size_t kMaxCharted = 10, kAlwaysCharted = 3;
     constexpr double kFarBehind = 6;
@@ -229,13 +233,15 @@ class DecisionWriter {
     page_.end_group();
   }
 
-  /// Returns a sentence for each of the first offers that cannot run the job at any size. The
-  /// page's details list all of them.
+  /// Returns one sentence for each offer that cannot run the job with any number of GPUs, up to
+  /// kMaxNamed sentences. The page's detail sections list all such offers.
   std::vector<std::string> refusals() const {
     constexpr std::size_t kMaxNamed = 2;
     std::set<std::size_t> offers;
     std::vector<std::string> sentences;
-    for (const PricedPlan& plan : comparison_.plans)  // The rejected plans are the last.
+    // Rejected plans are sorted last, so if an offer's first plan was rejected, all of its plans
+    // were.
+    for (const PricedPlan& plan : comparison_.plans)
       if (offers.insert(plan.offer).second && !plan.refused.empty() && sentences.size() < kMaxNamed)
         sentences.push_back("Not possible: " + comparison_.offers[plan.offer].name + " (" +
                             without_fix(plan.refused) + ").");

@@ -1,4 +1,5 @@
-// The page from which a buyer decides: the recommendation, the alternatives and the assumptions.
+// HTML page that compares GPU price offers: the recommended offer, the alternatives and the
+// assumptions.
 #pragma once
 
 #include <chrono>

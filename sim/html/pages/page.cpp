@@ -27,17 +27,19 @@ std::string swatch(std::size_t colour) {
                  colour % kPageColours);
 }
 
-/// Returns the markup of a text that may wrap.
+/// Returns `text` escaped for HTML, with no-break spaces that keep numbers and their units on one
+/// line.
 std::string prose(const std::string& text) { return xml_escaped(with_units_attached(text)); }
 
-/// Returns the markup of a table row. `before` is inserted at the start of the first cell. `labels`
-/// name the cells on a narrow screen, and may be empty.
+/// Returns the HTML of a table row. `before` is inserted at the start of the first cell. `labels`
+/// has the column titles to show with the cells when a narrow screen displays the row as a card; it
+/// may be empty.
 std::string row_text(const TableRow& cells, const char* tag, const std::vector<bool>& is_text,
                      const std::string& before = "", const TableRow& labels = {},
                      bool is_chosen = false) {
   std::string text = is_chosen ? "<tr class=\"chosen\" aria-current=\"true\">" : "<tr>";
   for (std::size_t column = 0; column < cells.size(); ++column) {
-    // Only long cells wrap, so that no column stacks single words.
+    // Only long cells may wrap. Otherwise a narrow column could end up with one word per line.
     const bool is_long = is_long_cell(cells, column);
     text += printed("<%s%s", tag,
                     is_long           ? " class=\"long\""
@@ -52,7 +54,8 @@ std::string row_text(const TableRow& cells, const char* tag, const std::vector<b
   return text + "</tr>\n";
 }
 
-/// Opens a region that scrolls on small screens, by keyboard too.
+/// Returns the opening tag of a container that scrolls on small screens. It is focusable, so that
+/// it can be scrolled with the keyboard.
 std::string scrolling_region(const std::string& label) {
   return "<div class=\"wide\" tabindex=\"0\" role=\"region\" aria-label=\"" + xml_escaped(label) +
          "\">";

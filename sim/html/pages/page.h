@@ -22,10 +22,12 @@ struct BarPart {
   std::size_t colour = 0;
 };
 
-/// Width of drawings. Browsers scale them to the page, and their labels stay legible on a phone.
+/// The width of SVG drawings, in viewBox units. Browsers scale drawings to the page, and at this
+/// width their labels remain legible on a phone.
 inline constexpr int kDrawingWidth = 640;
 
-/// Number of colors that most people can distinguish, in light and dark mode.
+/// The number of colors in the palette. Most people can distinguish them, in both light and dark
+/// mode.
 inline constexpr std::size_t kPageColours = 10;
 
 using TableRow = std::vector<std::string>;
@@ -41,9 +43,10 @@ class Page {
   explicit Page(const std::string& title);
 
   void heading(const std::string& text);
-  /// Makes each later heading the summary of a section that the reader unfolds.
+  /// Makes each later heading start a collapsed section (a <details> element), which the reader can
+  /// expand.
   void fold_sections() { folds_ = true; }
-  /// Ends the current folded section, so that the following content is always shown.
+  /// Ends the current collapsed section, so that the following content is always shown.
   void end_section();
   void paragraph(const std::string& text);
   void list(const std::vector<std::string>& items);
@@ -52,11 +55,13 @@ class Page {
   void end_group();
   /// Appends CSS rules to the page's style sheet.
   void add_style(std::string_view css) { style_ += css; }
-  /// Adds texts with their labels. A text without one belongs to the label before it.
+  /// Adds a definition list of (label, text) pairs. A text with an empty label is listed under the
+  /// previous label.
   void labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines);
   void cards(const std::vector<Card>& cards);
   /// Adds a table. The first column and the columns from `text_from` on are text; the others are
-  /// numbers. `colours` are the colors of the bar segments that the rows describe, if any.
+  /// numbers. If `colours` is given, row i starts with a swatch of colours[i], to match it to a
+  /// chart.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
   /// Adds a table whose columns are text where `is_text` is set. The row with the index `chosen` is
@@ -79,8 +84,9 @@ class Page {
   /// `title` describes them.
   void drawing(int width, int height, const std::string& title, const std::string& svg);
 
-  /// Embeds an SVG document, whose styles stay isolated. `says` is its alt text. A `detailed`
-  /// picture scrolls in a narrow window, and shrinks only on a phone.
+  /// Embeds an SVG document as an image, so that its styles do not affect the page. `says` is the
+  /// alt text. If `detailed` is true, a narrow window scrolls the image instead of shrinking it,
+  /// except on a phone.
   void picture(const std::string& svg, const std::string& says, bool detailed = false);
 
   std::string text() const;

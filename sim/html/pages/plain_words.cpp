@@ -18,7 +18,9 @@ constexpr Wording kNamedSettings[] = {
     {"training.adapters.upcast_frozen=false", "frozen weights in 16 bits"},
 };
 
-/// "{}" stands for one value. The first phrase that matches at a position is used.
+/// Phrases and their plain-English replacements. "{}" matches one value, which is copied to any
+/// "{}" in the replacement. If several phrases match at a position, the first in this table is
+/// used.
 constexpr Wording kPlainPhrases[] = {
     {"--packing --global-batch-size {}", "{} packed sequences per step"},
     {"--global-batch-size {}", "a global batch of {}"},
@@ -61,7 +63,8 @@ bool skip_prefix(std::string_view& text, std::string_view prefix) {
   return true;
 }
 
-/// If `text` begins with the phrase, removes it and returns its plain form.
+/// If `text` begins with `phrase.technical`, removes that prefix from `text` and returns its
+/// plain-English replacement. Otherwise returns nullopt.
 std::optional<std::string> take_phrase(std::string_view& text, const Wording& phrase) {
   std::string_view rest = text, value;
   const std::size_t slot = phrase.technical.find("{}");
@@ -77,7 +80,8 @@ std::optional<std::string> take_phrase(std::string_view& text, const Wording& ph
   return plain;
 }
 
-/// If `text` begins with a flag or a known phrase, removes it and returns its plain form.
+/// If `text` begins with a --set flag or a phrase of kPlainPhrases, removes that prefix from `text`
+/// and returns its plain-English replacement. Otherwise returns nullopt.
 std::optional<std::string> take_technical_text(std::string_view& text) {
   if (skip_prefix(text, "--set ")) {
     const std::string_view setting = leading_value(text);

@@ -24,8 +24,8 @@ class Plot {
   Plot(Range seconds, Range figures, const std::function<std::string(double)>& label,
        const Titles& titles);
 
-  /// Draws a dot with the tooltip `name`. A short `mark` is written next to it, to the right of any
-  /// earlier mark that it would cover.
+  /// Draws a dot at (`seconds`, `figure`) with the tooltip `name`. `mark` is a short label next to
+  /// the dot, which is moved to the right if it would overlap an earlier label.
   void dot(double seconds, double figure, std::size_t colour, const std::string& name,
            const std::string& mark = "");
   /// Draws a curve through (seconds, y value) points.

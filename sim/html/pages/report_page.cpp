@@ -111,8 +111,9 @@ void add_memory(Page& page, const Report& report) {
   page.table(header, rows, kCategories.size() + 3);
 }
 
-/// Returns the memory curve of the program `number`: the time in seconds and the live tensors in
-/// GiB after each call that runs a kernel. Calls within one pixel share a point.
+/// Returns the memory curve of the program with index `number`, as (seconds, GiB of live tensors)
+/// points. There is one point after each block of ops that runs a kernel. Points less than one
+/// pixel apart are merged, keeping the largest size.
 std::vector<std::pair<double, double>> memory_over_time(const Prediction& prediction,
                                                         std::uint32_t number) {
   const Program& program = prediction.job.programs[number];

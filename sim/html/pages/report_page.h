@@ -8,8 +8,9 @@
 namespace stepcast {
 
 /// Returns the HTML report of a prediction, which must have been simulated with timeline spans
-/// (SimulateOptions::spans). The step is simulated again with `options` for each level of the
-/// network. `more` has further lines for the answer.
+/// (SimulateOptions::spans). To find the time lost at each network level, the step is simulated
+/// again for each level with `options`. `more` has extra lines for the summary at the top of the
+/// report.
 std::string report_page(const Scenario& scenario, const Prediction& prediction,
                         const SimulateOptions& options = {}, const LabeledLines& more = {});
 

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Returns the HTML page for `document`, which is the step's rl_document(). A search may have added
-/// its table of choices to it.
+/// Returns the HTML page of an RL step. `document` is the result of rl_document(), to which a
+/// search may have added its table of candidate configurations.
 std::string rl_page(const Document& document, const RlScenario& scenario,
                     const RlPrediction& prediction);
 

@@ -22,8 +22,9 @@ TrainingCost cost_of_plan(const SearchResult& result, const FoundPlan& plan) {
   return training_cost(result.questions[plan.question], *plan.report);
 }
 
-/// Draws each plan at its step time and `figure`. The axes cover only the plans' own values: their
-/// 90 % intervals are mostly a shared error, and far wider than the differences between them.
+/// Draws a scatter plot of the plans, with the step time on the x axis and `figure(plan)` on the y
+/// axis. The axes do not cover the 90 % prediction intervals, which are far wider than the
+/// differences between plans and mostly reflect an error common to all of them.
 template <typename Figure>
 void add_scatter(Page& page, const std::vector<PlanRow>& rows, const std::string& title,
                  const Figure& figure, std::string (*label)(double)) {
@@ -32,7 +33,8 @@ void add_scatter(Page& page, const std::vector<PlanRow>& rows, const std::string
     times.push_back(row.plan->expected_step_time.value());
     figures.push_back(figure(*row.plan));
   }
-  // A narrower axis would magnify differences that are within the margin of the search.
+  // Extend the time axis to at least kSearchMargin above the first plan. A narrower axis would
+  // exaggerate differences that are within the search's margin.
   times.push_back(times.front() * (1 + kSearchMargin));
   Plot plot(range_around(times), range_around(figures), label, {"step time", title});
   for (std::size_t i = 0; i < rows.size(); ++i) {
@@ -58,8 +60,8 @@ void add_plan_chart(Page& page, const std::vector<PlanRow>& rows) {
   page.legend(legend);
 }
 
-/// Plots the rent against the step time, if several GPU counts were searched. For one count, the
-/// rent is proportional to the time.
+/// Plots the rental cost against the step time. The plot is skipped if only one GPU count was
+/// searched, because the cost is then simply proportional to the time.
 void add_rents(Page& page, const SearchResult& result, const std::vector<PlanRow>& rows) {
   const auto rent = [&](const FoundPlan& plan) { return cost_of_plan(result, plan).rent.value(); };
   if (result.questions.size() == 1 ||

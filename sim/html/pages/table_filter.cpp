@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-// The script keeps the filter in the page's address. A search term that equals a word of the table
-// matches only that word, so that "tp 1" does not find "tp 16".
+// The filter's JavaScript. It stores the search text in the page's URL. A search term that exactly
+// equals an entry in a cell matches only that entry, so that "tp 1" does not find "tp 16".
 constexpr EmbeddedFile kFilterScript[] = {
 #include "table_filter_js.inc"
 };

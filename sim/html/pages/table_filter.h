@@ -13,8 +13,9 @@ namespace stepcast {
 /// Number of rows that a long HTML table shows at once, even if JavaScript is disabled.
 inline constexpr std::size_t kShownRows = 50;
 
-/// Returns the HTML of the filter field and the hidden rows, which must directly precede the table.
-/// Words within a cell are separated by ", ".
+/// Returns the HTML of the search field and the hidden, encoded rows. It must be placed directly
+/// before the table. Each cell is split at ", " into the words that the filter matches, such as "tp
+/// 4".
 std::string table_filter(const std::string& label, const std::vector<TableRow>& rows);
 std::string_view table_filter_script();
 

@@ -7,7 +7,8 @@
 namespace stepcast {
 namespace {
 
-constexpr int kLastLabel = 36;  ///< half the width of a label
+/// The right margin in pixels, which leaves space for half of the last tick label.
+constexpr int kLastLabel = 36;
 
 }  // namespace
 

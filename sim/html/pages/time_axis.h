@@ -11,7 +11,7 @@ struct TimeUnit {
   double seconds;
 };
 
-/// Returns the unit in which people give a time of `seconds`.
+/// Returns a convenient unit, from microseconds to days, for displaying a duration of `seconds`.
 TimeUnit time_unit_for(double seconds);
 
 class TimeAxis {
@@ -20,13 +20,14 @@ class TimeAxis {
   TimeAxis(double low, double high, int left);
 
   double x_of(double seconds) const;
-  /// Returns the tick labels and the axis title, which take kAxisHeight below `y`.
+  /// Returns the SVG of the tick labels and the axis title, which occupy kAxisHeight pixels below
+  /// `y`.
   std::string labels(int y, const std::string& title) const;
 
  private:
   int left_;
   TimeUnit unit_;
-  std::vector<double> ticks_;  ///< in `unit_`
+  std::vector<double> ticks_;  ///< the tick values, in multiples of `unit_`
 };
 
 }  // namespace stepcast

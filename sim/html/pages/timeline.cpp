@@ -12,11 +12,13 @@
 namespace stepcast {
 namespace {
 
-/// The most passes that are drawn in one row; more would be too narrow to distinguish.
+/// The maximum number of bars in one row of the timeline. More bars would be too narrow to
+/// distinguish.
 constexpr std::size_t kMaxPasses = 140;
 constexpr int kStageWidth = 120, kStageHeight = 22;
 
-/// One bar of the timeline: consecutive kernels of one call on a stage.
+/// One bar of the timeline: consecutive kernels of a pipeline stage that have the same phase and
+/// belong to the same entry of Program::calls.
 struct DrawnPass {
   Seconds begin, end;
   std::uint32_t call = 0;
@@ -32,16 +34,16 @@ constexpr std::array<std::pair<const char*, std::size_t>, 6> kPhases = {{
     {"other", 6},
 }};
 
-/// Returns whether a kernel that starts at `next` extends the bar `pass`. Short gaps, as between
-/// the kernels of a layer, do not split a bar. Long ones do, as when the optimizer waits for other
-/// stages.
+/// Returns whether a kernel that starts at time `next` extends the bar `pass`. A short gap, as
+/// between the kernels of a layer, does not split the bar. A long gap, as when the optimizer waits
+/// for other stages, starts a new bar.
 bool goes_on(const DrawnPass& pass, Seconds next, Seconds step) {
   const Seconds gap = next - pass.end;
   return gap <= pass.end - pass.begin || gap <= step / 200;
 }
 
-/// Returns the bars of a rank in chronological order. Recomputation is part of the backward pass
-/// that needs it.
+/// Returns the timeline bars of `rank` in chronological order. Activation recomputation is drawn as
+/// part of the backward pass.
 std::vector<DrawnPass> passes_of(const Program& program, const Simulation& simulation, Rank rank) {
   std::vector<DrawnPass> passes;
   const std::vector<Span>& spans = simulation.trace.spans;
@@ -59,7 +61,8 @@ std::vector<DrawnPass> passes_of(const Program& program, const Simulation& simul
   return passes;
 }
 
-/// Returns the representative rank of `program`, for which the trace has spans.
+/// Returns the rank that represents all ranks that run `program`. The simulation trace contains the
+/// spans of this rank.
 Rank one_with(const Simulation& simulation, std::uint32_t program) {
   for (const RankReport& ranks : simulation.ranks)
     if (ranks.program == program) return ranks.representative;

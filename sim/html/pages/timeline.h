@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Adds the pipeline timeline and its legend to the page. Long steps are truncated after a few
-/// thousand forward and backward passes, with a note.
+/// Adds the pipeline timeline and its legend to the page. If a stage has too many forward and
+/// backward passes to draw, only the beginning and the end of the step are shown.
 void add_timeline(Page& page, const Job& job, const Simulation& simulation);
 
 }  // namespace stepcast

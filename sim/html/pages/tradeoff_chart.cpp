@@ -36,8 +36,10 @@ class LogScale {
     return from_ + (to_ - from_) * natural_log(value / low_) / natural_log(high_ / low_);
   }
 
-  /// Returns those of the `round` values in the range that are `gap` pixels apart. Earlier values
-  /// are preferred. A range too short for them gets evenly spaced multiples of `unit`.
+  /// Returns the tick values of the axis. Takes the candidates in `round` in order, and skips any
+  /// that is out of range or less than `gap` pixels from an earlier tick. If fewer than three
+  /// candidates are in range, evenly spaced values that are round when expressed in `unit` are used
+  /// instead.
   std::vector<double> ticks(std::vector<double> round, double unit, double gap) const {
     std::erase_if(round, [&](double value) { return !has(value); });
     if (round.size() < 3) {
@@ -57,7 +59,8 @@ class LogScale {
   double from_, to_, low_ = 0, high_ = 0;
 };
 
-/// Returns the powers of ten from `least` on, and then their multiples by 5, 2 and 3.
+/// Returns candidate tick values in order of preference: `least` times each power of ten, and then
+/// the same values multiplied by 5, by 2 and by 3.
 std::vector<double> round_multiples(double least) {
   std::vector<double> values;
   for (const double factor : {1, 5, 2, 3}) {
@@ -182,7 +185,8 @@ class TradeoffDrawing {
     taken_.push_back({x - radius, y - radius, 2 * radius, 2 * radius});
   }
 
-  /// Writes `label` on the first free side of the dot. Returns false if there is none.
+  /// Draws `label` next to the dot of `choice`, at the first position where the label fits without
+  /// overlap. Returns false if there is no such position.
   bool add_label(const ChartedChoice& choice, const std::string& label) {
     const double x = x_.at(choice.expected.seconds), y = y_.at(choice.expected.usd);
     const double gap = is_first(choice) ? 10 : 8;
@@ -202,7 +206,8 @@ class TradeoffDrawing {
           std::ranges::any_of(taken_, [&](const Box& other) { return other.overlaps(box); }))
         continue;
       taken_.push_back(box);
-      // The label's width is an estimate, so the text is anchored at the end next to the dot.
+      // The label's width is only an estimate, so anchor the text on the side that faces the dot.
+      // An error in the width then does not change the gap to the dot.
       const char* const anchor = box.left > x ? "start" : box.left + width < x ? "end" : "middle";
       add_text(is_first(choice) ? "name best" : "name", anchor,
                std::clamp(x, box.left, box.left + width), box.top + 10.5, label);

@@ -1,4 +1,5 @@
-// A chart of choices by their duration and cost, against a deadline and a budget.
+// Draws a scatter plot of the duration and cost of candidate training configurations ("choices"),
+// with lines for the deadline and the budget.
 #pragma once
 
 #include <optional>
@@ -15,20 +16,21 @@ struct TimeAndCost {
 };
 
 struct ChartedChoice {
-  std::size_t row = 0;  ///< its number in the page's table
+  std::size_t row = 0;  ///< the row number of this choice in the page's table
   std::string name;
   TimeAndCost expected;
   std::size_t colour = 0;
 };
 
 struct TradeoffChart {
-  std::vector<ChartedChoice> choices = {};  ///< the best one first; at least one
-  TimeAndCost low, high;                    ///< the range of the first choice
+  std::vector<ChartedChoice> choices = {};  ///< must not be empty; the best choice comes first
+  TimeAndCost low, high;  ///< the uncertainty interval of choices[0], drawn as error bars
   std::optional<double> deadline_seconds = {}, budget_usd = {};
 };
 
-/// Adds the chart, with logarithmic axes. A limit far from all choices is not drawn. The chart is
-/// laid out for a wide and for a narrow column, and its style shows the one that fits.
+/// Adds the chart to the page, with logarithmic axes. A deadline or budget that is far from all
+/// plotted points is not drawn. The page gets a wide and a narrow version of the chart, and CSS
+/// displays the version that fits.
 void add_tradeoff_chart(Page& page, const TradeoffChart& chart);
 
 }  // namespace stepcast

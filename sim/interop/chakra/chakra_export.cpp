@@ -20,7 +20,8 @@ namespace {
 /// Group names start at "1", because "0" denotes the group of all ranks.
 std::string group_name(std::size_t group) { return std::to_string(group + 1); }
 
-/// Turns the streams and events of a rank's program into dependencies between nodes.
+/// Converts one rank's program into Chakra trace nodes. Stream order and event waits become
+/// dependencies between the nodes.
 class RankTracer {
  public:
   RankTracer(const Job& job, Rank rank, const std::vector<CostModel>& costs)
@@ -52,7 +53,9 @@ class RankTracer {
       node.name = short_name(program_, op);
       for (const auto& before : latest) node.after.push_back(before.second);
       nodes_.push_back(std::move(node));
-      stream += kMaxStreams;  // An op's nodes run concurrently, so use distinct streams.
+      // The nodes of one op (a send and a receive) run concurrently, so track each under a
+      // different stream ID.
+      stream += kMaxStreams;
     }
     if (!made.empty()) latest = std::move(made);
     if (op.signals != kNone) event(op.signals) = latest;
@@ -107,7 +110,8 @@ class RankTracer {
   const Program& program_;
   const CostModel& costs_;
   std::vector<LatestNodes> streams_;
-  std::map<std::pair<EventId, std::uint32_t>, LatestNodes> events_;  ///< by event and instance
+  /// Maps (event, microbatch) to the trace nodes that must finish before the event is signaled.
+  std::map<std::pair<EventId, std::uint32_t>, LatestNodes> events_;
   std::vector<ChakraNode> nodes_;
 };
 

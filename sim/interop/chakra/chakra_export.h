@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Writes the Chakra trace PREFIX.RANK.et for every rank, and PREFIX.groups.json. Throws as
-/// build_programs() does, Error(kIo), and Error(kUnsupported) for what a trace can't hold.
+/// Writes the Chakra trace PREFIX.RANK.et for every rank, and the process groups to
+/// PREFIX.groups.json. Throws the errors of build_programs(), Error(kIo) if a file cannot be
+/// written, and Error(kUnsupported) if the scenario cannot be represented as Chakra traces.
 void export_chakra(const Scenario& scenario, const std::string& prefix,
                    const std::function<void(std::size_t done, std::size_t ranks)>& progress = {});
 

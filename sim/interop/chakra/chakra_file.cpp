@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMaxDependencies = 20'000'000;  ///< limit per trace file
+/// The maximum number of dependency edges in one trace file.
+constexpr std::size_t kMaxDependencies = 20'000'000;
 constexpr std::size_t kMaxNameBytes = 256;  ///< longer names of nodes and groups are truncated
 
 enum NodeField : std::uint32_t {
@@ -38,10 +39,11 @@ enum AttributeField : std::uint32_t {
   kBoolList = 28,
   kString = 29
 };
-constexpr std::uint32_t kValues = 1;  ///< the first field of IOInfo and BoolList
+/// The protobuf field number of `values` in Chakra's IOInfo and BoolList messages.
+constexpr std::uint32_t kValues = 1;
 
-/// An integer attribute of a Chakra node. Other Chakra readers require exactly the protobuf type in
-/// `field`.
+/// Describes an integer attribute of a Chakra node. `field` selects the protobuf type that is
+/// written, which must be exactly the type that other Chakra readers expect.
 struct NumberAttribute {
   const char* key;
   std::int64_t ChakraNode::*value;
@@ -95,7 +97,8 @@ constexpr std::uint32_t bytes_field(std::uint32_t field) {
   return protozero::tag_and_type(field, protozero::pbf_wire_type::length_delimited);
 }
 
-/// Returns the bytes of the first field of an IOInfo or a BoolList.
+/// Returns the raw bytes of the `values` field of a Chakra IOInfo or BoolList message, or "" if the
+/// field is absent.
 std::string values_of(protozero::pbf_reader reader) {
   return reader.next(kValues, protozero::pbf_wire_type::length_delimited) ? reader.get_string()
                                                                           : "";
@@ -103,7 +106,9 @@ std::string values_of(protozero::pbf_reader reader) {
 
 void read_attribute(protozero::pbf_reader reader, ChakraNode& node) {
   std::string key, text;
-  std::int64_t number = -1;  // stays -1 for a non-integer, which is rejected if it is used
+  // The attribute's integer value. It stays -1 for any other type, which later checks treat as
+  // missing or invalid.
+  std::int64_t number = -1;
   while (reader.next())
     if (reader.tag_and_type() == bytes_field(kKey))
       key = reader.get_string();
@@ -227,7 +232,8 @@ std::string chakra_bytes(const std::vector<ChakraNode>& nodes) {
 }
 
 std::vector<ChakraNode> read_chakra_file(const std::string& file, std::int64_t most) {
-  // A node takes a few bytes in the file and two hundred in memory, so nodes are counted first.
+  // Check the node limit in a first pass, before storing anything. A node can take only a few bytes
+  // in the file, but takes about 200 bytes in memory.
   std::int64_t count = 0;
   for_each_node(file, [&](const std::string& /*message*/) {
     if (++count > most)

@@ -1,5 +1,5 @@
-// Reads and writes one rank's file in MLCommons' Chakra format (et_def.proto): length-prefixed
-// protocol buffers, of which the first describes the file and all others are nodes.
+// Reads and writes one rank's trace file in MLCommons' Chakra format (et_def.proto). The file is a
+// sequence of length-prefixed protobuf messages: a header, and then one message per graph node.
 #pragma once
 
 #include <cstdint>
@@ -39,8 +39,11 @@ struct ChakraNode {
   /// same ID share a connection, and their sends wait for the receives, as in NCCL.
   std::int64_t comm_way = 0;
   std::string pg_name = {};
-  bool skips_dimensions = false;    ///< an entry of involved_dim is false
-  std::string process_groups = {};  ///< the inputs of PyTorch's "## process_group:init ##" node
+  /// True if the node's involved_dim attribute excludes any network dimension.
+  bool skips_dimensions = false;
+  /// The list of process groups, as text. Set only for PyTorch's "## process_group:init ##" node,
+  /// from the node's inputs.
+  std::string process_groups = {};
 
   bool needs_roofline() const { return duration_ns == 0 && (num_ops != 0 || tensor_size != 0); }
 };
@@ -66,9 +69,9 @@ inline std::string chakra_file_name(const std::string& prefix, std::size_t rank)
 /// Returns the contents of a Chakra trace file with these nodes. Throws Error(kUnsupported) in a
 /// build without protozero.
 std::string chakra_bytes(const std::vector<ChakraNode>& nodes);
-/// Reads a plain or compressed Chakra trace. Throws Error: kIo, kInput if the file is not a Chakra
-/// trace, and kUnsupported in a build without protozero or for more than `most` nodes, which is
-/// detected before any node is stored.
+/// Reads a plain or compressed Chakra trace. Throws Error(kIo) if the file cannot be read,
+/// Error(kInput) if it is not a Chakra trace, and Error(kUnsupported) if the build lacks protozero
+/// or the file has more than `most` nodes. The node count is checked before any node is stored.
 std::vector<ChakraNode> read_chakra_file(const std::string& file,
                                          std::int64_t most = kMaxChakraNodes);
 

@@ -1,5 +1,6 @@
-// Dependency sets for converting between traces and programs. Streams execute in order, so the
-// latest node of a stream represents all earlier ones.
+// A compact set of dependencies, used to convert between Chakra traces and simulator programs. It
+// stores only the latest node of each stream: a stream executes in order, so waiting for that node
+// also waits for the earlier nodes.
 #pragma once
 
 #include <algorithm>

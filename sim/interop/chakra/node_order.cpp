@@ -72,11 +72,11 @@ class ListScheduler {
 
  private:
   struct State {
-    std::uint32_t missing = 0;    ///< unfinished dependencies
+    std::uint32_t missing = 0;    ///< the number of this node's unfinished dependencies
     std::uint32_t round = kNone;  ///< the value of round_ when the node started
   };
-  /// A GPU or a communicator, which runs one node at a time. A transfer is queued as one of its
-  /// member nodes.
+  /// A GPU or a communicator, which runs one trace node at a time. A collective or message has a
+  /// node on each participating rank, but only one of these nodes is queued in `ready`.
   struct Resource {
     MinHeap<NodeRef> ready;
     bool is_busy = false;
@@ -114,7 +114,8 @@ class ListScheduler {
     if (const std::uint32_t transfer = transfer_of(ref); transfer != kNone) {
       const std::vector<NodeRef>& members = matched_.transfers[transfer].members;
       if (++arrived_[transfer] < members.size()) return;
-      // A message takes its priority from its send.
+      // Queue a point-to-point message as its send node, so that the send determines the message's
+      // priority.
       ref = members[matched_.node(members[0]).is(ChakraNode::Type::kReceive) ? 1 : 0];
     }
     resources_[resource_of(ref)].ready.push(ref);
@@ -141,7 +142,9 @@ class ListScheduler {
     changed_.clear();
   }
 
-  /// Returns the transfer that keeps `ref` from becoming ready, or `ref` if it is ready.
+  /// Follows the unstarted dependencies of node `ref` back to a communication node that waits only
+  /// for other ranks, and returns that node. Returns `ref` itself if all its dependencies have
+  /// finished.
   NodeRef blocking_transfer(NodeRef ref) {
     while (state(ref).missing > 0)
       ref.index = *std::ranges::find_if(matched_.node(ref).after, [&](std::uint32_t before) {
@@ -175,14 +178,15 @@ class ListScheduler {
   const MatchedGraphs& matched_;
   const Job& job_;
   std::map<const TracedGraph*, Followers> followers_;
-  std::vector<std::vector<State>> states_;  ///< indexed by rank and node
-  std::vector<Resource> resources_;         ///< the GPUs by rank, then the communicators
-  std::vector<std::uint32_t> arrived_;      ///< number of ready members of each transfer
-  std::vector<NodeRef> released_;           ///< nodes that are ready and not queued yet
-  std::vector<std::size_t> changed_;        ///< resources that may be able to start a node
+  std::vector<std::vector<State>> states_;  ///< the scheduling state of each node, as [rank][node]
+  std::vector<Resource> resources_;  ///< one entry per rank's GPU, followed by one per communicator
+  /// For each transfer, the number of participating ranks that are ready.
+  std::vector<std::uint32_t> arrived_;
+  std::vector<NodeRef> released_;     ///< nodes that are ready and not queued yet
+  std::vector<std::size_t> changed_;  ///< resources that may be able to start a node
   MinHeap<std::pair<std::uint64_t, NodeRef>> running_;  ///< running nodes, ordered by end time
-  std::uint64_t now_ = 0;                               ///< nanoseconds
-  std::uint32_t round_ = 0;                             ///< counts the advances of now_
+  std::uint64_t now_ = 0;    ///< the current simulated time, in nanoseconds
+  std::uint32_t round_ = 0;  ///< the number of times that now_ has advanced
 };
 
 }  // namespace

@@ -9,9 +9,10 @@
 
 namespace stepcast {
 
-/// Returns the indices of each rank's nodes in the order of their start. An idle GPU or
-/// communicator takes the ready node with the lowest index. Transfers take a nominal time, so the
-/// order is the same for every network. Throws Error(kInput) that names the nodes of a deadlock.
+/// Returns, for each rank, the indices of its trace nodes in the order in which they start. An idle
+/// GPU or communicator runs the ready node with the lowest index. Transfers are timed with a fixed
+/// latency and bandwidth, so the order does not depend on the network. On a deadlock, throws an
+/// Error(kInput) that names the nodes involved.
 std::vector<std::vector<std::uint32_t>> order_nodes(const MatchedGraphs& matched, const Job& job);
 
 }  // namespace stepcast

@@ -10,9 +10,10 @@ namespace stepcast {
 /// 16-bit peak.
 std::optional<Roofline> roofline_of(const Device& device);
 
-/// Returns the scenario that replays `traced` on `topology`, a shipped name or a path, with rank r
-/// on GPU r and no CPU time. Throws the errors of load_cluster(), Error(kInfeasible) for more ranks
-/// than GPUs, and Error(kUnsupported) for a cluster with several device types.
+/// Returns a scenario that replays `traced` on the cluster `topology`, which is a built-in name or
+/// a file path. Rank r runs on GPU r, and CPU overhead is not simulated. Throws the errors of
+/// load_cluster(), Error(kInfeasible) if there are more ranks than GPUs, and Error(kUnsupported) if
+/// the cluster has several device types.
 Scenario replayed_scenario(TracedJob traced, const std::string& name, const std::string& topology,
                            const Library& library);
 

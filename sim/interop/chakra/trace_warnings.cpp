@@ -16,7 +16,8 @@ void TraceWarnings::add_rank(const std::vector<ChakraNode>& nodes, const TracedG
     if (node.needs_roofline()) ++roofline_kernels_;
     if (is_listed(node.name, "ncclKernel* ncclDevKernel* rccl* msccl*")) ++nccl_kernels_;
   }
-  // A node is awaited if a kernel depends on it, or a send, which another rank may wait for.
+  // Count the collectives and receives that nothing waits for. A node is "awaited" if a kernel or a
+  // send depends on it, directly or indirectly. Sends count because another rank may wait for them.
   std::vector<bool> is_awaited(graph.size());
   for (std::size_t i = graph.size(); i-- > 0;) {
     const TracedNode& node = graph[i];
@@ -32,8 +33,9 @@ void TraceWarnings::add_rank(const std::vector<ChakraNode>& nodes, const TracedG
 
 std::vector<Note> TraceWarnings::notes(std::int64_t recorded_ranks) const {
   std::vector<Note> found;
-  // Warn only if nothing waits for more than half of the transfers. A complete trace also has such
-  // transfers, for example ZeRO's all-gathers at the end of a step.
+  // Warn only if more than half of the transfers have nothing that waits for them. Even a trace
+  // with complete dependencies has a few such transfers, for example ZeRO's all-gathers at the end
+  // of a step.
   for (const auto& [transfers, noun] :
        {std::pair(collectives_, "collective"), std::pair(receives_, "receive")})
     if (kernels_ > 0 && 2 * transfers.unawaited > transfers.all)

@@ -13,8 +13,8 @@ class TraceWarnings {
  public:
   /// Inspects the `nodes` of one rank's file, and the `graph` that was built from them.
   void add_rank(const std::vector<ChakraNode>& nodes, const TracedGraph& graph);
-  /// Returns one warning for each finding. `recorded_ranks` is the world size that the traces
-  /// state, or 0.
+  /// Returns one warning for each kind of problem that add_rank() found. `recorded_ranks` is the
+  /// world size recorded in the traces, or 0 if unknown.
   std::vector<Note> notes(std::int64_t recorded_ranks) const;
 
  private:

@@ -39,14 +39,16 @@ TracedChannels::TracedChannels(Job& job, const std::string& groups_file) : job_(
 }
 
 void TracedChannels::add_pytorch_groups(const std::string& text) {
-  // The JSON list is wrapped in the text of a Python list.
+  // The JSON list of groups is embedded in the string form of a Python list, so extract it first.
   const std::size_t begin = text.find("[{"), end = text.rfind("}]");
   if (begin == std::string::npos || end == std::string::npos || end < begin) return;
   std::vector<JsonValue> entries;
   try {
     entries = parse_json(text.substr(begin, end + 2 - begin), "").root().elements();
   } catch (const Error&) {
-    return;  // Ignore the list. Using an unknown group later fails with a hint at --groups.
+    // Ignore an unparsable list. If a node uses one of its groups, group() reports an error that
+    // suggests --groups.
+    return;
   }
   for (const JsonValue& entry : entries) {
     const auto name = entry.member("pg_name"), ranks = entry.member("ranks");
@@ -97,7 +99,8 @@ const Group& TracedChannels::group(const std::string& name, Rank member) {
                                        "list them in a file for --groups: {\"" +
                                        name + "\": [0, 1]}");
   Group& group = found->second;
-  if (group.ranks == std::vector{member}) return group;  // A rank alone needs no channel.
+  // A single-rank group does not communicate, so it needs no channel.
+  if (group.ranks == std::vector{member}) return group;
   const auto [place, is_new] =
       placed_.emplace(found->first, static_cast<std::uint32_t>(job_.groups.size()));
   if (is_new) {

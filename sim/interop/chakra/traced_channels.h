@@ -1,6 +1,6 @@
-// Assigns channel IDs to the process groups and point-to-point connections of a Chakra trace. All
-// ranks share one table of channels; an entry is reused for any group whose members do not use it
-// yet.
+// Assigns channel (communicator) IDs to the process groups and point-to-point connections of a
+// Chakra trace. All ranks share one table of channels, and groups that have no rank in common can
+// share a channel ID.
 #pragma once
 
 #include <map>
@@ -14,16 +14,17 @@ namespace stepcast {
 
 class TracedChannels {
  public:
-  /// Prepares to assign communicators (channels) to the process groups of a Chakra trace. Reads the
-  /// groups from `groups_file` unless it is empty, and throws Error(kInput) for errors in that
-  /// file. Keeps a reference to `job`, which must already have its ranks; their groups and peers
-  /// are added to it.
+  /// Reads the process groups from `groups_file`, unless that path is empty. Throws Error(kInput)
+  /// if the file is invalid. Keeps a reference to `job`, whose ranks must already exist; group()
+  /// and way() add process groups and peers to `job`.
   TracedChannels(Job& job, const std::string& groups_file);
 
-  /// Adds the groups that PyTorch lists in `text` (ChakraNode::process_groups), unless the groups
-  /// file has them. Text that cannot be parsed adds none: PyTorch truncates long lists.
+  /// Adds the process groups that PyTorch lists in `text` (ChakraNode::process_groups). Definitions
+  /// from the groups file take precedence. Text that cannot be parsed is ignored, because PyTorch
+  /// truncates long lists.
   void add_pytorch_groups(const std::string& text);
-  /// Returns the largest number of ranks that PyTorch's groups imply, or 0 without such groups.
+  /// Returns the largest process group size that add_pytorch_groups() has seen, or 0 if it has seen
+  /// no group.
   std::int64_t recorded_ranks() const { return recorded_ranks_; }
 
   /// Returns the process group `name` of rank `member`, and assigns the group a communicator

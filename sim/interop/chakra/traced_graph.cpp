@@ -107,7 +107,8 @@ class GraphBuilder {
   void link_nodes() {
     std::unordered_map<std::uint64_t, std::size_t> places;
     for (std::size_t i = 0; i < nodes_.size(); ++i) places.emplace(nodes_[i].id, i);
-    // In a trace of PyTorch, ctrl_deps holds the calling operator and implies no order.
+    // Ignore ctrl_deps in PyTorch traces, which are recognized by their CPU ops. In those traces,
+    // ctrl_deps names the calling operator and implies no execution order.
     const bool has_calls = std::ranges::count(nodes_, 1, &ChakraNode::is_cpu_op) > 0;
     for (std::size_t i = 0; i < nodes_.size(); ++i) {
       const auto link = [&](std::uint64_t id) {
@@ -131,13 +132,15 @@ class GraphBuilder {
     if (node.is(kSend) || node.is(kReceive)) {
       node.tag = source.comm_tag;
     } else if (node.op && source.start_us > 0) {
-      // Start times record the order in which a stream ran its nodes.
+      // The trace has start times, which give the order of the nodes on each stream. Preserve that
+      // order by making this node depend on the previous node of its stream.
       const auto [last, is_first] = last_started_.emplace(node.op->stream(), index);
       if (!is_first) node.after.push_back(std::exchange(last->second, index));
     }
     if (node.is(kReceive) && source.comm_way == ChakraNode::kAbsent) {
-      // As in ASTRA-sim, a send does not wait for its receive: the transfer has no dependencies on
-      // this rank, and a second node joins it with the dependencies of the receive.
+      // As in ASTRA-sim, a send must not wait until its receive is posted. So split the receive
+      // into two nodes: the transfer, which has no dependencies on this rank, and an empty node
+      // that waits for both the transfer and the receive's original dependencies.
       graph_.push_back({.id = node.id, .op = std::exchange(node.op, {}), .tag = node.tag});
       node.after.push_back(index);
     }
@@ -174,8 +177,9 @@ class GraphBuilder {
   TracedChannels& channels_;
   const std::optional<Roofline>& roofline_;
   std::vector<std::vector<std::size_t>> followers_;
-  std::vector<std::size_t> missing_;  ///< each node's count of dependencies not yet placed
-  /// The nodes whose dependencies are all placed, sorted by start time and then file order.
+  /// For each node, the number of its dependencies not yet added to graph_.
+  std::vector<std::size_t> missing_;
+  /// The (start time, index in the file) of each pending node whose dependencies are all in graph_.
   std::set<std::pair<std::uint64_t, std::size_t>> ready_;
   std::map<std::uint32_t, std::uint32_t> last_started_;  ///< each stream's latest node in graph_
   TracedGraph graph_;

@@ -12,8 +12,8 @@
 
 namespace stepcast {
 
-/// The peak rates of a GPU. A kernel without a duration takes the longer of num_ops / `flops` and
-/// tensor_size / `bandwidth`, as in ASTRA-sim's roofline mode.
+/// The peak FLOP/s and memory bandwidth of a GPU. A traced kernel that has no duration is timed as
+/// max(num_ops / `flops`, tensor_size / `bandwidth`), as in ASTRA-sim's roofline mode.
 struct Roofline {
   FlopsPerSec flops;
   BytesPerSec bandwidth;
@@ -34,8 +34,9 @@ struct TracedOp {
 };
 
 struct TracedNode {
-  std::uint64_t id = 0;                   ///< the node's ID in the trace file
-  std::optional<TracedOp> op = {};        ///< empty if the node only passes its dependencies on
+  std::uint64_t id = 0;  ///< the node's ID in the trace file
+  /// The node's kernel or transfer. Empty if the node takes no time and only connects dependencies.
+  std::optional<TracedOp> op = {};
   std::int64_t tag = 0;                   ///< the tag of a send or receive
   std::vector<std::uint32_t> after = {};  ///< indices of earlier nodes that must finish first
 
@@ -43,12 +44,14 @@ struct TracedNode {
   auto operator<=>(const TracedNode&) const = default;
 };
 
-/// The nodes of a rank, ordered by dependencies, then start time, then position in the file.
+/// The trace nodes of one rank in topological order. Ties are broken by start time, and then by
+/// position in the file.
 using TracedGraph = std::vector<TracedNode>;
 
-/// Returns the graph of `rank`, whose trace `file` has these `nodes`, and assigns its channels.
-/// Throws Error, naming the file and the node: kInput for invalid attributes and missing or cyclic
-/// dependencies, kUnsupported for nodes that the simulator cannot model.
+/// Builds the dependency graph of `rank` from the `nodes` of its trace `file`, and registers the
+/// rank's communicators in `channels`. Throws an Error that names the file and the node: kInput for
+/// invalid attributes and missing or cyclic dependencies, kUnsupported for nodes that the simulator
+/// cannot model.
 TracedGraph traced_graph(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,
                          TracedChannels& channels, const std::optional<Roofline>& roofline);
 

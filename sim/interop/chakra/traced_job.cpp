@@ -18,7 +18,8 @@ namespace {
 /// compare equal.
 struct OrderedOp {
   TracedOp op;
-  std::vector<std::uint32_t> after = {};  ///< dependencies on ops of other streams
+  /// The indices of the ops on other streams that must finish before this op.
+  std::vector<std::uint32_t> after = {};
   auto operator<=>(const OrderedOp&) const = default;
 };
 
@@ -29,7 +30,8 @@ Kernel kernel_of(const TracedOp& op) {
        .measured_ns = op.amount});
 }
 
-/// Returns the ops of `rank` with its nodes in `order`.
+/// Converts the trace nodes of `rank` into ops. `order` lists the node indices in issue order.
+/// Nodes that do no work are dropped, and their dependents inherit their dependencies.
 std::vector<OrderedOp> ordered_ops(const MatchedGraphs& matched, Rank rank,
                                    const std::vector<std::uint32_t>& order) {
   std::vector<OrderedOp> ops;
@@ -58,8 +60,9 @@ What what_of(const TracedOp& op) {
   return Collective{.kind = op.kind, .channel = op.channel, .size = size, .dtype = Dtype::kBf16};
 }
 
-/// Builds a rank's program from its ordered ops. An event is reused after its last wait, because
-/// the engine's state grows with the number of events.
+/// Builds a rank's program from its ordered ops; dependencies between streams become events. An
+/// event ID is reused after the last op that waits for it, because the simulation engine's state
+/// grows with the number of events.
 Program program_of(const std::vector<OrderedOp>& traced, const std::vector<ChannelRow>& channels) {
   Program program;
   program.name = "a traced rank";
@@ -92,7 +95,8 @@ Program program_of(const std::vector<OrderedOp>& traced, const std::vector<Chann
   return program;
 }
 
-/// Builds the programs of `traced` from `graphs`, which holds one graph per rank.
+/// Builds the programs of `traced.job` from `graphs`, which holds one graph per rank. Ranks with
+/// identical ops share a program.
 void add_programs(std::vector<const TracedGraph*> graphs, const std::vector<ChannelRow>& channels,
                   TracedJob& traced) {
   Job& job = traced.job;

@@ -1,4 +1,4 @@
-// Converts Chakra traces into a job for the engine, whose kernels have their traced durations.
+// Converts Chakra traces into a job for the simulation engine. Kernels keep their traced durations.
 #pragma once
 
 #include <functional>

@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// Identifies a node in the graphs of all ranks.
+/// Identifies a trace node by its rank and its index in that rank's graph.
 struct NodeRef {
   Rank rank = 0;
   std::uint32_t index = 0;
@@ -19,24 +19,28 @@ struct NodeRef {
 struct TracedTransfer {
   std::vector<NodeRef> members = {};
   std::int64_t bytes = 0;
-  /// Index of its process group or point-to-point connection, which runs one transfer at a time.
+  /// The index of the process group or point-to-point connection that this transfer uses. Each runs
+  /// one transfer at a time.
   std::uint32_t communicator = 0;
 };
 
-/// The graphs of all ranks, joined by their transfers.
+/// The trace graphs of all ranks, and the collectives and messages that connect them.
 struct MatchedGraphs {
   std::vector<const TracedGraph*> graphs = {};  ///< indexed by rank; not owned
   std::vector<TracedTransfer> transfers = {};
-  /// Indices into `transfers`, by rank and node; kNone for nodes that do not communicate.
+  /// transfer_of[rank][node] is the index in `transfers` of the node's collective or message, or
+  /// kNone if the node does not communicate.
   std::vector<std::vector<std::uint32_t>> transfer_of = {};
   std::uint32_t communicators = 0;
 
   const TracedNode& node(NodeRef ref) const { return (*graphs[ref.rank])[ref.index]; }
 };
 
-/// Matches the k-th collective of a group on all its ranks, and the k-th send with the k-th receive
-/// that has the same peers and tag. An all-to-all with uneven splits gets the largest size. Throws
-/// Error(kInput) that names the nodes if a counterpart is missing or differs in kind or size.
+/// Groups the communication nodes of all ranks into transfers. The k-th collective of a process
+/// group is matched across the group's ranks, and the k-th send is matched with the k-th receive
+/// that has the same peers and tag. If the ranks of an all-to-all have different sizes, the largest
+/// size is used. Throws an Error(kInput) that names the nodes if a counterpart is missing or
+/// differs in kind or size.
 MatchedGraphs match_transfers(std::vector<const TracedGraph*> graphs, const Job& job,
                               const std::vector<ChannelRow>& channels);
 

@@ -34,8 +34,9 @@ bool leaves_optimizer_to_trainer(const Scenario& scenario) {
 void write_zero_buffers(JsonWriter& json, const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const Traits& traits = scenario.traits;
-  // An imported config without overlap_comm stores its bucket size in the traits instead of the
-  // plan.
+  // When a DeepSpeed config without overlap_comm is imported, its bucket size is stored in
+  // traits.reduce_bucket_size instead of the plan. Detect that case, so that the same size is
+  // exported.
   const bool has_own_bucket = traits.reduce_bucket_size > 0 && plan.replicas.bucket_elements == 0 &&
                               !plan.overlap_grad_reduce;
   const bool overlaps =
@@ -77,7 +78,8 @@ std::string deepspeed_config(const Scenario& scenario) {
     object("data_types", "grad_accum_dtype", "fp32");
     json.end_object();
   }
-  // DeepSpeed's own AdamW is fused on the GPU, and the only one that it runs on the CPU.
+  // Select DeepSpeed's own AdamW. It is fused on the GPU, and is the only AdamW that DeepSpeed runs
+  // on the CPU for offloading.
   if (!leaves_optimizer_to_trainer(scenario)) {
     object("optimizer", "type", "AdamW");
     object("params", "lr", "auto");
@@ -108,7 +110,8 @@ void write_fsdp_arguments(JsonWriter& json, const Scenario& scenario) {
   json.member("reshard_after_forward", replicas.reshard_after_forward);
   json.member("cpu_offload", replicas.offload == Offload::kWeights);
   json.end_object();
-  // By default the Trainer accumulates unsharded gradients, and reduces them once a step.
+  // Set sync_each_batch explicitly to match the scenario. By default, the Trainer accumulates
+  // unsharded gradients and reduces them only once per step.
   json.key("accelerator_config");
   json.begin_object(JsonWriter::Layout::kOneLine);
   json.key("gradient_accumulation_kwargs");
@@ -157,7 +160,8 @@ void write_run_arguments(JsonWriter& json, const Scenario& scenario, const Launc
     json.member("num_train_epochs", scenario.run.epochs);
   else
     json.member("max_steps", exported_steps(scenario, options));
-  // The Trainer takes a value below 1 as a fraction of the run.
+  // If the run length is in epochs, give the warmup as a fraction. The Trainer interprets a
+  // warmup_steps below 1 as a fraction of the run.
   if (counts_epochs)
     json.member("warmup_steps", kWarmupFraction);
   else if (!is_mock)
@@ -197,7 +201,8 @@ std::string trainer_arguments(const Scenario& scenario, const LaunchOptions& opt
   json.member("per_device_train_batch_size", plan.micro_batch_size);
   json.member("gradient_accumulation_steps", microbatches(plan, training));
   json.member("gradient_checkpointing", plan.recompute == Recompute::kFull);
-  // Without master weights the model itself is in bf16, and nothing is cast.
+  // Enable mixed precision only if there are master weights. Otherwise the model itself is stored
+  // in bf16 and needs no casts.
   if (training.formats.master_weights && training.precision != Dtype::kFp32)
     json.member(precision_name(training.precision, training.formats.recipe), true);
   if (leaves_optimizer_to_trainer(scenario)) json.member("optim", trainer_optimizer(scenario));
@@ -218,7 +223,8 @@ std::string trainer_arguments(const Scenario& scenario, const LaunchOptions& opt
 std::string trainer_config(const Scenario& scenario, const LaunchOptions& options) {
   if (!embeds_images(scenario.model)) return transformers_config(scenario, options.model_config);
   Scenario text = with_text_model(scenario);
-  text.training.adapters.reset();  // The adapters may target modules of the vision tower.
+  // Drop the LoRA adapters, because they may target vision tower modules that the text model lacks.
+  text.training.adapters.reset();
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
@@ -257,7 +263,8 @@ void check_trainer_files(const Scenario& scenario, const LaunchOptions& options)
                                                    "padded batches; remove --dataset and --packing",
                                         .unsupported = true}});
   } else {
-    // Throws for an unknown vision tower, for which mock images cannot be generated either.
+    // Called only for validation: it throws if the vision tower is unknown. This applies even with
+    // a checkpoint, because mock images cannot be generated for an unknown tower.
     trainer_config(scenario, options);
   }
   if (!options.dataset.empty() && is_dpo(scenario.training) &&

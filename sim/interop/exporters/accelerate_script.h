@@ -1,4 +1,5 @@
-// The script that runs a scenario under Hugging Face's Trainer, with DDP, FSDP2 or DeepSpeed.
+// Generates the script that runs a scenario with the Hugging Face Trainer, using DDP, FSDP2 or
+// DeepSpeed.
 #pragma once
 
 #include <string>
@@ -8,7 +9,8 @@
 
 namespace stepcast {
 
-/// Throws Error unless the Trainer can be given the scenario's model and the files of `options`.
+/// Throws Error if the scenario's model, or the checkpoint and dataset in `options`, cannot be
+/// exported for the Hugging Face Trainer.
 void check_trainer_files(const Scenario& scenario, const LaunchOptions& options);
 
 /// Returns a bash script that runs the scenario with the Hugging Face Trainer. The script writes

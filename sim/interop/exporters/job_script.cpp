@@ -13,14 +13,14 @@
 namespace stepcast {
 namespace {
 
-/// The number of GPUs per compute tray. A topology node with more than the 16 GPUs of a DGX-2 on
-/// NVSwitches is taken to be a rack of such trays, each of which is a separate host.
+/// The number of GPUs per compute tray. An NVSwitch node of the topology with more than 16 GPUs
+/// (the size of a DGX-2) is assumed to be a rack of such trays, and each tray is a separate host.
 constexpr std::int64_t kGpusOfTray = 4;
 
 /// The machines on which torchrun is started.
 struct JobHosts {
   std::vector<std::int64_t> gpus;   ///< GPUs per host, indexed by node rank
-  std::int64_t trays_per_rack = 0;  ///< 0: every node of the topology is one host
+  std::int64_t trays_per_rack = 0;  ///< 0 if each topology node is a single host, not a rack
 
   std::int64_t max_gpus() const { return std::ranges::max(gpus); }
   bool are_equal() const { return std::ranges::min(gpus) == max_gpus(); }
@@ -43,7 +43,8 @@ JobHosts hosts_of_job(const Scenario& scenario) {
   return hosts;
 }
 
-/// Returns the list of the settings that the user still has to choose, as lines of the heading.
+/// Formats the settings that the user still has to choose as a bulleted list for the script's
+/// header comment.
 std::vector<std::string> lines_to_set(const TrainingJob& job) {
   constexpr std::size_t kIndent = 4, kCommentMark = 2;
   if (job.to_set.empty()) return {};
@@ -100,7 +101,8 @@ std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Laun
     text = "GPUS_OF_NODE=(" + counts + (slurm ? "); " : ")\n") + text +
            " --nproc-per-node ${GPUS_OF_NODE[" + rank + "]}";
   }
-  // The shell that srun starts on each node expands the node's rank.
+  // Wrap the command in `bash -c '...'`, so that $SLURM_NODEID is expanded on each node and not
+  // once by the batch script.
   if (slurm)
     text = "srun " + std::string(kSrunContainerOptions) + " \\\n  bash -c '" + text +
            " \"$@\"' torchrun";
@@ -177,7 +179,8 @@ std::string job_script(const Scenario& scenario, const TrainingJob& job, Launche
     text += slurm ? "RUN_DIR=$PWD/stepcast-$SLURM_JOB_ID\nmkdir -p \"$RUN_DIR\"\n"
                   : "RUN_DIR=$(mktemp -d)\n";
   text += job_environment(scenario, job);
-  // A Python file that the command does not name is a module for the framework to import.
+  // Add $RUN_DIR to PYTHONPATH if the job has a Python file other than its main program, because
+  // the framework must be able to import that file.
   if (std::ranges::any_of(job.files, [&](const JobFile& file) {
         return file.name.ends_with(".py") &&
                job.arguments.front().find(file.name) == std::string::npos;

@@ -22,9 +22,11 @@ struct LaunchOptions {
   /// The number of optimizer steps. If it is 0, a job with a `dataset` runs for the scenario's run
   /// length, and a job on mock data for 20 steps.
   std::int64_t steps = 0;
-  /// The weights to start from, as a path or a name on the Hugging Face Hub; empty: random ones.
+  /// The initial weights, as a path or a name on the Hugging Face Hub. If empty, the weights are
+  /// initialized randomly.
   std::string checkpoint = {};
-  /// The data to train on, after which the model is saved; empty: mock data.
+  /// The dataset to train on. If set, the job also saves the trained model. If empty, the job
+  /// trains on mock data.
   std::string dataset = {};
   /// The text of the model file or Hugging Face config.json from which the model was read, if any.
   std::string model_config = {};
@@ -35,24 +37,27 @@ struct LaunchOptions {
 /// Returns the number of optimizer steps of an exported job.
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options);
 
-/// Returns "Trains the checkpoint on mock data" or the like, the start of a script's heading.
+/// Returns the opening phrase of a script's header comment, such as "Trains random weights on mock
+/// data".
 std::string what_is_trained(const LaunchOptions& options);
 
-/// Returns `text` quoted as needed to form a single shell argument.
+/// Returns `text` in single quotes, escaped so that it forms one shell argument.
 std::string shell_word(const std::string& text);
 
-/// Throws Error(kUsage) if `options` have a data set, but no checkpoint with its tokenizer.
+/// Throws Error(kUsage) if `options` has a dataset but no checkpoint. The dataset needs a
+/// tokenizer, which is loaded from the checkpoint.
 void require_tokenizer(const LaunchOptions& options);
 
-/// Returns `text` as a string literal of Python.
+/// Returns `text` as a Python string literal.
 std::string python_string(const std::string& text);
 
-/// Returns the variables of NCCL that make it use the network as the topology describes it.
+/// Returns the NCCL environment variables that match the network settings of `topology`, such as
+/// the number of queue pairs per connection.
 std::map<std::string, std::string> network_environment(const Topology& topology);
 
 struct JobFile {
   std::string name;  ///< path relative to $RUN_DIR
-  std::string text;  ///< ends with a newline
+  std::string text;  ///< the file's contents, which must end with a newline
 };
 
 /// The framework-specific parts of an exported launch script, such as its heading and environment
@@ -62,21 +67,24 @@ struct TrainingJob {
   std::vector<std::string> comments = {};     ///< lines of the script's header comment
   std::vector<std::string> environment = {};  ///< "NAME=value", which may refer to $RUN_DIR
   std::vector<JobFile> files = {};
-  std::vector<std::string> arguments = {};  ///< lines of shell words after torchrun's own options
-  /// The settings that the user still has to choose or check, which the heading lists.
+  /// The command-line arguments that follow torchrun's own options. Each element is one line of the
+  /// script.
+  std::vector<std::string> arguments = {};
+  /// The settings that the user still has to choose or check. They are listed in the script's
+  /// header comment.
   std::vector<std::string> to_set = {};
   bool uses_main_branch = false;  ///< The job is written for torchtitan's main branch.
 };
 
-/// Returns the number of GPUs on each machine that a script of `scenario` is started on.
+/// Returns the number of GPUs that the exported job uses on each host, indexed by node rank.
 std::vector<std::int64_t> gpus_of_hosts(const Scenario& scenario);
 
 /// Returns the bash script that runs `job` on the scenario's GPUs.
 std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher);
 
-/// Returns the heading, environment variables and command of the launch script for `job` as comment
-/// lines. The job's files follow. They document a configuration file that is exported without the
-/// script.
+/// Returns the launch instructions for `job` as "#" comment lines: the header, the environment
+/// variables, the job's files and the torchrun command. They are placed in a configuration file
+/// that is exported without a launch script.
 std::string job_as_comment(const Scenario& scenario, const TrainingJob& job);
 
 }  // namespace stepcast

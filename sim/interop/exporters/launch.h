@@ -1,4 +1,5 @@
-// The script that launches a scenario under the framework of its stack.
+// Generates the script that launches a scenario with the training framework that the scenario's
+// software stack names.
 #pragma once
 
 #include <string>
@@ -8,17 +9,18 @@
 
 namespace stepcast {
 
-/// Throws Error(kUnsupported) unless a script can be written for the framework of the scenario's
-/// stack.
+/// Throws Error(kUnsupported) if no launch script can be generated for the scenario's training
+/// framework.
 void require_launcher(const Scenario& scenario);
 
-/// Throws those errors of launch_script() that do not depend on the parallelism plan, so that they
-/// can be reported before a plan search runs. The scenario's plan is ignored.
+/// Runs the checks of launch_script() that do not depend on the parallelism plan, and throws the
+/// same errors. This lets a caller report the errors before it starts a plan search. The scenario's
+/// plan is ignored.
 void require_exportable(const Scenario& scenario, const LaunchOptions& options);
 
-/// Returns a self-contained bash script that trains the scenario under
-/// `scenario.software.framework`. Throws Error(kUnsupported) if the scenario names no framework, or
-/// listing every field that the framework cannot run.
+/// Returns a self-contained bash script that trains the scenario with
+/// `scenario.software.framework`. Throws Error(kUnsupported) if the scenario names no framework or
+/// has settings that the framework cannot run. The error lists all such settings.
 std::string launch_script(const Scenario& scenario, const LaunchOptions& options);
 
 inline std::string launch_script(const Scenario& scenario,

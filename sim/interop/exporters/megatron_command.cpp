@@ -17,7 +17,7 @@
 namespace stepcast {
 namespace {
 
-/// The flags of the command, one line each.
+/// Collects Megatron-LM command-line flags. Each added entry becomes one line of the script.
 class Flags {
  public:
   void add(const std::string& flag) { lines_.push_back(flag); }
@@ -45,7 +45,8 @@ void add_model(Flags& flags, const Model& model, std::int64_t seq_len) {
   flags.add("--kv-channels", model.head_dim);
   flags.add_if(model.activation == Activation::kSwiglu, "--swiglu");
   flags.add_if(model.activation == Activation::kSquaredRelu, "--squared-relu");
-  // This sigmoid approximation is Megatron-LM's only gated GELU.
+  // Export GeGLU as --quick-geglu, a sigmoid approximation, because Megatron-LM has no other gated
+  // GELU.
   flags.add_if(model.activation == Activation::kGelu && model.gated_mlp, "--quick-geglu");
   flags.add_if(model.norm == Norm::kRmsNorm, "--normalization RMSNorm");
   flags.add_if(model.position_embedding == PositionEmbedding::kRotary,
@@ -76,7 +77,8 @@ bool needs_layout(const Scenario& scenario, const std::vector<PartLayers>& stage
 void add_stages(Flags& flags, const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const StagePlan own = plan.stages ? *plan.stages : StagePlan();
-  // A layout implies the number of virtual stages, and excludes the flag for it.
+  // Return early when an explicit layout is used. The layout determines the number of virtual
+  // stages, and cannot be combined with --num-virtual-stages-per-pipeline-rank.
   if (const std::vector<PartLayers> stages = virtual_stages_of(scenario);
       needs_layout(scenario, stages))
     return flags.add("--pipeline-model-parallel-layout \"" +
@@ -105,7 +107,8 @@ void add_context(Flags& flags, const Plan& plan) {
 
 void add_recompute(Flags& flags, const Model& model, const Plan& plan) {
   RecomputeDetail detail = plan.recompute_detail;
-  // Megatron-LM's recompute module `mlp` excludes MoE blocks, whereas stepcast's includes them.
+  // In stepcast, recomputing `mlp` includes the MoE blocks. In Megatron-LM it does not, so add
+  // `moe` explicitly.
   if (model.experts.are_used() && detail.modules.contains(LayerModule::kMlp))
     detail.modules.insert(LayerModule::kMoe);
   std::string modules = recompute_text(plan.recompute, detail);
@@ -179,11 +182,12 @@ void add_training(Flags& flags, const Training& training, std::int64_t micro_bat
   flags.add_if(training.precision == Dtype::kBf16 || is_scaled, "--bf16");
   flags.add_if(training.precision == Dtype::kFp16, "--fp16");
   if (is_scaled) add_formats(flags, training);
-  // Megatron-LM's Adam has decoupled weight decay.
+  // Export "adamw" as "adam", because Megatron-LM's Adam already uses decoupled weight decay.
   flags.add("--optimizer " + (training.optimizer == "adamw" ? "adam" : training.optimizer));
 }
 
-/// Returns the flags of the sizes, the plan, the training and the stack, which the importer reads.
+/// Returns the flags for the model dimensions, parallelism plan, training settings and software
+/// stack. These are the flags that the Megatron-LM importer can read back.
 std::vector<std::string> megatron_step_flags(const Scenario& scenario, bool with_stages) {
   Flags flags;
   add_model(flags, scenario.model, scenario.training.seq_len);
@@ -201,15 +205,18 @@ void check_megatron_read_back(const Scenario& scenario) {
   for (const std::string& line : megatron_step_flags(scenario, /*with_stages=*/true))
     command += line + " ";
   FrameworkRun imported = read_megatron_run(command, "the command");
-  // The importer cannot read the per-layer flags of megatron_layers.h, so skip the comparison of
-  // such models. check_megatron() has already validated them.
+  // Skip the model comparison if the model needs per-layer flags or a custom layer spec
+  // (megatron_layers.h), because the importer cannot read those settings. check_megatron() has
+  // already validated such models.
   const Model& model = scenario.model;
   if (!megatron_layer_flags(scenario).empty() || !model.layer_runs.empty() || model.post_norms ||
       model.logit_softcapping)
     imported.model = model;
-  // Megatron-FSDP has no flag for resharding the embedding and the head, so do not compare that.
+  // Exclude reshard_root from the comparison, because Megatron-FSDP has no flag for resharding the
+  // embedding and the output head.
   imported.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
-  // Absent flags mean Megatron-LM's defaults, not those of the scenario's stack.
+  // Fill in Megatron-LM's defaults for absent flags. If left unset, these fields would take the
+  // defaults of the scenario's software stack.
   Training& training = imported.training;
   training.loss = training.loss.value_or(Loss::kPlain);
   training.formats.gradients = training.formats.gradients.value_or(StateDtype::kFp32);

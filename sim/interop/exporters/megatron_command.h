@@ -1,4 +1,4 @@
-// The command that runs a scenario under Megatron-LM.
+// Generates the script that runs a scenario with Megatron-LM.
 #pragma once
 
 #include <string>

@@ -59,7 +59,8 @@ std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
       "--moe-token-dispatcher-type " +
       std::string(kMegatronDispatchers.at(static_cast<std::size_t>(plan.experts.dispatcher))));
   if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode) {
-    // DeepEP takes only fp32 probabilities, and NVLink domains of at most 8 GPUs.
+    // DeepEP accepts only fp32 router probabilities. It also supports at most 8 GPUs per NVLink
+    // domain, so use the HybridEP backend on larger nodes.
     flags.emplace_back("--moe-router-dtype fp32");
     if (scenario.topology.node.gpus > 8)
       flags.emplace_back("--moe-flex-dispatcher-backend hybridep");
@@ -79,7 +80,8 @@ std::vector<std::string> megatron_memory_flags(const Scenario& scenario) {
   const Training& training = scenario.training;
   const Traits traits = traits_for(training, scenario.traits);
   std::vector<std::string> flags;
-  // By default the gradients of bf16 weights are in fp32, and those of fp16 weights in fp16.
+  // Add a flag only if the gradient dtype differs from Megatron-LM's default, which is fp32 for
+  // bf16 weights and fp16 for fp16 weights.
   if (training.precision == Dtype::kFp16) {
     if (traits.fp32_gradients) flags.emplace_back("--accumulate-allreduce-grads-in-fp32");
   } else if (size_of(training.precision) < 4 && !traits.fp32_gradients) {

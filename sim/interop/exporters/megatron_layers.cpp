@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns a Python list of zeros and ones, such as "([1]*3+[0]*1)*12", as one word of a shell.
+/// Returns a Python list expression, such as "([1]*3+[0]*1)*12", with 1 for each layer that
+/// satisfies `is_marked` and 0 for the other layers. The result is quoted as one shell argument.
 template <typename Predicate>
 std::string layer_mask(const std::vector<LayerRun>& layers, Predicate is_marked) {
   std::string marks;
@@ -28,7 +29,8 @@ std::string layer_mask(const std::vector<LayerRun>& layers, Predicate is_marked)
   return "\"(" + text + (repeats > 1 ? ")*" + std::to_string(repeats) : ")") + "\"";
 }
 
-/// Returns a letter for each layer, with a bar between virtual stages.
+/// Returns the value of --hybrid-layer-pattern: one character per layer (M for Mamba, E for MoE, -
+/// for MLP, * for attention), with | between virtual pipeline stages.
 std::string hybrid_layer_pattern(const Scenario& scenario, const std::vector<LayerRun>& layers) {
   std::string pattern;
   auto layer = layers.begin();
@@ -90,7 +92,8 @@ std::vector<std::string> megatron_layer_flags(const Scenario& scenario) {
                     layer_mask(layers, [](const LayerRun& layer) { return !layer.rotary; }));
   if (model.attention_output_gate) flags.emplace_back("--attention-output-gate");
   if (model.experts.latent_size > 0) add("--moe-latent-size", model.experts.latent_size);
-  // Models with fp32 norms also use zero-centered norm weights: they scale by 1 + weight.
+  // Models with fp32 norms also use zero-centered norm weights (they scale by 1 + weight), so
+  // enable Megatron-LM's flag for such weights.
   if (model.fp32_norm) flags.emplace_back("--apply-layernorm-1p");
   return flags;
 }

@@ -1,4 +1,5 @@
-// Writes the layers of hybrid models, Gemma and Llama 4 for Megatron-LM.
+// Generates the Megatron-LM flags and layer specs for models with non-standard layers, such as
+// hybrid models, Gemma and Llama 4.
 #pragma once
 
 #include <string>
@@ -9,11 +10,13 @@
 
 namespace stepcast {
 
-/// Returns the flags for layers that differ from each other, recurrent mixers, gated attention and
-/// latent experts. The flags of a model with Mamba layers also define its pipeline stages.
+/// Returns the Megatron-LM flags for per-layer patterns (MoE, sliding window, RoPE), Mamba and
+/// Gated DeltaNet layers, gated attention and latent MoE. For a model with Mamba layers, these
+/// flags also define the pipeline stages.
 std::vector<std::string> megatron_layer_flags(const Scenario& scenario);
 
-/// Adds a layer specification to `job` if the model has layers that no flag selects.
+/// Adds a custom Python layer spec (--spec) to `job` if the model uses post-norms or logit
+/// softcapping, for which Megatron-LM has no flags.
 void add_megatron_layer_spec(const Model& model, TrainingJob& job);
 
 }  // namespace stepcast

@@ -8,13 +8,14 @@
 namespace stepcast {
 namespace {
 
-/// Adds the flags for `scaling`, and returns whether they reproduce it.
+/// Adds Megatron-LM's RoPE scaling flags to `job`. Returns whether the flags reproduce `scaling`
+/// exactly.
 bool add_megatron_rope_scaling(const Model& model, const RopeScaling& scaling, TrainingJob& job) {
   const std::string factor = number_text(scaling.factor);
   if (scaling.type == "llama3" && !model.latent_attention.is_used()) {
     job.arguments.push_back("--use-rope-scaling --rope-scaling-factor " + factor);
-    // Only these values are reproduced: Megatron Core 0.17 does not pass the factor to its model,
-    // and has no flags for the other constants.
+    // The export is exact only for the values below, because Megatron Core 0.17 does not pass
+    // --rope-scaling-factor on to the model and has no flags for the other constants.
     return scaling.factor == 8 && scaling.low_freq_factor == 1 && scaling.high_freq_factor == 4 &&
            scaling.original_positions == 8192;
   }
@@ -51,8 +52,9 @@ void add_megatron_constants(const Model& model, const ModelConstants& constants,
     job.to_set.emplace_back("--norm-epsilon (default 1e-5), if the model has another value.");
 }
 
-/// Adds the flags of the MoE load-balancing loss. If config.json has no coefficient, uses
-/// DeepSeek-V3's for a model with an expert bias, and the Switch Transformer's otherwise.
+/// Adds the flags of the MoE load-balancing loss. If config.json has no loss coefficient, the
+/// coefficient is 1e-4 (as in DeepSeek-V3) for a model with an expert bias, and 1e-2 (as in the
+/// Switch Transformer) otherwise.
 void add_megatron_balancing(const Experts& experts, const ModelConstants& constants,
                             TrainingJob& job) {
   const double coefficient =

@@ -5,13 +5,15 @@
 namespace stepcast {
 namespace {
 
-/// Returns the value of --attention-backend, and the flags that belong to it.
+/// Returns the value of --attention-backend, followed by --flash-attention-version if the backend
+/// is FlashAttention.
 std::string attention_backend(const Scenario& scenario) {
   if (!scenario.traits.flash_attention) return "unfused";
   const std::string& kernel = scenario.stack.attention_implementation;
   const Model& model = scenario.model;
   const Plan& plan = scenario.plan;
-  // Transformer Engine fails if the named backend lacks a feature, so let it choose in these cases.
+  // Transformer Engine fails if an explicitly selected backend lacks a required feature. So pass
+  // "auto" whenever the scenario uses a feature that its backend may not support.
   if (size_of(scenario.training.precision) == 4) return "auto";
   if (kernel == "cuDNN") return model.layer_runs.empty() ? "fused" : "auto";
   if (model.latent_attention.is_used() || model.attention_sinks ||
@@ -21,7 +23,8 @@ std::string attention_backend(const Scenario& scenario) {
   return kernel == "FA3" ? "flash --flash-attention-version 3" : "auto";
 }
 
-/// Returns whether the prediction overlaps the messages of an interleaved pipeline with compute.
+/// Returns whether the simulation overlaps point-to-point communication with compute in an
+/// interleaved pipeline schedule.
 bool overlaps_pipeline_messages(const Scenario& scenario) {
   const Traits& traits = scenario.traits;
   return traits.p2p_overlap || traits.interleaved_p2p_overlap ||
@@ -29,7 +32,8 @@ bool overlaps_pipeline_messages(const Scenario& scenario) {
           host_keeps_in_step(scenario.model, scenario.plan, scenario.training, traits));
 }
 
-/// Returns the parts of an MoE layer whose shapes are static, for --cuda-graph-modules.
+/// Returns the value of --cuda-graph-modules: the submodules of an MoE layer that have static
+/// shapes and can be captured in CUDA graphs.
 std::string graphed_moe_modules(const Plan& plan) {
   const EnumSet<LayerModule>& modules = plan.recompute_detail.modules;
   if (plan.recompute == Recompute::kModules &&
@@ -53,7 +57,8 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
   add_if(traits.vocab_divisor != Traits().vocab_divisor,
          "--make-vocab-size-divisible-by " + std::to_string(traits.vocab_divisor));
   add_if(!traits.grad_norm_clip, "--clip-grad 0");
-  // Fused bias kernels are not available for MoE layers or for some activations.
+  // Fused bias kernels exist only for dense models with SwiGLU or plain GELU. Disable bias fusion
+  // for any other model that has biases.
   const Model& model = scenario.model;
   const bool has_bias_kernels =
       !model.experts.are_used() &&
@@ -62,7 +67,8 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
          "--no-bias-gelu-fusion --no-bias-swiglu-fusion --no-bias-dropout-fusion");
   add_if(scenario.stack.rotary_traffic > 1, "--no-rope-fusion");
   add_if(traits.autograd_accumulation, "--no-gradient-accumulation-fusion");
-  // Megatron-LM cannot interleave two stages without the overlap.
+  // Disable the point-to-point overlap only if pp > 2, because Megatron-LM requires the overlap for
+  // an interleaved schedule with pp = 2.
   add_if(plan.virtual_stages > 1 && plan.pp > 2 && !overlaps_pipeline_messages(scenario),
          "--no-overlap-p2p-communication");
   add_if(scenario.stack.captured,
@@ -75,9 +81,9 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
 
 std::vector<std::string> megatron_environment(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
-  // CUDA_DEVICE_MAX_CONNECTIONS=1 starts collectives in the order of their launch, which the
-  // overlap of tensor and context parallelism relies on. FSDP and EP overlap need streams that run
-  // independently.
+  // Use CUDA_DEVICE_MAX_CONNECTIONS=1 by default. It makes kernels start in launch order, which
+  // tensor and context parallelism need to overlap their collectives. Use 32 with FSDP or
+  // expert-parallel overlap, which need streams that run independently.
   const bool independent_streams = plan.zero_stage > 1 || plan.experts.overlap;
   std::vector<std::string> environment = {independent_streams ? "CUDA_DEVICE_MAX_CONNECTIONS=32"
                                                               : "CUDA_DEVICE_MAX_CONNECTIONS=1"};

@@ -1,4 +1,5 @@
-// Writes the switches of a scenario's stack as flags and environment variables of Megatron-LM.
+// Translates the options of a scenario's software stack into Megatron-LM flags and environment
+// variables.
 #pragma once
 
 #include <string>

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the first positive number of `object` under one of `keys`, which spaces separate.
+/// Looks up each of the space-separated `keys` in `object`, and returns the first value that is a
+/// positive number.
 std::optional<double> positive_constant(const JsonValue& object, std::string_view keys) {
   for (const std::string& key : split_at(keys, " "))
     if (const auto value = object.member(key); value && value->as_number().value_or(0) > 0)
@@ -47,7 +48,8 @@ ModelConstants read_model_constants(const std::string& config) {
   if (config.empty()) return constants;
   const JsonValue text = text_part(parse_json(config, "config.json").root());
   read_rope_constants(text, constants);
-  // Transformers 5 has moved the base and the scaling into rope_parameters.
+  // Check both keys, because Transformers 5 stores the RoPE base and scaling in rope_parameters,
+  // whereas older versions use rope_scaling.
   for (const char* key : {"rope_scaling", "rope_parameters"})
     if (const auto rope = text.member(key); rope && rope->is_object()) {
       read_rope_constants(*rope, constants);

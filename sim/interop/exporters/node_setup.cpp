@@ -35,7 +35,8 @@ void add_trainer_packages(std::vector<PythonPackage>& packages, const Scenario& 
   add_if(trainer_attention(scenario) == "flash_attention_2", {"flash_attn", "flash-attn"});
 }
 
-/// Returns the name of the image, in which `separator` follows the registry.
+/// Returns the name of the container image. `separator` goes between the registry and the image
+/// path: '/' for Docker, '#' for Pyxis.
 std::string container_image(const Scenario& scenario, Framework framework, char separator) {
   if (!needs_rocm(scenario)) return std::string("nvcr.io") + separator + "nvidia/pytorch:26.06-py3";
   return framework == Framework::kMegatron ? "rocm/megatron-lm" : "rocm/pytorch";
@@ -51,14 +52,15 @@ std::string container_command(const Scenario& scenario, Framework framework) {
 
 /// Returns the commands that get the version of the framework that `job` is written for.
 std::vector<std::string> checkout_commands(const Scenario& scenario, const TrainingJob& job) {
-  // Pin the last commit of the date that TitanVersion::kMain's display name states.
+  // Pin the last commit made on the date shown in name_of(TitanVersion::kMain).
   if (job.framework == Framework::kTorchtitan && job.uses_main_branch)
     return {"git clone https://github.com/pytorch/torchtitan && cd torchtitan",
             "git checkout 87eca1ac050e88143bbd61e0f123ed976c4e67c9"};
   if (job.framework == Framework::kTorchtitan)
     return {"git clone --branch v0.2.2 https://github.com/pytorch/torchtitan && cd torchtitan"};
   if (job.framework != Framework::kMegatron) return {};
-  // No tag of AMD's fork is known for this release.
+  // Clone AMD's fork without a tag, because no tag of the fork is known to match this Megatron-LM
+  // release.
   if (needs_rocm(scenario))
     return {
         "git clone https://github.com/ROCm/Megatron-LM && cd Megatron-LM  # at the version above"};
@@ -66,7 +68,8 @@ std::vector<std::string> checkout_commands(const Scenario& scenario, const Train
       "git clone --branch core_v0.19.0 https://github.com/NVIDIA/Megatron-LM && cd Megatron-LM"};
 }
 
-/// Returns the commands that set CONTAINER_IMAGE to `image`, after `pip` has run in it.
+/// Returns the shell commands that set CONTAINER_IMAGE for Pyxis. If the command `pip` is not
+/// empty, they run it inside `image` and save the result as the image to use.
 std::vector<std::string> pyxis_commands(const std::string& image, const std::string& pip) {
   if (pip.empty()) return {"export CONTAINER_IMAGE=" + image};
   return {"export CONTAINER_IMAGE=$PWD/job.sqsh",
@@ -79,7 +82,7 @@ std::string pip_command(const Scenario& scenario, Framework framework) {
   std::string words;
   for (const PythonPackage& package : required_packages(scenario, framework)) {
     if (package.is_in_container && !runs_on_cpus(scenario)) continue;
-    // pip installs torchtitan from its checkout.
+    // Skip torchtitan here, because "-e ." below installs it from its checkout.
     if (package.module != "torchtitan") words += " '" + std::string(package.requirement) + "'";
   }
   if (framework == Framework::kTorchtitan) words += " -e .";

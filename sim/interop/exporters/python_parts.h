@@ -1,4 +1,4 @@
-// The Python code of exported jobs, which is kept in the templates of scripts/.
+// Loads the Python code of exported jobs from the templates in scripts/.
 #pragma once
 
 #include <string>
@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Returns a section of a template, such as "trainer:shard", with its placeholders replaced.
+/// Returns one section of a Python template, with its placeholders replaced by `values`. `name` has
+/// the form "template:section", such as "trainer:shard".
 std::string python_part(std::string_view name, ScriptValues values = {});
 
 }  // namespace stepcast

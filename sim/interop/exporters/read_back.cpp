@@ -47,8 +47,9 @@ Plan normalized_plan(Plan plan, const Scenario& scenario) {
     replicas.bucket_elements = gradient_bucket_elements(scenario);
   plan.bucket_size = Plan().bucket_size;
   replicas.reshard_root &= replicas.reshard_after_forward;
-  // Ignore these fields: the framework has no settings for them, and its plan rules have already
-  // checked that they match its behavior.
+  // Reset these fields so that the comparison ignores them. The frameworks have no settings for
+  // them, and the earlier export checks have verified that their values match the framework's
+  // behavior.
   replicas.grad_buckets = GradBuckets::kEveryChunk;
   replicas.defer_grad_sync.reset();
   replicas.reshard_after_backward.reset();
@@ -72,7 +73,8 @@ Model normalized_model(Model model, std::int64_t seq_len) {
   return model;
 }
 
-/// Returns `training` with the stack's defaults filled in, and without the properties of the data.
+/// Returns `training` in a canonical form for comparison. Fills in the defaults of the software
+/// stack, and removes the fields that describe the data (sequence lengths and expert load).
 Training normalized_training(Training training, const Traits& traits) {
   const Traits own = traits_for(training, traits);
   if (!training.loss) training.loss = own.fused_loss ? Loss::kFused : Loss::kPlain;

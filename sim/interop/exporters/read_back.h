@@ -1,4 +1,5 @@
-// Verifies an export: first by the framework's rules, then by importing it again.
+// Verifies an exported job: reports settings that the target framework cannot run, and checks that
+// importing the export reproduces the scenario.
 #pragma once
 
 #include <string_view>
@@ -14,8 +15,8 @@ namespace stepcast {
 /// `scenario`. Does nothing if `problems` is empty.
 void raise_if_not_exportable(const Scenario& scenario, std::vector<Problem> problems);
 
-/// Returns the key of a field in which `model` differs from the scenario's model, or an empty
-/// string if both run the same step.
+/// Returns the JSON key of the first field in which `model` differs from the scenario's model, or
+/// an empty string if the two models do the same computation in a training step.
 std::string first_model_difference(const Scenario& scenario, const Model& model);
 
 /// Checks an export by a round trip: `imported` is the exported `scenario` after it was imported

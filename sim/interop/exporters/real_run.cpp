@@ -9,7 +9,8 @@ std::int64_t warmup_steps(const Scenario& scenario, const LaunchOptions& options
   constexpr std::int64_t kMaxWarmupSteps = 2000;  // as in Llama 2 and DeepSeek-V3
   const std::int64_t steps = exported_steps(scenario, options);
   const std::int64_t share = std::llround(std::ceil(kWarmupFraction * static_cast<double>(steps)));
-  // Megatron-LM needs a step after the warm-up.
+  // Limit the warm-up to steps - 1, because Megatron-LM requires at least one step after the
+  // warm-up.
   return std::min({share, kMaxWarmupSteps, steps - 1});
 }
 

@@ -1,4 +1,5 @@
-// The settings that a script needs when it trains on a data set, in every framework.
+// Framework-independent settings for exported scripts that train on a real dataset: learning rate,
+// warm-up and checkpoint interval.
 #pragma once
 
 #include <cstdint>
@@ -10,20 +11,21 @@
 
 namespace stepcast {
 
-/// The peak learning rate of Megatron-LM and torchtitan, unless the user sets LR.
+/// The default peak learning rate in exported Megatron-LM and torchtitan scripts. The environment
+/// variable LR overrides it.
 inline constexpr std::string_view kPretrainingLearningRate = "1e-4";
-/// The learning rate rises during this fraction of the steps.
+/// The fraction of the training steps that is used for learning rate warm-up.
 inline constexpr double kWarmupFraction = 0.05;
 
 /// Returns the number of warm-up steps: kWarmupFraction of the run, and at most 2,000.
 std::int64_t warmup_steps(const Scenario& scenario, const LaunchOptions& options);
 
-/// Returns the number of steps between checkpoints, unless the user sets SAVE_INTERVAL: a tenth of
-/// the run, from 100 to 1,000.
+/// Returns the default number of steps between checkpoints: a tenth of the run, clamped to [100,
+/// 1000]. The environment variable SAVE_INTERVAL overrides it.
 std::int64_t save_interval(const Scenario& scenario, const LaunchOptions& options);
 
-/// Returns the entries of TrainingJob::to_set for OUTPUT_DIR, SAVE_INTERVAL and LR, whose default
-/// is `learning_rate`.
+/// Returns descriptions of the environment variables OUTPUT_DIR, SAVE_INTERVAL and LR for the
+/// script's header (TrainingJob::to_set). `learning_rate` is the default value of LR.
 std::vector<std::string> run_variables(const Scenario& scenario, const LaunchOptions& options,
                                        std::string_view learning_rate);
 

@@ -44,8 +44,9 @@ std::vector<std::string> titan_environment(const Scenario& scenario, const Launc
   return environment;
 }
 
-/// Returns the part of the job that does not depend on the configuration style. The tokenizer of
-/// torchtitan's tests serves every model, because the flavor sets the size of the vocabulary.
+/// Returns the job fields that are common to TOML and Python configurations. No tokenizer is set
+/// here: torchtitan's test tokenizer works with every model, because the vocabulary size comes from
+/// the flavor (model size preset).
 TrainingJob titan_job(const Scenario& scenario, TitanVersion version,
                       const LaunchOptions& options) {
   raise_if_not_exportable(scenario, check_torchtitan(scenario, scenario.plan, version));
@@ -62,8 +63,9 @@ TrainingJob titan_job(const Scenario& scenario, TitanVersion version,
   return job;
 }
 
-/// Adds the command that runs torchtitan's release with `config_file`, preceded by a module that
-/// registers any model sizes and data sets that the release lacks.
+/// Adds to `job` the command that runs the released torchtitan version with `config_file`. If
+/// needed, also adds a Python module, imported at startup, that registers custom model sizes, model
+/// constants and the dataset.
 void add_release_command(TrainingJob& job, const Scenario& scenario, const LaunchOptions& options,
                          const std::string& config_file) {
   job.arguments = {"-m torchtitan.train --job.config_file " + config_file};
@@ -88,8 +90,8 @@ void add_release_command(TrainingJob& job, const Scenario& scenario, const Launc
   job.arguments.emplace_back("--experimental.custom_import stepcast_flavor");
 }
 
-/// Returns the statements that give torchtitan's main branch the user's tokenizer, data and
-/// variables.
+/// Returns Python statements for torchtitan's main branch that set the tokenizer path and the
+/// dataset, and read OUTPUT_DIR and SAVE_INTERVAL from the environment.
 std::string python_files_of_user(const LaunchOptions& options) {
   std::string text;
   if (!options.checkpoint.empty())
@@ -105,11 +107,12 @@ std::string python_files_of_user(const LaunchOptions& options) {
   return text;
 }
 
-/// Returns the arguments of model_registry() in Python.
+/// Returns the argument list, as Python code, for the call to torchtitan's model_registry().
 std::string model_registry_arguments(const Scenario& scenario, const TitanModel& model) {
   std::string text = "\"" + std::string(model.flavor) + "\"";
   const bool is_quantized = scenario.training.precision == Dtype::kFp8;
-  // Of DeepEP's two dispatchers, only HybridEP pads the tokens for quantized experts.
+  // Use the HybridEP dispatcher with FP8, because it pads the tokens as quantized experts require
+  // and the plain DeepEP dispatcher does not.
   if (scenario.plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
     text += is_quantized ? ", moe_comm_backend=\"hybridep\"" : ", moe_comm_backend=\"deepep\"";
   if (!is_quantized) return text;
@@ -117,15 +120,16 @@ std::string model_registry_arguments(const Scenario& scenario, const TitanModel&
       std::string("model_compile_enabled=") + (scenario.traits.fused_norm ? "True" : "False");
   text += ", converters=[\n        quantization.MXFP8LinearConverter.Config(" + compiled +
           ", fqns=[\"attention\", \"feed_forward\", \"shared_experts\"]),\n";
-  // The quantization kernel of SM 10.0 needs a multiple of 128 tokens for each expert.
+  // Set pad_multiple=128, because the quantization kernel for SM 10.0 requires each expert's token
+  // count to be a multiple of 128.
   if (scenario.model.experts.are_used())
     text += "        quantization.MXFP8GroupedExpertsConverter.Config(" + compiled +
             ", pad_multiple=128),\n";
   return text + "    ]";
 }
 
-/// Returns Python statements that assign the settings which are plain attributes on torchtitan's
-/// main branch.
+/// Returns a Python statement `config.<table>.<key> = <value>` for each setting. Skips the settings
+/// that torchtitan's main branch configures with objects instead of plain attributes.
 std::string python_assignments(const std::vector<TitanSetting>& settings) {
   std::string text;
   for (const TitanSetting& setting : settings) {

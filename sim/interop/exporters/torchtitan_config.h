@@ -9,18 +9,19 @@
 
 namespace stepcast {
 
-/// Throws Error unless `version` can be given the checkpoint and the data set of `options`. The
-/// scenario's model must pass check_torchtitan().
+/// Throws Error(kUnsupported) if the checkpoint or dataset in `options` cannot be exported for
+/// torchtitan `version`. The scenario's model must pass check_torchtitan().
 void check_titan_files(const Scenario& scenario, TitanVersion version,
                        const LaunchOptions& options);
 
-/// Returns a TOML config for torchtitan 0.2.2, the last version that accepts TOML: twenty steps on
-/// its bundled dataset. As a check, the settings are parsed back (torchtitan.h) and compared with
-/// the scenario. Throws Error(kUnsupported) with every field that this version cannot run.
+/// Returns a TOML config for torchtitan 0.2.2, the last version that accepts TOML. The config
+/// trains for 20 steps on torchtitan's bundled dataset. As a check, the settings are parsed back
+/// (torchtitan.h) and compared with the scenario. Throws an Error(kUnsupported) that lists every
+/// field that this version cannot run.
 std::string torchtitan_config(const Scenario& scenario);
 
-/// Returns a bash script that writes the configuration for `version`, a TOML file or a Python
-/// module, and launches it. Throws like torchtitan_config().
+/// Returns a bash script that writes the configuration for torchtitan `version` (a TOML file or a
+/// Python module) and starts the training. Throws the same errors as torchtitan_config().
 std::string torchtitan_script(const Scenario& scenario, TitanVersion version,
                               const LaunchOptions& options);
 

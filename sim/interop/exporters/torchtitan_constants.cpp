@@ -11,8 +11,9 @@ std::string flavor_assignment(std::string_view attribute, double value) {
   return "flavor." + std::string(attribute) + " = " + number_text(value) + "\n";
 }
 
-/// Appends the statements for `scaling`, and returns whether they reproduce it. The flavors of
-/// llama3 and deepseek_v3 scale RoPE by default, which a factor of 1 turns off.
+/// Appends to `code` the Python statements that configure RoPE scaling, and returns whether they
+/// reproduce `scaling` exactly. torchtitan's llama3 and deepseek_v3 scale RoPE by default, so if
+/// the model does not use their kind of scaling, the statements disable it with a factor of 1.
 bool add_titan_rope_scaling(std::string& code, std::string_view family, const RopeScaling& scaling,
                             std::int64_t seq_len) {
   const bool is_llama = family == "llama3";
@@ -34,8 +35,8 @@ bool add_titan_rope_scaling(std::string& code, std::string_view family, const Ro
           flavor_assignment("beta_fast", scaling.beta_fast) +
           flavor_assignment("beta_slow", scaling.beta_slow) +
           flavor_assignment("mscale", scaling.mscale_all_dim);
-  // torchtitan applies YaRN only beyond the original context length, and has a single setting for
-  // mscale and mscale_all_dim.
+  // The export is exact only under these two conditions, because torchtitan applies YaRN only
+  // beyond the original context length and has a single setting for mscale and mscale_all_dim.
   return static_cast<double>(seq_len) > scaling.original_positions &&
          scaling.mscale == scaling.mscale_all_dim;
 }

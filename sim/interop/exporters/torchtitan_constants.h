@@ -1,4 +1,5 @@
-// Gives a torchtitan flavor the constants of the model's config.json, and balances its experts.
+// Generates code that applies the model's RoPE settings and norm epsilon to a torchtitan flavor
+// (model size preset), and that enables MoE load balancing.
 #pragma once
 
 #include <string>
@@ -10,13 +11,14 @@
 namespace stepcast {
 
 struct TitanConstants {
-  std::string code;                 ///< Python statements to run after the flavor is registered
-  std::vector<std::string> to_set;  ///< TrainingJob::to_set entries for what `code` cannot set
+  std::string code;  ///< Python statements to run after the flavor is registered
+  /// Notes on the settings that `code` cannot apply, which the user must check.
+  std::vector<std::string> to_set;
 };
 
-/// Returns the changes that give torchtitan's flavor (model size variant) the constants of the
-/// scenario's model. find_titan_model() must find that model. No code is generated for torchtitan's
-/// main branch, so there the user has to make all changes.
+/// Returns the code and the user notes needed to apply the model's RoPE settings and norm epsilon
+/// to its torchtitan flavor (model size preset). find_titan_model() must succeed for the scenario's
+/// model. For torchtitan's main branch no code is generated, and the user has to make all changes.
 TitanConstants titan_constants(const Scenario& scenario, TitanVersion version,
                                const LaunchOptions& options);
 

@@ -20,7 +20,8 @@ class Keywords {
   Keywords& boolean(std::string_view name, bool value) {
     return code(name, value ? "True" : "False");
   }
-  /// Adds `groups` under the name that the router has for it, or None if routing is not limited.
+  /// Adds the argument `name` with the value `groups`, or with None if `experts` does not use
+  /// group-limited routing.
   Keywords& groups(std::string_view name, const Experts& experts, std::int64_t groups) {
     return code(name, experts.groups > 1 ? std::to_string(groups) : "None");
   }
@@ -66,15 +67,16 @@ std::string release_moe_arguments(const Experts& experts) {
       .text();
 }
 
-/// Returns the code of a custom flavor for torchtitan's release. There a model is one dataclass, so
-/// the code copies and modifies an existing flavor.
+/// Returns Python code that defines a custom flavor for the released torchtitan version. In that
+/// version a flavor is a dataclass instance, so the code copies an existing flavor and replaces its
+/// dimensions.
 std::string release_flavor(const Model& model, const std::string& family) {
   Keywords sizes(4);
   add_attention_sizes(sizes, model, family);
   sizes.number("vocab_size", model.vocab_size);
   const Experts& experts = model.experts;
-  // Llama's MLP has 8/3 * dim * ffn_dim_multiplier columns, rounded up to a multiple of
-  // multiple_of.
+  // torchtitan's Llama computes its FFN size as 8/3 * dim * ffn_dim_multiplier, rounded up to a
+  // multiple of multiple_of. Choose both settings so that the result is exactly ffn_hidden_size.
   if (family == "llama3")
     sizes.number("multiple_of", model.ffn_hidden_size)
         .code("ffn_dim_multiplier", std::to_string(model.ffn_hidden_size) + " / " +
@@ -121,8 +123,9 @@ std::string main_layers(const Model& model, const std::string& family) {
   return "_build_dsv3_layers(" + sizes.text();
 }
 
-/// Returns the code of a custom flavor for torchtitan's main branch, where a flavor is a function.
-/// The function resizes an existing flavor with the same embedding tying.
+/// Returns Python code that defines a custom flavor for torchtitan's main branch, where a flavor is
+/// a function. The generated function starts from a built-in flavor that matches the model's tied
+/// or untied embeddings, and overrides its dimensions.
 std::string main_flavor(const Model& model, const std::string& family, std::int64_t seq_len) {
   const bool is_deepseek = family == "deepseek_v3";
   const std::string flavors =

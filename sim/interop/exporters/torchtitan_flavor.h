@@ -1,4 +1,5 @@
-// Adds a model of any size to one of torchtitan's model families.
+// Generates Python code that registers a custom flavor (model size preset) in one of torchtitan's
+// model families.
 #pragma once
 
 #include <string>
@@ -7,9 +8,9 @@
 
 namespace stepcast {
 
-/// Returns Python code that registers the sizes of the scenario's model as the flavor
-/// kCustomTitanFlavor, or an empty string if `version` has a flavor of these sizes.
-/// find_titan_model() must find the model.
+/// Returns Python code that registers the dimensions of the scenario's model as the torchtitan
+/// flavor kCustomTitanFlavor. Returns an empty string if torchtitan `version` has a built-in flavor
+/// with these dimensions. find_titan_model() must succeed for the model.
 std::string custom_titan_flavor(const Scenario& scenario, TitanVersion version);
 
 }  // namespace stepcast

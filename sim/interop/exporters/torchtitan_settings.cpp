@@ -80,7 +80,9 @@ class TitanSettingsWriter {
       number("max_context_length", training_.seq_len);
       boolean("disable_cuda_graphs", !scenario_.stack.captured);
     } else {
-      // A pipeline takes a replica's whole batch at once; without one, gradients are accumulated.
+      // With pipeline parallelism, local_batch_size is the whole batch of a data-parallel replica.
+      // Otherwise it is one microbatch, and torchtitan accumulates gradients up to
+      // global_batch_size.
       number("local_batch_size",
              plan_.pp > 1 ? training_.global_batch_size / plan_.dp : plan_.micro_batch_size);
       number("global_batch_size", training_.global_batch_size);
@@ -94,7 +96,8 @@ class TitanSettingsWriter {
 
   void write_parallelism() {
     table_ = "parallelism";
-    // FSDP shards over the context-parallel ranks, too.
+    // The FSDP shard group includes the context-parallel ranks, but data_parallel_shard_degree does
+    // not count them, so divide by cp.
     const std::int64_t shards = plan_.zero_stage == 3 ? plan_.sharers() / plan_.cp : 1;
     number("data_parallel_replicate_degree", plan_.dp / shards);
     number("data_parallel_shard_degree", shards);
@@ -154,10 +157,12 @@ class TitanSettingsWriter {
   void write_saving() {
     table_ = "checkpoint";
     if (!options_.checkpoint.empty() || !options_.dataset.empty()) boolean("enable", true);
-    // torchtitan then loads the weights from the folder of its tokenizer, hf_assets_path.
+    // With initial_load_in_hf, torchtitan loads the weights from hf_assets_path, the folder that
+    // also holds the tokenizer.
     if (!options_.checkpoint.empty()) boolean("initial_load_in_hf", true);
     if (options_.dataset.empty()) return;
-    // A restart fails if the last checkpoint has only the weights.
+    // Save the full training state in the last checkpoint too, because a restart fails if that
+    // checkpoint has only the weights.
     boolean("last_save_model_only", false);
     // Save after the first step, so that an unwritable folder stops the run immediately.
     boolean("enable_first_step_checkpoint", true);
@@ -173,7 +178,8 @@ class TitanSettingsWriter {
     if (is_main_ && has_async_tp()) boolean("enable_async_tensor_parallel", true);
   }
 
-  /// The output projection and the router stay in bf16, as in the prediction.
+  /// Writes the FP8 settings. The output projection and the MoE router stay in bf16, as the
+  /// prediction assumes.
   void write_quantization() {
     table_ = "quantize.linear." + quantization();
     list("filter_fqns", {"output", "router.gate"});
@@ -202,7 +208,8 @@ void check_titan_read_back(const Scenario& scenario, const std::vector<TitanSett
   FrameworkRun imported = read_torchtitan_run(flags, {.model = "the scenario's"});
   imported.model = scenario.model;
   const Plan& plan = scenario.plan;
-  // A single replica has nothing to shard or to reduce.
+  // With a single replica, the sharding and gradient reduction settings have no effect, so exclude
+  // them from the comparison.
   if (plan.dp * plan.cp == 1) {
     imported.plan.zero_stage = plan.zero_stage;
     imported.plan.overlap_grad_reduce = plan.overlap_grad_reduce;

@@ -1,5 +1,5 @@
-// The values of torchtitan's settings for a scenario. Both configuration styles are written from
-// them.
+// Computes torchtitan's settings for a scenario. Both the TOML config (release) and the Python
+// config (main branch) are generated from these settings.
 #pragma once
 
 #include <string>
@@ -17,10 +17,10 @@ struct TitanSetting {
   std::string value;  ///< a TOML literal; also valid Python, except for true and false
 };
 
-/// Returns torchtitan's config settings for a scenario that passes check_torchtitan(), grouped by
-/// TOML table. Settings are named as in torchtitan `version`; where its main branch uses Python
-/// objects instead, they keep the names of the release. Throws Error(kUnsupported) if parsing the
-/// settings back does not reproduce the scenario.
+/// Returns torchtitan's config settings, grouped by TOML table. The scenario must pass
+/// check_torchtitan(). The settings use the names of torchtitan `version`, except that a setting
+/// which the main branch replaces with a Python object keeps its name from the release. Throws
+/// Error(kUnsupported) if parsing the settings back does not reproduce the scenario.
 std::vector<TitanSetting> torchtitan_settings(const Scenario& scenario, TitanVersion version,
                                               const LaunchOptions& options);
 

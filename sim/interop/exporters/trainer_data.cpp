@@ -14,15 +14,18 @@
 namespace stepcast {
 namespace {
 
-/// The program draws this many samples, and repeats them.
+/// The maximum number of distinct mock samples that the exported program generates. Longer runs
+/// repeat them.
 constexpr std::size_t kDrawnSamples = 1000;
 
 Batching batching_of(const Training& training) {
   return has_lengths(training) ? training.lengths->batching : Batching::kConcatenated;
 }
 
-/// Returns the statements that define `lengths`: evenly spaced quantiles of the listed lengths, or
-/// random samples.
+/// Returns Python statements that define `lengths`, the token counts of the mock samples. If the
+/// scenario lists lengths, evenly spaced quantiles of that list are used. If it gives a mean and a
+/// standard deviation, the lengths are sampled from a log-normal distribution. Concatenated samples
+/// all have SEQ_LEN tokens.
 std::string drawn_lengths(const Training& training) {
   if (batching_of(training) == Batching::kConcatenated)
     return "lengths = [SEQ_LEN] * " +
@@ -87,7 +90,8 @@ std::string collate_function(const Scenario& scenario) {
       std::string(is_dpo(training) ? "[pair[0] for pair in batch] + [pair[1] for pair in batch]\n"
                                    : "[sample for sequence in batch for sample in sequence]\n");
   const Batching batching = batching_of(training);
-  // A recurrent layer needs the boundaries of samples to reset its state.
+  // For a model with recurrent layers, make the collator also return the sample boundaries, at
+  // which those layers reset their state.
   const bool is_hybrid =
       std::ranges::any_of(text_model_of(scenario.model).layer_runs, is_recurrent, &LayerRun::mixer);
   if (batching == Batching::kPacked || batching == Batching::kPaddingFree)

@@ -1,4 +1,4 @@
-// The part of an exported Trainer program that prepares its samples.
+// Generates the data preparation code of an exported Hugging Face Trainer program.
 #pragma once
 
 #include <string>
@@ -8,9 +8,10 @@
 
 namespace stepcast {
 
-/// Returns Python statements that define `sequences`, the Trainer's data set, and `collate`. The
-/// samples are those of `options.dataset`, or random tokens with the scenario's lengths. The
-/// statements use the variables CHECKPOINT, `config` and `arguments`.
+/// Returns Python statements that define the Trainer's dataset (`sequences`) and its collate
+/// function (`collate`). The samples come from `options.dataset`; without a dataset, they are
+/// random tokens with the scenario's sequence lengths. The variables CHECKPOINT, `config` and
+/// `arguments` must already be defined.
 std::string trainer_data(const Scenario& scenario, const LaunchOptions& options);
 
 }  // namespace stepcast

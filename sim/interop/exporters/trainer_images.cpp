@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// Looks up the sizes of a vision tower by the component names that the config.json reader assigns.
+/// Looks up the dimensions of a vision tower by component ("pixels", "vision" or "projector") and
+/// key.
 class TowerSizes {
  public:
   explicit TowerSizes(const Model& model) : parts_(model.vision->member("parts")) {}
@@ -45,7 +46,8 @@ std::int64_t side_of_square(std::int64_t area) {
   return std::max<std::int64_t>(std::llround(std::sqrt(area)), 1);
 }
 
-/// Writes `count` layer numbers, the last of every `period` layers.
+/// Writes the JSON array `key` with the zero-based index of every `period`-th layer: period - 1, 2
+/// * period - 1, and so on, `count` indices in all.
 void write_every_nth_layer(JsonWriter& json, const char* key, std::int64_t period,
                            std::int64_t count) {
   json.key(key);
@@ -105,7 +107,8 @@ void write_text_config(JsonWriter& json, const JsonValue& text, const Model& mod
     json.key(key);
     copy_json(json, *text.member(key));
   }
-  // Qwen2.5-VL's multimodal RoPE divides each head's dimension pairs among time, height and width.
+  // Qwen2.5-VL uses multimodal RoPE, so write mrope_section, which divides each head's dimension
+  // pairs among time, height and width.
   if (text.member("model_type")->as_string() == "qwen2") {
     const std::int64_t pairs = model.head_dim / 2, spatial = pairs * 3 / 8;
     json.key("rope_parameters");

@@ -76,7 +76,8 @@ std::string bitsandbytes_config(const Scenario& scenario) {
   const BaseWeights weights = base_weights_of(scenario.training);
   if (weights == BaseWeights::kInt8) return "transformers.BitsAndBytesConfig(load_in_8bit=True)";
   const std::string dtype = torch_dtype(scenario.training.precision);
-  // FSDP and ZeRO-3 shard only floating-point tensors, so they need bnb_4bit_quant_storage.
+  // FSDP and ZeRO-3 shard only floating-point tensors, so set bnb_4bit_quant_storage to pack the
+  // 4-bit weights into such tensors.
   return "transformers.BitsAndBytesConfig(\n    load_in_4bit=True, bnb_4bit_quant_type=\"nf4\", "
          "bnb_4bit_use_double_quant=" +
          std::string(weights == BaseWeights::kNf4Double ? "True" : "False") +
@@ -93,7 +94,8 @@ std::string lora_config(const Scenario& scenario) {
     (target.starts_with("experts.") ? parameters : modules).push_back(target);
   const bool adapts_all = std::ranges::count(modules, "all_linear") > 0;
   std::string excluded = frozen_tower_pattern(scenario.training);
-  // Some routers derive from nn.Linear but return a tuple, on which an adapter fails.
+  // Exclude MoE routers from "all-linear". Some routers derive from nn.Linear but return a tuple,
+  // which a LoRA adapter cannot handle.
   if (adapts_all && text_model_of(scenario.model).experts.are_used())
     excluded += (excluded.empty() ? "" : "|") + std::string(R"(.*\.router)");
   const double alpha = adapters.alpha > 0 ? adapters.alpha : static_cast<double>(adapters.rank);
@@ -108,7 +110,8 @@ std::string lora_config(const Scenario& scenario) {
          (saved.empty() ? "" : ", modules_to_save=" + json_list(saved, true)) + ")";
 }
 
-/// Returns the function new_model(), which builds or loads the model without its adapters.
+/// Returns the source of the Python function new_model(), which builds or loads the model without
+/// LoRA adapters.
 std::string program_new_model(const Scenario& scenario, const LaunchOptions& options) {
   std::string text =
       "\n\ndef new_model(dtype: torch.dtype) -> transformers.PreTrainedModel:\n"
@@ -159,7 +162,8 @@ bool fsdp_reduces_in_fp32(const Scenario& scenario) {
                                      scenario.training.formats.gradients == StateDtype::kFp32);
 }
 
-/// Returns the function shard(), which applies FSDP2 to a model as Accelerate does.
+/// Returns the source of the Python function shard(), which applies FSDP2 to a model in the same
+/// way as Accelerate.
 std::string program_shard(const Scenario& scenario) {
   const Training& training = scenario.training;
   const std::string dtype = torch_dtype(training.precision);
@@ -196,7 +200,7 @@ std::string program_reference(const Scenario& scenario) {
   return kHead + std::string("    return 0.0  # stands for the precomputed margins\n");
 }
 
-/// Returns a Trainer with the loss of TRL's DPOTrainer.
+/// Returns Python code that defines a Trainer subclass with the same loss as TRL's DPOTrainer.
 std::string program_dpo(const Scenario& scenario) {
   return python_part("trainer:margins") + program_reference(scenario) +
          python_part("trainer:dpo_trainer",
@@ -214,8 +218,8 @@ std::string program_fsdp(const Scenario& scenario) {
                 ? "model.register_forward_pre_hook(lambda *_: "
                   "model.set_requires_gradient_sync(trainer.accelerator.sync_gradients))\n"
                 : "");
-  // Wrap only the layer classes that the model contains. A text model's _no_split_modules may also
-  // list those of a vision tower, which Accelerate would not find.
+  // Let FSDP wrap only the layer classes that the model actually contains. A text model's
+  // _no_split_modules may also list vision tower classes, which Accelerate would fail to find.
   std::string text = python_part("trainer:fsdp_layers");
   // An fp32 gradient reduction needs an explicit policy, since Accelerate would use 16 bits.
   if (size_of(training.precision) != 2 || !fsdp_reduces_in_fp32(scenario)) return text;
@@ -271,14 +275,15 @@ bool uses_liger(const Scenario& scenario) {
 
 std::string trainer_attention(const Scenario& scenario) {
   const Model& model = text_model_of(scenario.model);
-  // Transformers supports ALiBi only in eager attention. Attention sinks also work in
-  // FlexAttention, but that has no backward pass on CPUs.
+  // Use eager attention for ALiBi, because no other implementation in Transformers supports ALiBi.
+  // Attention sinks need eager attention or FlexAttention. On CPUs they use eager attention,
+  // because FlexAttention has no backward pass there.
   if (model.position_embedding == PositionEmbedding::kAlibi) return "eager";
   if (!scenario.traits.flash_attention)
     return scenario.traits.efficient_attention && !model.attention_sinks ? "sdpa" : "eager";
   if (model.attention_sinks) return runs_on_cpus(scenario) ? "eager" : "flex_attention";
-  // Some models need an explicit mask. Gemma 3, for example, attends bidirectionally within an
-  // image.
+  // Use SDPA for models that need an explicit attention mask. Gemma 3, for example, attends
+  // bidirectionally within an image.
   const bool needs_mask =
       (embeds_images(scenario.model) && model.post_norms) || model.indexer.is_used() ||
       std::ranges::any_of(model.layer_runs, [](const LayerRun& run) { return run.chunk > 0; });
@@ -286,8 +291,9 @@ std::string trainer_attention(const Scenario& scenario) {
   if (scenario.stack.attention_implementation == "FA3") return "flash_attention_3";
   if (tower_has_windows(scenario.model) && !scenario.traits.tower_window_loop)
     return "flash_attention_2";
-  // PyTorch's SDPA has the kernels of FlashAttention-2 and cuDNN, but computes the scores of
-  // padding and between joined samples before it masks them.
+  // Use flash_attention_2 if attention must stay within each sample, because SDPA would compute the
+  // scores for padding and across packed samples and only then mask them. Otherwise use SDPA, which
+  // includes the FlashAttention-2 and cuDNN kernels.
   const Training& training = scenario.training;
   return has_lengths(training) && training.lengths->masks_documents() ? "flash_attention_2"
                                                                       : "sdpa";

@@ -13,16 +13,19 @@
 namespace stepcast {
 namespace {
 
-/// A configuration class of Transformers 5.17. A class ignores keys that it does not know, so only
-/// those that it has are written. Reading the file back then shows whether they suffice.
+/// A configuration class of Transformers 5.17 and the config.json keys that it accepts. Only these
+/// keys are written, because the class would silently ignore any other key. The generated file is
+/// then parsed again to check that it fully describes the model.
 struct ConfigClass {
   std::string_view model_type;
-  /// The class's specific keys, separated by spaces. Each is a name in config_values(), or
-  /// "key=name" if the class uses another key for that value.
+  /// The config.json keys specific to this class, separated by spaces. An entry "name" writes the
+  /// value `name` of config_values() under the same key. An entry "key=name" writes that value
+  /// under `key`.
   std::string_view keys;
-  /// The model's linear modules if they are not named like Llama's, separated by spaces.
+  /// The space-separated names of the model's linear modules, or empty if the model uses Llama's
+  /// names.
   std::string_view modules = {};
-  /// The keys that it has in common with other classes.
+  /// The keys that this class shares with other classes, in the same format as `keys`.
   std::string_view common_keys =
       "num_hidden_layers hidden_size num_attention_heads num_key_value_heads intermediate_size "
       "max_position_embeddings";
@@ -138,7 +141,7 @@ constexpr ConfigClass kConfigClasses[] = {
     {"bloom", "", "query_key_value",
      "n_layer=num_hidden_layers hidden_size n_head=num_attention_heads"}};
 
-/// JSON text by key. An empty text omits the key.
+/// Maps each config.json key to its value as JSON text. A key with an empty value is not written.
 using ConfigValues = std::map<std::string, std::string>;
 
 std::string json_boolean(bool value) { return value ? "true" : "false"; }
@@ -246,7 +249,8 @@ ConfigValues config_values(const Scenario& scenario) {
 }
 
 std::string config_text(const ConfigClass& type, const ConfigValues& values, const Model& model) {
-  // The default padding token of a class may lie outside the vocabulary.
+  // Set pad_token_id to null, because the class's default ID may be outside this model's
+  // vocabulary.
   ConfigValues members = {{"vocab_size", std::to_string(model.vocab_size)},
                           {"tie_word_embeddings", json_boolean(model.tied_embeddings)},
                           {"pad_token_id", "null"}};
@@ -282,7 +286,8 @@ std::string transformers_config(const Scenario& scenario, const std::string& own
   if (!own_config.empty()) {
     const auto document = parse_json(own_config, "config.json");
     const JsonValue own = document.root();
-    // Do not reuse a multimodal config, since AutoModelForCausalLM builds only some of those.
+    // Reuse the user's config only if it is text-only and needs no remote code (auto_map).
+    // AutoModelForCausalLM cannot build every multimodal config.
     if (own.member("model_type") && !own.member("auto_map") &&
         text_part(own).path() == own.path() && describes_model(own, scenario)) {
       JsonWriter json;

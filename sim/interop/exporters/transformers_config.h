@@ -1,4 +1,4 @@
-// Describes a model to Hugging Face Transformers.
+// Generates the Hugging Face Transformers config.json for a model.
 #pragma once
 
 #include <string>
@@ -7,10 +7,10 @@
 
 namespace stepcast {
 
-/// Returns a config.json from which Transformers builds the scenario's model. That is `own_config`,
-/// the text of the user's file, if it still describes the model and needs no remote code. Otherwise
-/// it is written for the first model_type that has the model's layers and the modules that the
-/// adapters name. Throws Error(kUnsupported) if there is none.
+/// Returns a config.json from which Transformers builds the scenario's model. `own_config`, the
+/// text of the user's config.json, is reused if it matches the model and needs no remote code.
+/// Otherwise a config is generated for the first known model_type that supports the model's layers
+/// and has the LoRA target modules. Throws Error(kUnsupported) if no model_type fits.
 std::string transformers_config(const Scenario& scenario, const std::string& own_config);
 
 }  // namespace stepcast

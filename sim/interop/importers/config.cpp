@@ -8,9 +8,10 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the key `name` merely disables an optional feature that is off by default. Keys
-/// that name a standard feature, such as a bias or a norm, are excluded because disabling it
-/// changes the run.
+/// Returns whether `name` is an enable_* or use_* key that is set to false. Such a key is assumed
+/// to disable a feature that is off by default, and can be ignored. Returns false if the name
+/// mentions a standard feature, such as a bias or a norm, because disabling that feature changes
+/// the run.
 bool is_unused_extension(const std::string& name, const Flag& flag) {
   constexpr std::string_view kUsualParts =
       "bias* *norm rope rotary pos position* embed* *glu gate* gqa causal dropout flash* sdpa fus* "
@@ -21,9 +22,11 @@ bool is_unused_extension(const std::string& name, const Flag& flag) {
          });
 }
 
-/// Returns whether a key does not change a step, whichever framework or fork has it.
+/// Returns whether `flag` can be ignored in any framework because it does not affect the training
+/// step, as with logging settings and output paths.
 bool is_harmless_everywhere(const Flag& flag) {
-  // JSON has no comments, so authors write them as keys.
+  // Ignore logging keys, and keys such as "_comment" that authors use because JSON has no comment
+  // syntax.
   if (is_listed(flag.name, "comment _comment* *._comment __comment* #* //* logging.* wandb.*"))
     return true;
   const std::string name = flag.name.substr(flag.name.rfind('.') + 1);

@@ -38,11 +38,13 @@ class Config : public FlagList {
   /// Returns the settings whose keys begin with `prefix`, with the prefix removed, and marks them
   /// as read.
   Config below(const std::string& prefix);
-  /// Returns the first of `keys` (separated by spaces) that is present, or else the first one.
+  /// Returns the first of the space-separated `keys` that is present in the file. If none is
+  /// present, returns the first name in `keys`.
   std::string first_of(std::string_view keys);
 
-  /// Adds the setting `name` with `values`, unless it is already present. Errors about it refer to
-  /// the name and line of the existing setting `origin`.
+  /// Adds a setting `name` that is derived from the existing setting `origin`. Does nothing if
+  /// `name` is already present. Error messages about the new setting show the name and line of
+  /// `origin`.
   void add_derived(const std::string& name, const std::string& origin,
                    std::vector<std::string> values);
   /// Translates old key names: if one of a row's keys is present, copies its value to the current
@@ -55,20 +57,24 @@ class Config : public FlagList {
   // list.
   std::int64_t whole(std::string_view key, std::int64_t otherwise);
   std::int64_t size(std::string_view key);
-  /// Returns a boolean in any spelling of YAML 1.1.
+  /// Returns the value of `key` as a boolean (true/false, yes/no, on/off or 1/0), or `otherwise` if
+  /// the key is absent.
   bool on(std::string_view key, bool otherwise = false);
-  /// Returns whether `key` has any value but false or "none".
+  /// Returns whether `key` is present with a value other than false, no, off or none.
   bool is_used(std::string_view key);
   double number(std::string_view key, double otherwise);
-  /// Returns an integer that must be at least 1.
+  /// Returns the value of `key`, which must be an integer of at least 1, or `otherwise` if the key
+  /// is absent.
   std::int64_t count(std::string_view key, std::int64_t otherwise);
-  /// Returns the product of parallel degrees. Throws Error(kInput) if no cluster is that large.
+  /// Returns the number of GPUs, which is the product of the parallelism `degrees`. Throws
+  /// Error(kInput) if the product exceeds 2^24.
   std::int64_t gpus_of(std::initializer_list<std::int64_t> degrees) const;
-  /// Returns the elements of a list, or of a text in which commas or spaces separate them.
+  /// Returns the value of `key` as a list of strings. A single string is split at commas and
+  /// spaces.
   std::vector<std::string> words(std::string_view key);
 
-  /// Returns the meaning of the key's value, or of `otherwise` if the key is absent. A value that
-  /// the table lacks is recorded as unsupported.
+  /// Looks up the value of `key` in `table`, and returns the `meaning` of the matching row. If the
+  /// key is absent, looks up `otherwise`. A value that matches no row is recorded as unsupported.
   template <typename Meaning, std::size_t N>
   Meaning choice(std::string_view key, const ValueRow<Meaning> (&table)[N],
                  std::string_view otherwise) {
@@ -83,15 +89,18 @@ class Config : public FlagList {
   }
   /// Records that the key's value is not among `known`, a list separated by spaces.
   void reject_value(std::string_view key, std::string_view known);
-  /// Records the key's value as unsupported unless the key is absent or the value is among `known`.
+  /// Checks that each value of `key` is in the space-separated list `known`, and records any other
+  /// value as unsupported. An absent key is accepted.
   void require_one_of(std::string_view key, std::string_view known);
 
-  /// Records every used key of `rows` as unsupported.
+  /// Records a "not supported" problem for each feature in `rows` that the file enables.
   void reject_keys(std::span<const KeyRow> rows);
-  /// Reports the keys that were never read. Keys that `tables` lists as left out go to
-  /// `run.left_out`, other listed keys are ignored, and the rest go to `run.unknown`.
+  /// Reports the keys that the importer never read. A key for a feature that is not simulated
+  /// (KeyTables::left_out) is added to `run.left_out`. Other keys that `tables` lists are ignored,
+  /// and unrecognized keys are added to `run.unknown`.
   void report_unread_keys(const std::vector<const KeyTables*>& tables, FrameworkRun& run);
-  /// Tells `run` which keys its fields come from, so that errors about a field name the key.
+  /// Records in `run.sources` the config key from which each field was read, so that an error about
+  /// a field can name the user's key.
   void name_sources(std::span<const FieldSettings> rows, FrameworkRun& run);
 
  private:

@@ -25,7 +25,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     if (problem.file != scenario || problem.path == "topology") continue;
     problem.file = file;
     problem.line = problem.column = 0;
-    // An import has no option for plan.stage_balance.
+    // Replace the suggested fix, because the user cannot set plan.stage_balance when importing a
+    // config.
     if (problem.code == problem_code::kUnevenStages) {
       problem.message = field_value(problem.fields, "rule") +
                         "; change the number of stages or layers, in the file or with --set";
@@ -34,8 +35,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
                                           &FieldSource::field);
     if (source == sources.end()) continue;
-    // Keep the field's name after the setting's, because the message refers to the field and its
-    // value.
+    // Show both names, as "setting: field", because the message text still refers to the scenario
+    // field and its value.
     problem.path = source->setting + ": " + problem.path.substr(problem.path.rfind('.') + 1);
     problem.line = source->line;
   }

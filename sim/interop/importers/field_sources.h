@@ -9,20 +9,23 @@
 
 namespace stepcast {
 
-/// The setting that a field of the scenario comes from.
+/// Identifies the setting in the user's config file from which a scenario field was imported.
 struct FieldSource {
   std::string field = {};    ///< the scenario field, such as "plan.tp"
-  std::string setting = {};  ///< as the user's file spells it
-  int line = 0;              ///< 0: the file lacks the setting, or has no lines
+  std::string setting = {};  ///< the setting's name as written in the user's file
+  /// The setting's line number, or 0 if the setting is absent or its line is unknown.
+  int line = 0;
 };
 
 /// Maps a scenario field to the framework settings that it can be imported from.
 struct FieldSettings {
   std::string_view field;
-  std::string_view settings;  ///< separated by spaces; the first that the file has is the source
+  /// Space-separated setting names. The field comes from the first name that is present in the
+  /// file.
+  std::string_view settings;
 };
 
-/// Returns the source of the row's field among `settings`.
+/// Returns the name and line of the setting in `settings` from which `row.field` was imported.
 FieldSource source_of_field(FlagList& settings, const FieldSettings& row);
 
 /// Returns `error` restated for the user's input. Problems located in the generated file

@@ -1,4 +1,5 @@
-// Recognizes programs and scripts that cannot be imported, and names the command that works.
+// Detects programs and scripts that cannot be imported, and reports an error that suggests which
+// stepcast command to use instead.
 #pragma once
 
 #include <string>
@@ -16,10 +17,12 @@ bool has_code(std::string_view script, std::string_view code);
 /// Throws Error(kUnsupported) if `text` is a Python program or a notebook.
 void refuse_python_program(const std::string& text, const std::string& file);
 
-/// Throws Error(kUnsupported) if the script `text` starts a known program that is not imported.
+/// Throws Error(kUnsupported) if the shell script `text` launches a program that stepcast
+/// recognizes but cannot import, such as OpenRLHF.
 void refuse_foreign_script(const std::string& text, const std::string& file);
 
-/// Returns the advice to describe a run with predict. `more_flags` is empty or begins with a space.
+/// Returns a hint that tells the user to describe the run with `stepcast predict`. `more_flags` is
+/// appended to the suggested command, and must be empty or begin with a space.
 std::string predict_advice(const std::string& more_flags = "");
 
 }  // namespace stepcast

@@ -30,13 +30,15 @@ void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
   json.end_object();
 }
 
-/// Returns the setting that `field` comes from, or the field if the reader has not recorded one.
+/// Returns the name of the framework setting from which the scenario field `field` was imported, or
+/// `field` itself if its source was not recorded.
 std::string setting_of_field(const FrameworkRun& run, const std::string& field) {
   const auto source = std::ranges::find(run.sources, field, &FieldSource::field);
   return source == run.sources.end() ? field : source->setting;
 }
 
-/// Returns ", set by A and B" for the settings of the parallel degrees above 1, if they are known.
+/// Returns a fragment of an error message, ", set by A and B", where A and B are the framework
+/// settings that make tp, cp or pp greater than 1. Returns "" if no such setting was recorded.
 std::string degree_settings(const FrameworkRun& run) {
   std::string text;
   for (const auto& [field, setting, line] : run.sources)
@@ -49,7 +51,7 @@ std::string degree_settings(const FrameworkRun& run) {
 }  // namespace
 
 void choose_attention_for_precision(FrameworkRun& run) {
-  // Context parallelism exists only with fused attention.
+  // Keep fused attention if cp > 1, because context parallelism requires it.
   if (size_of(run.training.precision) < 4 || run.plan.cp > 1 ||
       std::ranges::any_of(run.choices, [](const auto& pair) { return pair.first == "attention"; }))
     return;
@@ -91,7 +93,8 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
                              " data-parallel ranks (dp * cp); change it or --gpus",
                   .related = {"--gpus"}}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
-  // A secondary ZeRO partition that spans all sharding ranks equals the primary one, so disable it.
+  // Disable the secondary weight partition (ZeRO++ hpZ) if it spans the whole shard group, because
+  // it is then identical to the primary partition.
   if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;
   if (run.training.global_batch_size == 0 &&
       __builtin_mul_overflow(plan.dp * plan.micro_batch_size, run.microbatches,

@@ -19,31 +19,36 @@ namespace stepcast {
 
 struct FrameworkRun {
   Model model;
-  std::string shipped_model;  ///< name of a shipped model, used instead of `model`
+  /// The name of a built-in model; if set, it is used instead of `model`.
+  std::string shipped_model;
   Plan plan;
   Training training;
-  std::string stack;  ///< name of stepcast's description of that framework
-  /// The kernel launch mode, spelled as in the files that describe training software (stack files).
-  /// If it is empty, the default of `stack` applies.
+  std::string stack;  ///< the name of the software stack preset, such as "deepspeed"
+  /// The kernel launch mode, written to the scenario as stack.launch. If empty, the default of the
+  /// software stack applies.
   std::string launch;
   /// On/off options of the training software `stack`, as pairs of JSON key and value.
   std::vector<std::pair<std::string, bool>> switches;
-  /// The stack's options that take named values, followed by overrides of its traits, as pairs of
-  /// JSON key and value.
+  /// Further overrides of the software stack, as (JSON key, value) pairs. `choices` holds the
+  /// options with string values, such as "attention". `traits` and `integer_traits` hold the
+  /// boolean and integer entries of stack.traits.
   std::vector<std::pair<std::string, std::string>> choices;
   std::vector<std::pair<std::string, bool>> traits;
   std::vector<std::pair<std::string, std::int64_t>> integer_traits;
   double samples = 0;  ///< samples per epoch; 0 if the length of the run is unknown
   double epochs = 1;
   bool has_only_mean_length =
-      false;  ///< The longest samples, which decide the memory, are unknown.
-  /// The command-line options with which the user can replace guessed values that affect the step
-  /// time.
+      /// True if only the mean sample length is known, and not the maximum length that determines
+      /// peak memory.
+      false;
+  /// For each guessed value that affects the step time, the command-line option that supplies the
+  /// real value, such as "--gpus N".
   std::vector<std::string> guessed;
-  std::int64_t num_gpus = 0;          ///< 0 if the files do not specify it
-  std::vector<Problem> gpu_problems;  ///< why a launch script does not determine `num_gpus`
-  /// Microbatches per replica. If training.global_batch_size is 0, it is derived from this and the
-  /// number of GPUs.
+  std::int64_t num_gpus = 0;  ///< 0 if the files do not specify it
+  /// The reasons why `num_gpus` could not be read from the launch script.
+  std::vector<Problem> gpu_problems;
+  /// The number of microbatches per data-parallel replica and step. If training.global_batch_size
+  /// is 0, the global batch size is derived from this count and the number of GPUs.
   std::int64_t microbatches = 1;
   std::int64_t shard_groups = 1;  ///< number of FSDP shard groups; above 1 means HSDP
   /// The assumptions that the import made where the framework's config files give no value, one
@@ -51,41 +56,51 @@ struct FrameworkRun {
   std::vector<Note> assumed;
   /// The settings in the framework's config files that the prediction ignores, one sentence each.
   std::vector<std::string> left_out;
-  /// The settings that the reader neither used nor knows to be harmless.
+  /// The settings in the framework's config files that the importer did not recognize.
   std::vector<UnknownSetting> unknown;
-  Published measured;  ///< figures from the run's log; absent if its `source` is empty
+  /// The step time and memory measured in the run's log. measured.source is empty if there is no
+  /// measurement.
+  Published measured;
   /// The framework setting that each scenario field came from, so that errors can name it.
   std::vector<FieldSource> sources;
 };
 
 /// Import options: what the user specifies in addition to a framework's config files.
 struct FrameworkOptions {
-  std::string name = {};         ///< name of the scenario
-  std::string topology = {};     ///< a shipped name or a path
-  std::int64_t num_gpus = 0;     ///< 0: taken from the files
-  std::string model = {};        ///< a shipped name or a path; empty: taken from the files
-  std::int64_t seq_len = 0;      ///< 0: taken from the files
-  std::int64_t samples = 0;      ///< size of a fine-tuning run's data set; 0: not known
-  std::int64_t mean_length = 0;  ///< mean tokens of its samples; 0: not known
-  std::int64_t length_sd = -1;   ///< standard deviation of their lengths; -1: not known
-  std::string lengths = {};      ///< a data set, or a file of lengths; empty: the files' data set
-  std::string tokenizer = {};    ///< a tokenizer.json for the data set; empty: the model's
-  /// The data set's size according to the log, which counts packed sequences as samples; 0: not
-  /// known.
+  std::string name = {};      ///< name of the scenario
+  std::string topology = {};  ///< the cluster, as a built-in name or a file path
+  std::int64_t num_gpus = 0;  ///< the number of GPUs, or 0 to read it from the config files
+  /// A built-in model name or a path, or empty to use the config files' model.
+  std::string model = {};
+  std::int64_t seq_len = 0;      ///< the sequence length, or 0 to read it from the config files
+  std::int64_t samples = 0;      ///< the number of samples in the dataset, or 0 if unknown
+  std::int64_t mean_length = 0;  ///< the mean sample length in tokens, or 0 if unknown
+  std::int64_t length_sd = -1;   ///< the standard deviation of the sample lengths, or -1 if unknown
+  /// The path of a dataset or of a file that lists sample lengths. If empty, the dataset named in
+  /// the config files is used.
+  std::string lengths = {};
+  /// The path of the tokenizer.json that counts the dataset's tokens. If empty, the model's own
+  /// tokenizer is used.
+  std::string tokenizer = {};
+  /// The number of samples that the log reports for the dataset, or 0 if unknown. With packing, the
+  /// log counts each packed sequence as one sample.
   std::int64_t logged_samples = 0;
   LoggedWork logged_work = {};
   LoggedModel logged_model = {};
   std::vector<std::string> accepted = {};  ///< unknown settings to ignore, or "all"
-  /// Where models are found by name. If it is null, a reader skips what needs the model's sizes.
+  /// The library in which models are looked up by name. If null, importers skip the steps that need
+  /// the model's dimensions.
   const Library* library = nullptr;
 };
 
-/// Selects unfused attention for a run in 32 bits whose files have not chosen the kernel.
+/// Selects unfused attention for a 32-bit run, because FlashAttention requires a 16-bit dtype. Does
+/// nothing if the config already chose an attention kernel or uses context parallelism.
 void choose_attention_for_precision(FrameworkRun& run);
 
 /// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.
-/// Throws Error(kUsage) if neither argument gives that number, Error(kInfeasible) if the parallel
-/// degrees don't divide it, and Error(kUnsupported) for unknown settings that are not accepted.
+/// Throws Error(kUsage) if neither `run` nor `options` gives the number of GPUs, Error(kInfeasible)
+/// if tp * cp * pp does not divide it, and Error(kUnsupported) for unknown settings that are not in
+/// `options.accepted`.
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options);
 
 }  // namespace stepcast

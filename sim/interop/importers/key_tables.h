@@ -1,5 +1,6 @@
-// The keys that a framework has and its reader does not convert. They are data, in keys/*.json, so
-// that a new release of a framework needs no new code.
+// Classifies the framework config keys that the importers do not convert, for example as
+// unsupported or harmless. The tables are loaded from keys/*.json, so that the keys of a new
+// framework release need no new code.
 #pragma once
 
 #include <string>
@@ -10,8 +11,8 @@
 
 namespace stepcast {
 
-/// A group of configuration keys with the same effect. A key has that effect unless its value is in
-/// `neutral`.
+/// A group of config keys with the same effect. A key is treated as disabled if its value is in
+/// `neutral`. The meaning of `what` depends on the table; see KeyTables.
 struct KeyRow {
   std::string keys = {};  ///< space-separated patterns; see is_listed()
   std::string what = {};
@@ -25,20 +26,24 @@ struct KeyTables {
   std::vector<KeyRow> rejected;  ///< keys that enable the unsupported feature `what`
   std::vector<KeyRow> left_out;  ///< keys whose effect the prediction ignores
   std::vector<KeyRow> harmless;  ///< keys that do not affect a training step
-  std::vector<KeyRow> renamed;   ///< names of the key `what` in older releases and forks
-  std::vector<KeyRow> sources;   ///< keys that set the scenario field `what`; the first one wins
-  /// Two lists for Megatron-LM: `dependent` flags are read only if another flag enables their
-  /// feature, and `always_logged` ones appear in a log even if they were not set.
+  /// Aliases from older releases and forks; `what` is the current name.
+  std::vector<KeyRow> renamed;
+  /// The keys from which the scenario field `what` is imported, in order of precedence.
+  std::vector<KeyRow> sources;
+  /// Used only for Megatron-LM. `dependent` lists the flags that are read only if another flag
+  /// enables their feature. `always_logged` lists the flags that appear in a log even if the user
+  /// did not set them.
   std::vector<KeyRow> dependent, always_logged;
 
-  /// Returns whether `key` is rejected, left out or harmless.
+  /// Returns whether `key` appears in `rejected`, `left_out` or `harmless`.
   bool lists(std::string_view key) const;
 };
 
-/// Returns the lists of keys/`name`.json.
+/// Returns the key tables defined in keys/`name`.json.
 const KeyTables& key_tables(std::string_view name);
 
-/// Returns whether the flag's only value is empty or among `neutral`.
+/// Returns whether `flag` is disabled: it has a single value that is empty or is in the
+/// space-separated list `neutral`.
 bool has_neutral_value(const Flag& flag, std::string_view neutral);
 
 }  // namespace stepcast

@@ -25,7 +25,8 @@ constexpr std::array kWords = {
     Mark{"num_layers ...", "megatron-lm"},
 };
 
-/// Keys, as for is_listed(), that files of one program have. The first row that matches decides.
+/// Configuration keys that identify each format, as space-separated patterns in which `*` is a
+/// wildcard. The first matching row determines the format.
 constexpr std::array kSettings = {
     Mark{"architectures", "huggingface-config"},
     Mark{"zero_optimization zero_optimization.* train_micro_batch_size_per_gpu", "deepspeed"},
@@ -46,7 +47,8 @@ constexpr std::array kSettings = {
     Mark{"per_device_train_batch_size", "trl"},
 };
 
-/// Keys of programs whose files are not read. Most of them also have a key of kSettings.
+/// Configuration keys that identify frameworks which stepcast cannot import. Most of their files
+/// also match kSettings, and would otherwise be imported in the wrong format.
 constexpr std::array kForeignSettings = {
     Mark{"pipe_parallel_size pipe-parallel-size pos_emb pos-emb no_weight_tying no-weight-tying "
          "checkpoint_activations checkpoint-activations",
@@ -64,7 +66,7 @@ constexpr std::array kForeignSettings = {
     Mark{"apiVersion", "Kubernetes"},
 };
 
-/// Returns the first setting that `mark` lists, or null.
+/// Returns the first setting whose name matches a pattern in `mark.text`, or null.
 const Flag* marked_setting(const FlagList& settings, const Mark& mark) {
   const auto found = std::ranges::find_if(
       settings.all(), [&](const Flag& flag) { return is_listed(flag.name, mark.text); });
@@ -77,7 +79,8 @@ std::string_view format_by_words(const std::string& text) {
   return "";
 }
 
-/// Returns whether a file that cannot be parsed is meant to have settings.
+/// Returns whether `text`, which failed to parse, appears to be intended as a training
+/// configuration.
 bool looks_like_settings(const std::string& text) {
   constexpr std::string_view kParts[] = {
       "\nmodel:",    "\ntrainer:",          "\nparallelism:",       "[training]",
@@ -86,8 +89,9 @@ bool looks_like_settings(const std::string& text) {
       kParts, [&](std::string_view part) { return text.find(part) != std::string::npos; });
 }
 
-/// Returns the format of a script whose training command is in another script, or has its arguments
-/// in a file. Returns "" if it reaches none.
+/// Detects the format of a shell script by evaluating it. This finds a training command that is in
+/// another script or reads its arguments from a file. Returns "" if the evaluation reaches no
+/// training command.
 std::string_view format_by_evaluation(const std::string& text, const std::string& file) {
   if (!text.starts_with("#!") && !is_listed(file, "*.sh *.bash *.slurm *.sbatch")) return "";
   try {
@@ -119,7 +123,8 @@ void refuse_foreign_format(const FlagList& settings) {
 std::string_view format_of(const std::string& text, const std::string& file) {
   const bool is_named = is_listed(lower_case(file), "*.yaml *.yml *.toml *.json");
   refuse_python_program(text, file);
-  // Keyword matches are unreliable for a configuration file, whose comments may contain anything.
+  // For YAML, TOML and JSON files, use a keyword match only as a fallback, because the keyword may
+  // be in a comment.
   const std::string_view by_words = format_by_words(text);
   if (!is_named && !by_words.empty()) return by_words;
   if (!is_named) {
@@ -133,14 +138,16 @@ std::string_view format_of(const std::string& text, const std::string& file) {
     settings = read_settings(text, file, {});
   } catch (const Error& error) {
     if (!by_words.empty()) return by_words;
-    // A syntax error, or a missing parser, says more than "unrecognized format".
+    // Rethrow if the file seems to be a configuration or its parser is missing. That error is more
+    // helpful than "unrecognized format".
     if (is_named || looks_like_settings(text) || error.kind() == ErrorKind::kUnsupported) throw;
     return "";
   }
   const auto* const known = std::ranges::find_if(
       kSettings, [&](const Mark& mark) { return marked_setting(*settings, mark) != nullptr; });
   if (known == kSettings.end() && !by_words.empty()) return by_words;
-  // A model's config.json may keep any keys of the program that trained it.
+  // Skip the check for unsupported frameworks for a model's config.json, which may contain leftover
+  // keys of the framework that trained the model.
   if (known == kSettings.end() || known->format != "huggingface-config")
     refuse_foreign_format(*settings);
   return known == kSettings.end() ? "" : known->format;

@@ -8,12 +8,13 @@
 
 namespace stepcast {
 
-/// Returns the `stepcast import` format of a file with the content `text`, or an empty string if it
-/// is unknown. Throws Error(kInput) for a configuration with a syntax error, and as
-/// refuse_foreign_format() does.
+/// Detects the format of a file from its content `text`. Returns the format's name as used by
+/// `stepcast import`, or "" if it is unknown. Throws Error(kInput) for a configuration with a
+/// syntax error, and Error(kUnsupported) for the configuration of an unsupported framework.
 std::string_view format_of(const std::string& text, const std::string& file);
 
-/// Throws Error(kUnsupported) if `settings` belong to a known program whose files are not read.
+/// Throws Error(kUnsupported) if `settings` are the configuration of a recognized framework that
+/// stepcast cannot import, such as GPT-NeoX.
 void refuse_foreign_format(const FlagList& settings);
 
 }  // namespace stepcast

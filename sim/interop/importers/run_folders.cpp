@@ -26,8 +26,9 @@ void reject_swift_rl(const std::string& file) {
       reject_rl_log({.file = file, .rl_sign = "rlhf_type = " + method});
 }
 
-/// Reads the Weights & Biases summary `file`, and subtracts the evaluations from its mean step
-/// time. That time is discarded if the frequency of evaluations is unknown.
+/// Reads the Weights & Biases summary `file`, and subtracts the evaluation time from its mean step
+/// time. If the frequency of evaluations is unknown, the step time cannot be corrected and is set
+/// to 0.
 TrainingLog summary_of_wandb_run(const std::string& file, WandbRun& run, const ReadLog& read_log) {
   TrainingLog log = read_log(file);
   if (log.included_evaluation_seconds == 0) return log;
@@ -86,7 +87,8 @@ void recognize_run_folder(RunInput& input, const ReadLog& read_log) {
     return recognize_wandb_run(folder, read_log, input);
   const std::string path = input.file;
   input.format = kOutputFolderFormat;
-  // Each file is more exact than the one before it.
+  // Read the files from the least to the most precise, because values from later files take
+  // precedence.
   for (const char* name :
        {"all_results.json", "train_results.json", "trainer_state.json", "trainer_log.jsonl"})
     add_folder_log(find_output_file(path, name), read_log, input);

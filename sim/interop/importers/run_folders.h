@@ -8,11 +8,12 @@ namespace stepcast {
 inline constexpr std::string_view kLaunchScriptFormat = "trainer-script";
 inline constexpr std::string_view kOutputFolderFormat = "trainer-output";
 
-/// Returns whether `path` is the Trainer's output folder or a run's folder of Weights & Biases.
+/// Returns whether `path` is a Hugging Face Trainer output folder or a Weights & Biases run folder.
 bool is_run_folder(const std::string& path);
 
-/// Sets the format and `given_log` of `input`, whose file is such a folder or one of its files.
-/// Throws Error(kInput) for a run of Weights & Biases that has no known configuration.
+/// Sets the format and `given_log` of `input`, whose path must be a run folder (see
+/// is_run_folder()) or a file in such a folder. Throws Error(kInput) for a Weights & Biases run
+/// whose configuration is not recognized.
 void recognize_run_folder(RunInput& input, const ReadLog& read_log);
 
 }  // namespace stepcast

@@ -71,12 +71,14 @@ FrameworkRun read_settings_input(RunInput& input) {
   FlagList settings = read_settings(configuration_text(input), input.file, input.settings);
   FrameworkRun run = read(settings, input.options);
   if (run.num_gpus != 0 || input.options.num_gpus != 0 || !input.log()) return run;
-  // The meaning of a setting may depend on the number of GPUs, which only the log gives.
+  // Read the settings again with the number of GPUs from the log, because the meaning of some
+  // settings depends on that number.
   input.options.num_gpus = input.log()->stated(RunFact::kGpus);
   return read(settings, input.options);
 }
 
-/// Returns the files of a fine-tuning run. Removes a script's variables from `settings`.
+/// Collects the configuration files of a fine-tuning run. If the input is a launch script, the
+/// entries of `settings` (--set) that are shell variables of the script are applied and removed.
 DescribedRun described_run(const RunInput& input, std::map<std::string, std::string>& settings) {
   std::vector<RunFile> further;
   for (const std::string& file : input.further_files) {
@@ -108,7 +110,8 @@ DescribedRun described_run(const RunInput& input, std::map<std::string, std::str
   return run;
 }
 
-/// Returns the GPUs of the run's machines, and records the assumption.
+/// Returns the number of GPUs installed in the run's machines, or 0 if unknown. Records the
+/// assumption that the run used all of them.
 std::int64_t assumed_machine_gpus(RunInput& input) {
   if (input.machine_gpus > 0)
     input.assumed.push_back(
@@ -119,7 +122,8 @@ std::int64_t assumed_machine_gpus(RunInput& input) {
   return input.machine_gpus;
 }
 
-/// Returns the guesses of `described` that the user's options do not replace.
+/// Returns the suggested option, such as "--gpus N", for each guessed setting of `described` that
+/// the user has not specified.
 std::vector<std::string> open_guesses(const DescribedRun& described, const RunInput& input) {
   std::vector<std::string> guessed;
   for (const GuessedSetting& guess : described.guessed) {
@@ -146,7 +150,8 @@ std::string joined_options(const std::vector<std::string>& options) {
   return text;
 }
 
-/// Completes the number of GPUs from the log. Throws Error(kUsage) if only the user can give it.
+/// Takes the number of GPUs from the log if it is not known yet. Throws Error(kUsage), asking for
+/// --gpus, if it is still unknown because the launch script's GPU count could not be evaluated.
 void complete_gpus(DescribedRun& described, RunInput& input) {
   std::int64_t& gpus = input.options.num_gpus;
   if (gpus == 0 && input.log()) gpus = input.log()->stated(RunFact::kGpus);
@@ -181,7 +186,8 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     run = read_fine_tuning_run(described.files, settings, options, *options.library);
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kUsage || guessed.empty() || !input.log()) throw;
-    // The user should learn of all missing options at once.
+    // Append the options for the guessed settings to the error, so that the user sees all missing
+    // options at once.
     std::vector<Problem> problems = error.problems();
     problems.back().message +=
         "; for its time to count, also add " + joined_options(guessed) +
@@ -203,13 +209,14 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   run.guessed.insert(run.guessed.begin(), guessed.begin(), guessed.end());
   if (guesses_sharding)
     run.guessed.emplace_back("--set deepspeed=FILE or --set fsdp=full_shard|false");
-  options.model.clear();  // The run has the model already.
+  options.model.clear();  // --model has been applied to `run`; do not apply it again.
   return run;
 }
 
 struct RunFormat {
   std::string_view name;
-  /// Reads the run. It may complete the options from a log, or remove those that it has applied.
+  /// Imports the run. It may modify `input.options`, by filling in values from a log or by clearing
+  /// options that it has already applied.
   FrameworkRun (*read)(RunInput& input);
 };
 
@@ -232,8 +239,8 @@ constexpr RunFormat kRunFormats[] = {
     {kTrainerLogFormat, read_fine_tuning_input},
 };
 
-/// Keeps `log`, which was read from the file to import, and returns the format of the configuration
-/// in it. Returns "" if the file is no log.
+/// Stores `log`, the result of parsing `input.file`, as `input.own_log`, and returns the format of
+/// the configuration printed in the log. Returns "" and stores nothing if the file is not a log.
 std::string adopt_own_log(RunInput& input, TrainingLog log) {
   const std::string& file = input.file;
   const bool is_long = RegularFile(file).size() > kMaxRunFileBytes;
@@ -244,7 +251,8 @@ std::string adopt_own_log(RunInput& input, TrainingLog log) {
                   .message = "is larger than 4 MiB, which only a log may be, and has no lines of "
                              "Megatron-LM, torchtitan or the Trainer in its first 256 MiB"}});
   }
-  // A file with a command line is a launch script, even if it quotes some iterations.
+  // A launch script may contain pasted iteration lines and so look like a log. Return "" for such a
+  // file, so that it is imported as a script.
   const bool is_script = is_listed(file, "*.sh *.bash *.slurm *.sbatch") || log.steps.empty();
   if (log.format == LogFormat::kMegatron && !log.megatron_arguments && !is_long &&
       (is_script || log.megatron_command.empty()) &&
@@ -276,7 +284,8 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 
-/// Completes the settings of a configuration that follows from torchtitan's messages.
+/// If the configuration was reconstructed from torchtitan's log messages, fills in the kind of
+/// selective checkpointing, which the messages omit, and records the assumptions made.
 void complete_inferred_config(RunInput& input) {
   if (!input.own_log || !input.own_log->is_config_inferred) return;
   input.assumed.push_back(assumption_note(
@@ -295,8 +304,9 @@ void complete_inferred_config(RunInput& input) {
                                             {{"setting", kOption}}, "--set"));
 }
 
-/// Marks the logged measurements as guessed if the import had to guess settings, and the peak
-/// memory as partial if the longest sample is unknown.
+/// Marks the logged measurements as based on guesses if the import had to guess any settings. Also
+/// marks the peak memory as partial if only the mean sample length is known, since the peak depends
+/// on the longest sample.
 void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
   Published& figures = measurement.figures;
   if (figures.source.empty()) return;
@@ -310,7 +320,8 @@ void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
       {{"options", joined_options(run.guessed)}}));
 }
 
-/// Reads the scenario as other commands will. Its errors name the settings of the imported file.
+/// Writes `run` as a scenario and parses it back, as other commands will. Errors are rewritten to
+/// name the settings of the imported file instead of scenario fields.
 Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const std::string& name) {
   try {
     return parse_scenario(scenario_text(run, input.options), *input.options.library, name);

@@ -1,5 +1,5 @@
-// Imports a training run: finds the reader of its files, adds the measurements of its log, and
-// checks the scenario.
+// Imports a training run as a scenario: selects the importer for the input format, attaches the
+// measurements from the run's log, and validates the result.
 #pragma once
 
 #include <functional>
@@ -15,12 +15,13 @@
 
 namespace stepcast {
 
-/// The files of a run, and what the user adds to them.
+/// The input of an import: the run's files and the user's command-line options.
 struct RunInput {
   std::string format = {};  ///< one of run_formats(), or "auto" before recognize_input()
   std::string file = {};
-  std::vector<std::string> command = {};             ///< a Megatron-LM command, instead of `file`
-  std::vector<std::string> further_files = {};       ///< only for fine-tuning
+  std::vector<std::string> command = {};  ///< a Megatron-LM command, instead of `file`
+  /// Additional configuration files given with --with. Only fine-tuning runs use them.
+  std::vector<std::string> further_files = {};
   std::map<std::string, std::string> settings = {};  ///< the values given with --set
   FrameworkOptions options = {};
   std::optional<TrainingLog> own_log = {};    ///< the parsed `file`, if it is a log
@@ -29,11 +30,11 @@ struct RunInput {
   /// The number of GPUs installed in the run's machines. It is the fallback if no file states how
   /// many the run used; 0: unknown.
   std::int64_t machine_gpus = 0;
-  std::vector<Note> assumed = {};  ///< what recognize_input() has assumed
+  std::vector<Note> assumed = {};  ///< the assumptions made by recognize_input()
 
   /// Stores `log` as `given_log`, keeping any facts that only the previous log had.
   void add_log(TrainingLog log);
-  /// Returns the log whose measurements the scenario gets, or null.
+  /// Returns the log that supplies the scenario's measurements, or null if there is no log.
   const TrainingLog* log() const { return given_log ? &*given_log : own_log ? &*own_log : nullptr; }
 };
 
@@ -43,29 +44,33 @@ struct ImportedRun {
   std::string scenario = {};  ///< the scenario as JSON text
   /// Notes for the user, whose texts begin with "assumed: ", "left out: " or "measured: ".
   std::vector<Note> notes = {};
-  /// The last note on the log, without its label. If the log has no figures, it gives the reason.
+  /// The text of the last note about the log's measurements, without the "measured: " prefix. If
+  /// the log yielded no measurements, this text explains why.
   std::string measurement_remark = {};
 };
 
-/// Returns the notes for an importer's assumptions and for the settings that it left out, with the
-/// labels of ImportedRun::notes.
+/// Converts an importer's assumptions and unmodeled settings into notes for the user, prefixed with
+/// "assumed: " and "left out: " respectively.
 std::vector<Note> setting_notes(const std::vector<Note>& assumed,
                                 const std::vector<std::string>& left_out);
 
-/// Returns the names of the formats that describe a run.
+/// Returns the names of the import formats that describe a training run, as opposed to a model or a
+/// node.
 std::vector<std::string_view> run_formats();
 
 /// Returns whether `format` describes a fine-tuning run.
 bool is_fine_tuning_format(std::string_view format);
 
-/// Replaces the format "auto" with that of the file, which may also describe a node or a model, and
-/// sets `own_log` with `read_log` if the file is a log, or `given_log` if it is the folder of a
-/// run. Throws Error(kInput) if the format is not recognized, or is not that of the log.
+/// Detects the format of `input.file` if `input.format` is "auto". The detected format may describe
+/// a node or a model instead of a run. Logs are parsed with `read_log`: a log file is stored in
+/// `own_log`, and the logs in a run folder in `given_log`. Throws Error(kInput) if the format is
+/// not recognized, or if the requested format does not match the log.
 void recognize_input(RunInput& input, const ReadLog& read_log);
 
-/// Returns the scenario of a recognized run. Errors about its fields name the settings of the
-/// imported file, or else `scenario_file`. Throws Error as the readers and scenario_text() do, and
-/// Error(kInput) if the log contradicts the configuration.
+/// Converts `input` into a scenario. Call recognize_input() first. An error about a scenario field
+/// names the imported setting that the field came from, or `scenario_file` if there is no such
+/// setting. Throws the errors of the importers and of scenario_text(), and Error(kInput) if the log
+/// contradicts the configuration.
 ImportedRun import_run(RunInput input, const Library& library, const std::string& scenario_file);
 
 }  // namespace stepcast

@@ -43,7 +43,8 @@ bool may_change_step(const UnknownSetting& setting) {
   return has_word(kWordsOfStep) && !has_word(kWordsBesideStep);
 }
 
-/// Returns one problem for all the settings of a file, since an Error prints only its first ones.
+/// Returns a single Problem that lists all of `settings`, which must come from one file. Separate
+/// problems could be cut off, because an Error prints only its first few.
 Problem unknown_settings_problem(const std::vector<UnknownSetting>& settings) {
   std::string listed, option;
   for (const UnknownSetting& setting : settings) {

@@ -1,5 +1,5 @@
-// Settings of an imported file that no reader knows. They stop the import unless the user accepts
-// them, because they may change the run.
+// Handles settings in an imported file that the importer does not recognize. They may change the
+// run, so they stop the import unless the user allows them with --accept.
 #pragma once
 
 #include <functional>
@@ -17,19 +17,20 @@ struct UnknownSetting {
   int line = 0;  ///< 0: not known
 };
 
-/// Appends to `unknown` the settings that no reader has asked for and that are not harmless. Call
-/// it after all reading.
+/// Appends to `unknown` each setting that the importer never looked up and for which `is_harmless`
+/// returns false. Call it after all settings have been read.
 void add_unknown_settings(FlagList& settings, const std::function<bool(const Flag&)>& is_harmless,
                           std::vector<UnknownSetting>& unknown);
 
-/// Throws Error(kUnsupported) with all settings of `unknown` that `accepted` does not name. Leading
-/// dashes of a name do not matter, `_` equals `-`, and "all" names every setting.
+/// Throws Error(kUnsupported) if `unknown` has settings that are not in `accepted`, the names given
+/// with --accept. The error lists all such settings. Names are compared without leading dashes and
+/// with `_` equal to `-`. The name "all" accepts every setting.
 void require_accepted(std::span<const UnknownSetting> unknown,
                       std::span<const std::string> accepted);
 
-/// Removes the settings from `unknown` whose names suggest no effect on a training step, and
-/// returns them. A log prints every setting of its release, so most of its unknown ones are new
-/// defaults.
+/// Removes from `unknown`, and returns, the settings whose names suggest no effect on a training
+/// step. This is meant for logs: a log prints every setting of its framework release, so most
+/// unknown settings in it are just new options at their defaults.
 std::vector<UnknownSetting> take_settings_beside_step(std::vector<UnknownSetting>& unknown);
 
 /// Returns the names, separated by commas.

@@ -9,15 +9,18 @@
 namespace stepcast {
 namespace {
 
-/// The amount by which the recorded end of an op may follow the start of what waited for it.
+/// The tolerance for timestamp errors. An op counts as finished at time t if its recorded end is at
+/// most this much later than t.
 constexpr Micros kClockTolerance = 2;
 /// The number of most recently used streams that are searched for dependencies. A limit is needed
 /// because CUDA graphs use hundreds of streams.
 constexpr std::size_t kStreamsSearched = 16;
-/// The shortest CPU pauses from which an unrecorded wait is inferred. The higher threshold applies
-/// to traces that contain stream waits: they are unfiltered, and rarely miss a wait.
+/// The minimum length of a gap in CPU activity from which an unrecorded wait for the device is
+/// inferred. The higher threshold applies to traces with cudaStreamWaitEvent calls. Their events
+/// have not been filtered, so they rarely omit a wait.
 constexpr Micros kShortestInferredWait = 20, kShortestWaitIfUnfiltered = 1000;
-/// The longest time that the CPU needs to notice the end of a wait.
+/// The maximum delay between the end of a device op and the wake-up of a CPU thread that waits for
+/// it.
 constexpr Micros kLatestWakeUp = 200;
 
 class DependencyFinder {
@@ -76,9 +79,11 @@ class DependencyFinder {
     return span != calls_.data_loading.end() && span->begin < to;
   }
 
-  /// Returns the op of `stream` for which the CPU waited in a pause that ends at `resumed`. With
-  /// launches in the trace, the op must fill the pause and be the last on its stream. Without them,
-  /// and for Gloo, whose waits are not recorded, any op that ends in the pause qualifies.
+  /// Returns the op of `stream` that the CPU was probably waiting for during the gap from `host_`
+  /// to `resumed`, or kNoIndex. If the trace has launch events, the op must be the last on its
+  /// stream, run for more than half the gap's length, and end near `resumed`. In traces without
+  /// launch events, and for Gloo, whose waits are not recorded, any op that ends in the gap
+  /// qualifies.
   std::uint32_t awaited_in_pause(const Stream& stream, Micros resumed) const {
     const std::uint32_t index =
         timeline_.has_launches ? stream.back() : last_ended(stream, resumed);
@@ -103,8 +108,9 @@ class DependencyFinder {
     host_ = end;
   }
 
-  /// Returns the time of the latest stream-wait call between the previous compute kernel and the
-  /// launch of `op`, if any. A collective consumes only one such call, the one for its own stream.
+  /// Returns the time of the latest cudaStreamWaitEvent call before the launch of `op` that no
+  /// earlier op has consumed, if any. A compute kernel consumes all pending calls. A collective
+  /// consumes only the latest call, which is the one for its own stream.
   std::optional<Micros> last_stream_wait(const DeviceOp& op) {
     const std::vector<Micros>& times = calls_.stream_waits;
     for (; stream_wait_ < times.size() && times[stream_wait_] <= op.launch; ++stream_wait_)
@@ -132,10 +138,13 @@ class DependencyFinder {
     if (recent_.size() > kStreamsSearched) recent_.erase(recent_.begin());
   }
 
-  /// Infers the cross-stream dependencies of `op` among the ops that were launched before it and
-  /// ended before it began. It depends on those that delayed its start, and on those launched
-  /// before a stream wait. A collective also depends on the kernels that produce its input. In a
-  /// trace without stream waits, a kernel depends on any collective that nothing overlapped.
+  /// Infers the cross-stream dependencies of `op`. The candidates are the ops on other streams that
+  /// were launched before `op` and ended before it began. `op` depends on a candidate if:
+  ///   - the candidate ended after `op` was otherwise ready to start;
+  ///   - `op` is a collective and the candidate is not, so it may have produced the input;
+  ///   - `op` is not a collective, and the candidate was launched before its stream wait; or
+  ///   - `op` is not a collective, the trace has no stream waits, and the candidate is a
+  ///     collective launched after the previous op of the stream `own`.
   void find_other_streams(DeviceOp& op, const Stream& own) {
     const std::optional<Micros> told = last_stream_wait(op);
     const Micros ready = own.empty() ? op.launch : std::max(op.launch, ops_[own.back()].end);
@@ -157,7 +166,7 @@ class DependencyFinder {
   RankTimeline& timeline_;
   std::deque<DeviceOp>& ops_;
   const HostCalls& calls_;
-  Micros host_;  ///< the time up to which the CPU is accounted for
+  Micros host_;  ///< the time up to which CPU activity has been processed
   std::uint32_t next_ = 0;
   std::map<std::uint32_t, Stream> streams_;
   std::vector<const Stream*> recent_;

@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Fills the `after` of the timeline's ops, and its `waits`. On entry, each op's `after[0]` is its
-/// stream. `blocked` are the calls in which the CPU waited.
+/// Fills in DeviceOp::after for every op of `timeline`, and `timeline.waits`. On entry, each op's
+/// `after[0]` must hold the ID of its stream. `blocked` lists the recorded calls in which the CPU
+/// waited for the device.
 void infer_dependencies(RankTimeline& timeline, const HostCalls& calls,
                         const std::vector<DeviceWait>& blocked);
 

@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// A rule applies to the names that contain one of `words`, which spaces separate.
+/// Assigns `meaning` to every name that contains one of the space-separated substrings in `words`.
 template <typename Meaning>
 struct NameRule {
   Meaning meaning;
@@ -22,14 +22,14 @@ bool has_any_of(std::string_view name, std::string_view words) {
   });
 }
 
-/// Returns `name` in lower case, without the spaces and underscores between its words.
+/// Returns `name` in lower case, without spaces, underscores and hyphens.
 std::string joined_words(std::string_view name) {
   std::string text = lower_case(std::string(name));
   std::erase_if(text, [](char c) { return c == '_' || c == ' ' || c == '-'; });
   return text;
 }
 
-/// Returns the meaning of the first rule that applies.
+/// Returns the `meaning` of the first rule that matches `name`, or `otherwise` if none matches.
 template <typename Meaning, std::size_t kCount>
 Meaning meaning_of(std::string_view name, const NameRule<Meaning> (&rules)[kCount],
                    Meaning otherwise) {

@@ -1,4 +1,4 @@
-// What the names of events mean, in traces of NVIDIA GPUs, AMD GPUs and CPUs.
+// Classifies PyTorch profiler events by their names, in traces of NVIDIA GPUs, AMD GPUs and CPUs.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@ enum class EventRole : std::uint8_t {
   kDataLoading,  ///< the training loop fetches a batch
   kOptimizer,
   kAutograd,     ///< a function of the backward pass
-  kCollective,   ///< PyTorch's call of a collective, or its record of the arguments
-  kCpuTransfer,  ///< a collective of Gloo or MPI, while it runs
+  kCollective,   ///< PyTorch's call of a collective, or its record_param_comms event
+  kCpuTransfer,  ///< the execution of a Gloo or MPI collective
   kSynchronize,  ///< the CPU waits for the GPU
-  kStreamWait,   ///< one stream is told to wait for another
+  kStreamWait,   ///< a cudaStreamWaitEvent call, which makes one stream wait for another
 };
 EventRole role_of_event(std::string_view name);
 
-/// The classes of kernels that their names tell apart.
+/// The kernel categories that can be distinguished by kernel name.
 enum class KernelClass : std::uint8_t {
   kGemm,
   kAttention,
@@ -42,14 +42,17 @@ KernelClass class_of_kernel(std::string_view name);
 /// Returns the class that is called `report_class`, or kOther.
 KernelClass class_named(std::string_view report_class);
 
-/// Returns the nccl-tests name of the operation ("all_reduce", "sendrecv") that a kernel, an
-/// annotation or a "Collective name" stands for, or an empty string.
+/// Returns the nccl-tests name, such as "all_reduce" or "sendrecv", of the collective that `name`
+/// mentions, or "" if it mentions none. `name` is a kernel name, an annotation or the value of an
+/// event's "Collective name" argument.
 std::string_view collective_in_name(std::string_view name);
 
-/// Returns 1 for the name of a send, -1 for that of a receive, and 0 for both or neither.
+/// Returns 1 if `name` contains "send", -1 if it contains "recv", and 0 if it contains both or
+/// neither. Case is ignored.
 int direction_in_name(std::string_view name);
 
-/// Returns the bytes of an element whose type the profiler calls `type`, or 0 if that is unknown.
+/// Returns the element size in bytes of the dtype that the profiler calls `type`, or 0 for an
+/// unknown dtype.
 int element_bytes(std::string_view type);
 
 }  // namespace stepcast

@@ -9,11 +9,13 @@ namespace {
 /// pause.
 constexpr Micros kShortestStall = 1000;
 constexpr double kStallFactor = 10;
-/// After a synchronization the GPU's queue is empty, so any program waits for a few launches. A
-/// sequence of at least this many such ops counts as launch-bound anyway.
+/// After a synchronization the GPU's queue is empty, so in any program the GPU waits for the next
+/// few launches, which need not count as launch-bound. If it waits for at least this many launches
+/// in a row, they always count as launch-bound.
 constexpr std::uint32_t kLaunchesToRefill = 16;
-/// On a CPU, a run of this many operators that are each shorter than kTinyOperator, or than the
-/// pause before them, spends its time in Python and the dispatcher.
+/// In a CPU-only trace, this many consecutive tiny operators count as launch-bound, because their
+/// time goes to Python and the dispatcher. An operator is tiny if it is shorter than kTinyOperator
+/// or than the gap before it.
 constexpr std::uint32_t kTinyOperatorsInRun = 64;
 constexpr Micros kTinyOperator = 50;
 constexpr std::size_t kDeepestCallStack = 512;
@@ -69,7 +71,8 @@ class HostClassifier {
     }
   }
 
-  /// Accounts for the CPU's time from now to `until`, in which it neither launches nor waits.
+  /// Classifies the CPU time from `now_` to `until` as data loading, a stall or launch overhead,
+  /// and advances `now_`. The interval must contain no launch and no wait for the device.
   void work_until(Micros until) {
     const std::vector<HostSpan>& loading = calls_.data_loading;
     while (now_ < until) {
@@ -89,7 +92,8 @@ class HostClassifier {
     }
   }
 
-  /// Returns the name of the shortest event that covers most of a stall.
+  /// Returns the name index of the shortest CPU event that covers more than half of the stall from
+  /// `begin` to `end`, or kNoIndex.
   std::uint32_t innermost_event(Micros begin, Micros end) {
     const std::vector<HostSpan>& events = calls_.long_events;
     std::erase_if(open_, [&](const HostSpan& event) { return event.end <= begin; });
@@ -121,9 +125,9 @@ class HostClassifier {
     busy_until_ = now_ = op.end;
   }
 
-  /// Returns whether `length` consecutive ops that each waited for their launch count as
-  /// launch-bound. A short sequence after a synchronization does not, if the CPU could have
-  /// launched it in the time that it was blocked.
+  /// Returns whether a sequence of `length` ops, for each of whose launches the device had to wait,
+  /// counts as launch-bound. A short sequence after a synchronization is attributed to the
+  /// synchronization instead, if the CPU was blocked long enough to have launched those ops.
   bool is_launch_bound(std::uint32_t length) {
     if (timeline_.on_cpu) return length >= kTinyOperatorsInRun;
     Micros time = 0;
@@ -142,8 +146,9 @@ class HostClassifier {
       spans.push_back(span);
   }
 
-  /// Ends the current sequence of ops that waited for their launches before the op `index`, and
-  /// marks them if they are launch-bound. The next sequence begins with the op `next`.
+  /// Ends the current sequence of ops for whose launches the device had to wait, which is
+  /// [run_begin_, index). Sets their `launch_bound` flags if is_launch_bound() holds. The next
+  /// sequence begins at the op `next`.
   void end_run(std::uint32_t index, std::uint32_t next) {
     const bool is_bound = is_launch_bound(index - run_begin_);
     for (std::uint32_t i = run_begin_; is_bound && i < index; ++i)
@@ -164,11 +169,12 @@ class HostClassifier {
   const Micros stall_;
   Micros now_;
   Micros busy_until_;  ///< the end of the kernels launched so far
-  /// The time that the CPU was blocked, minus the launch time already attributed to that blocking.
+  /// The total time that the CPU was blocked in synchronizations, minus the launch time that
+  /// is_launch_bound() has already attributed to them.
   Micros blocked_ = 0;
   bool follows_wait_ = false;
   std::uint32_t run_begin_ = 0;
-  std::deque<HostSpan> pending_;       ///< the CPU's time in the current run
+  std::deque<HostSpan> pending_;       ///< CPU time spans that end_run() has yet to classify
   std::size_t pending_before_op_ = 0;  ///< entries of `pending_` before the last op's launch
   std::size_t loading_ = 0, event_ = 0;
   std::vector<HostSpan> open_;

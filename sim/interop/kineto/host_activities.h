@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// Fills the timeline's `spans` and `launching`, and its ops' `launch_bound`. The dependencies
-/// must have been inferred.
+/// Fills in `timeline.spans`, `timeline.launching` and the `launch_bound` flag of each op. Call
+/// infer_dependencies() first.
 void classify_host_time(RankTimeline& timeline, const HostCalls& calls);
 
 }  // namespace stepcast

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// An event that encloses the current one, with what it inherits from those around it.
+/// An entry of the call stack: an event that encloses the current event, with the context inherited
+/// from its own enclosing events.
 struct OpenEvent {
   Micros end = 0;
   CallContext context = {};
@@ -19,7 +20,8 @@ struct OpenEvent {
   bool is_backward = false, loads_data = false;
 };
 
-/// Returns the threads that train: those that launch kernels or, without a GPU, the busiest one.
+/// Returns the training threads, which are the threads that launch kernels or record ProfilerStep
+/// events. For a CPU-only trace, returns the thread with the most operator time.
 std::set<std::uint32_t> training_threads(const TraceEvents& trace, bool on_cpu) {
   std::vector<std::uint32_t> correlations;
   for (const TraceEvent& event : trace.device)
@@ -72,7 +74,8 @@ class CallWalk {
  private:
   static bool is_aten(const EventName& name) { return name.text.starts_with("aten::"); }
 
-  /// Adds the outermost ATen operators, and other operators that call none, as kernels.
+  /// In a CPU-only trace, records the event `index` as a kernel if it is an outermost ATen
+  /// operator, or another operator without child events.
   void add_cpu_kernel(std::uint32_t index, const OpenEvent& around) {
     const TraceEvent& event = trace_.host[index];
     const EventName& name = trace_.names[event.name];

@@ -10,12 +10,14 @@ namespace stepcast {
 
 /// The CPU events that enclose a kernel launch, as indices into TraceEvents::host.
 struct CallContext {
-  std::uint32_t cataloged = kNoIndex;   ///< the innermost operator known to operator_kernels.h
-  std::uint32_t collective = kNoIndex;  ///< the event with the most facts about the collective
+  /// The innermost operator that kernels_of_operator() can translate into a stepcast kernel.
+  std::uint32_t cataloged = kNoIndex;
+  std::uint32_t collective = kNoIndex;  ///< the collective call event with the most metadata
   bool in_optimizer = false;
 };
 
-/// A runtime call that launches work, or in a CPU trace an operator that computes.
+/// A CUDA or HIP runtime call that launches GPU work. In a CPU-only trace, a compute operator
+/// instead.
 struct HostCall {
   std::uint32_t event = 0;
   CallContext context;
@@ -28,7 +30,7 @@ struct HostCalls {
   std::int64_t optimizer_steps = 0;
   /// For each host event, whether it runs inside autograd's backward pass.
   std::vector<bool> is_backward;
-  /// These lists cover only the threads that launch kernels.
+  /// The next four lists hold only events of the threads that launch kernels.
   std::vector<HostSpan> data_loading, long_events;
   std::vector<DeviceWait> synchronizations;
   std::vector<Micros> stream_waits;
@@ -40,7 +42,8 @@ struct HostCalls {
 /// The minimum duration of an event in HostCalls::long_events.
 inline constexpr Micros kLongEvent = 500;
 
-/// Sorts `trace.host` by thread and time, and collects its calls.
+/// Sorts `trace.host` by thread and time, and extracts the launches, steps, synchronizations and
+/// other events of HostCalls. Set `on_cpu` for a trace without GPU kernels.
 HostCalls find_host_calls(TraceEvents& trace, bool on_cpu);
 
 }  // namespace stepcast

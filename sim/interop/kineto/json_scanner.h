@@ -1,5 +1,5 @@
-// Scans a JSON text of any size, piece by piece. Unlike parse_json(), it accepts what the PyTorch
-// profiler writes but JSON forbids: NaN and inf as numbers, and any bytes inside strings.
+// A streaming scanner for JSON text of any size. Unlike parse_json(), it accepts the invalid JSON
+// that the PyTorch profiler writes: NaN and inf as numbers, and arbitrary bytes inside strings.
 #pragma once
 
 #include <cstdint>
@@ -10,10 +10,12 @@
 
 namespace stepcast {
 
-/// Replaces `piece` with the next bytes of a text; an empty piece is its end.
+/// A callback that stores the next chunk of input in `piece`. An empty chunk signals the end of the
+/// input.
 using TextSource = std::function<void(std::string& piece)>;
 
-/// Every function throws Error(kInput), with the position, for text that is not JSON.
+/// Reads JSON values from a TextSource. On malformed JSON, its methods throw Error(kInput) with the
+/// byte position.
 class JsonScanner {
  public:
   JsonScanner(TextSource source, std::string file)
@@ -63,7 +65,7 @@ class JsonScanner {
   TextSource source_;
   std::string file_, piece_;
   std::size_t at_ = 0;
-  std::uint64_t before_ = 0;  ///< bytes of the earlier pieces
+  std::uint64_t before_ = 0;  ///< total size of the chunks before `piece_`
 };
 
 }  // namespace stepcast

@@ -48,8 +48,10 @@ std::uint32_t CollectiveTable::add(const TraceEvent& transfer, const TraceEvent*
   return known->second;
 }
 
-/// Returns the ranks of a collective's group. The profiler shortens long lists of ranks with "...".
-/// Older traces name no groups, so if there is only one, their collectives span all ranks.
+/// Returns the ranks of a collective's process group, or an empty vector if they are unknown. The
+/// event's own rank list is used unless the profiler abbreviated it with "..."; the group is then
+/// looked up by name. Older traces do not name the group, so if the process has at most one group,
+/// all ranks are assumed.
 std::vector<std::uint32_t> CollectiveTable::members(const EventArguments& arguments) const {
   const TracedProcess& process = timeline_.process;
   const auto size = static_cast<std::int64_t>(count_in(arguments.group_size));
@@ -110,7 +112,8 @@ OperatorTimes::Call& OperatorTimes::call_of(std::uint32_t event) {
 
 std::uint32_t OperatorTimes::add(const TraceEvent& kernel, const CallContext& context) {
   std::uint32_t event = context.cataloged;
-  // In traces of 2023 and before, a kernel's External id only repeats its correlation.
+  // Fall back to finding the operator by the kernel's "External id". Skip this if that ID equals
+  // the correlation ID, as in traces from 2023 and earlier, where it does not identify an operator.
   if (event == kNoIndex && kernel.external_id != kernel.correlation && kernel.external_id != 0) {
     const auto named = std::ranges::lower_bound(by_external_id_, std::pair(kernel.external_id, 0U));
     if (named != by_external_id_.end() && named->first == kernel.external_id) event = named->second;

@@ -12,13 +12,14 @@
 
 namespace stepcast {
 
-/// Fills RankTimeline::collectives.
+/// Builds RankTimeline::collectives, which has one entry for each distinct collective.
 class CollectiveTable {
  public:
   CollectiveTable(const TraceEvents& trace, RankTimeline& timeline)
       : trace_(trace), timeline_(timeline) {}
 
-  /// Returns the index of the collective that `transfer` runs. `call` is the CPU's event for it, or
+  /// Returns the index in RankTimeline::collectives of the collective that the event `transfer`
+  /// executes, adding an entry if it is new. `call` is the CPU event that issued the collective, or
   /// null.
   std::uint32_t add(const TraceEvent& transfer, const TraceEvent* call);
 
@@ -32,25 +33,27 @@ class CollectiveTable {
   std::map<TracedCollective, std::uint32_t> indices_;
 };
 
-/// Sums the kernel times of each call of an operator that operator_kernels.h can translate, and
-/// fills RankTimeline::kernels.
+/// Sums the GPU kernel time of each PyTorch operator call and fills RankTimeline::kernels. It
+/// covers only the operators that kernels_of_operator() can translate into stepcast kernels.
 class OperatorTimes {
  public:
   OperatorTimes(const TraceEvents& trace, const HostCalls& calls);
 
-  /// Counts `kernel` toward the operator of `context`, or else toward the one that its External id
-  /// names. Returns the operator's event, or kNoIndex.
+  /// Adds the duration of `kernel` to the operator call that launched it. The call is taken from
+  /// `context`, or else found by the kernel's "External id". Returns the index of the call's event,
+  /// or kNoIndex.
   std::uint32_t add(const TraceEvent& kernel, const CallContext& context);
 
-  /// Writes the times, and turns the operator events in the ops' `detail` into indices of
-  /// `timeline.kernels`. Calls that begin before `warm_until` are not timed.
+  /// Stores the operator times in `timeline.kernels`, and changes each compute op's `detail` from
+  /// an event index to an index into `timeline.kernels`. Calls that begin before `warm_until` are
+  /// warm-up, and their times are omitted.
   void finish(RankTimeline& timeline, Micros warm_until);
 
  private:
   struct Call {
     std::uint32_t event = 0;
     std::uint32_t kernel = kNoIndex;
-    float time = 0;                       ///< in microseconds
+    float time = 0;                       ///< total kernel time in microseconds
     std::array<float, 2> gradients = {};  ///< time in kernels named "dgrad" and "wgrad"
     bool on_tensor_cores = false;
   };

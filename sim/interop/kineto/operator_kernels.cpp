@@ -9,7 +9,7 @@ namespace {
 
 using Shape = std::vector<std::int64_t>;
 
-/// The limit on the product of a kernel's dimensions, which keeps its counts within 64 bits.
+/// The maximum product of a kernel's dimensions. It keeps the FLOP and byte counts within 64 bits.
 constexpr double kMaxWork = 1e17;
 
 /// Returns the text of the element `index` of a JSON list, without quotes; empty if there is none.
@@ -32,7 +32,8 @@ std::string_view element_of(std::string_view list, std::size_t index) {
   return {};
 }
 
-/// One call of an operator. `first` is the position of its first tensor of interest.
+/// The recorded inputs of one operator call. `first` is the argument position of the first tensor
+/// whose shape is needed, such as 1 for addmm, whose argument 0 is the bias.
 struct OperatorInputs {
   const EventArguments& arguments;
   std::size_t first;

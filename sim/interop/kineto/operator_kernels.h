@@ -1,6 +1,6 @@
-// Translates PyTorch operators with recorded shapes into kernels of the catalog: GEMMs, fused
-// attention, layer norms and cuDNN's convolutions. The positions of their arguments are those of
-// ATen's native_functions.yaml.
+// Translates PyTorch operators with recorded shapes into stepcast kernels. The supported
+// ("cataloged") operators are GEMMs, fused attention, layer norms and cuDNN convolutions. Argument
+// positions follow ATen's native_functions.yaml.
 #pragma once
 
 #include <string_view>
@@ -14,13 +14,15 @@ namespace stepcast {
 bool is_cataloged_operator(std::string_view name);
 
 struct OperatorKernels {
-  /// One kernel; the two gradients of a convolution, dgrad first; or none.
+  /// The operator's kernels, usually one. A convolution's backward pass may have two, dgrad and
+  /// then wgrad. Empty if the call cannot be translated.
   std::vector<Kernel> kernels = {};
   /// The reason why `kernels` is empty; "" if the trace has no shapes for the operator.
   std::string_view left_out = {};
 };
 
-/// Returns the kernels of a cataloged operator. `backward` says whether autograd called it.
+/// Translates a call of the operator `name` into kernels. Requires is_cataloged_operator(name). Set
+/// `backward` if the call is part of the backward pass.
 OperatorKernels kernels_of_operator(std::string_view name, const EventArguments& arguments,
                                     bool backward);
 

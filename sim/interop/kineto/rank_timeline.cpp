@@ -15,11 +15,12 @@ namespace stepcast {
 namespace {
 
 constexpr Micros kNever = std::numeric_limits<Micros>::infinity();
-/// A launch is considered blocked by a full queue if it takes kBlockedLaunch and its kernel then
-/// waits for kQueueDelay.
+/// A launch call is considered blocked by a full launch queue if it lasts at least kBlockedLaunch
+/// and its kernel starts at least kQueueDelay after the call returns.
 constexpr Micros kBlockedLaunch = 30, kQueueDelay = 1000;
 
-/// Measures the union of intervals that are added in the order of their beginnings.
+/// Computes the total length of a union of time intervals. Intervals must be added in order of
+/// start time.
 struct Coverage {
   Micros until = -kNever, total = 0;
 
@@ -155,8 +156,8 @@ class TimelineBuilder {
       if (call.context.cataloged != kNoIndex)
         op.detail = operators_.add(trace_.host[call.context.cataloged], call.context);
     }
-    // Match transfers with their calls by order. A transfer may start later than its call, since it
-    // waits for a thread.
+    // Pair the i-th transfer with the i-th collective call, and use the call's start as the launch
+    // time. The transfer itself may start later, because it waits for a worker thread.
     const bool all_called = calls_.collective_calls.size() == calls_.transfers.size();
     for (std::size_t i = 0; i < calls_.transfers.size(); ++i) {
       const TraceEvent& transfer = trace_.host[calls_.transfers[i]];
@@ -184,7 +185,9 @@ class TimelineBuilder {
       }
       if (earlier != nullptr) op.launch = std::max(op.launch, earlier->launch);
       last = op.launch;
-      op.after[1] = position++;  // a tie-breaker that avoids the memory of stable_sort()
+      // Store the position temporarily, as a tie-breaker for the sort. This avoids the extra memory
+      // that stable_sort() needs.
+      op.after[1] = position++;
     }
     std::ranges::sort(ops_, {},
                       [](const DeviceOp& op) { return std::pair(op.launch, op.after[1]); });
@@ -195,7 +198,8 @@ class TimelineBuilder {
     return std::ranges::lower_bound(ops_, time, {}, &DeviceOp::launch);
   }
 
-  /// Sets the window of the steps, and drops the ops that were launched outside of it.
+  /// Sets the timeline's time window to span the profiled steps, and drops the ops that were
+  /// launched outside that window.
   void keep_steps() {
     for (const TracedStep& step : calls_.steps)
       if (std::any_of(first_launched_from(step.begin), first_launched_from(step.end),
@@ -224,7 +228,8 @@ class TimelineBuilder {
     return std::max(timeline_.host_end, std::ranges::max_element(ops_, {}, &DeviceOp::end)->end);
   }
 
-  /// Cuts the graph to kMaxGraphOps, at the end of a step if one fits.
+  /// Truncates the graph to at most kMaxGraphOps ops. The cut is made at a step boundary if at
+  /// least one complete step fits.
   void limit_graph() {
     if (ops_.size() <= kMaxGraphOps) return;
     const std::vector<TracedStep>& steps = timeline_.steps;

@@ -1,5 +1,5 @@
-// One rank's trace as a dependency graph: the work of its device in launch order, what each piece
-// waited for, and what the CPU did between the launches.
+// Represents one rank's trace as a dependency graph: the device ops in launch order, the ops that
+// each of them waited for, and the CPU's activity between launches.
 //
 // In a trace without GPU kernels, the device is the CPU itself. Its kernels are then the outermost
 // ATen operators of the training thread, and its collectives are Gloo's or MPI's.
@@ -16,7 +16,8 @@
 
 namespace stepcast {
 
-/// The usual delays of a kernel's start after its launch, and after the end of another kernel.
+/// kLaunchDelay is the typical time from a kernel's launch to its start. kKernelDelay is the
+/// typical gap between two consecutive kernels.
 inline constexpr Micros kLaunchDelay = 10, kKernelDelay = 1;
 
 /// The maximum number of ops in a dependency graph. A longer trace is truncated to its first steps.
@@ -29,7 +30,8 @@ struct DeviceOp {
   /// one communication op on other streams.
   std::array<std::uint32_t, 3> after = {kNoIndex, kNoIndex, kNoIndex};
   std::uint32_t name = 0;  ///< index into RankTimeline::names
-  /// An index into RankTimeline::collectives if it communicates, else into RankTimeline::kernels.
+  /// For a communication op, an index into RankTimeline::collectives. For other ops, an index into
+  /// RankTimeline::kernels, or kNoIndex.
   std::uint32_t detail = kNoIndex;
   KernelClass kernel_class{};
   /// Set for a collective that was queued after another one in a trace without launch events. Its
@@ -46,10 +48,10 @@ struct DeviceOp {
 /// An interval in which the CPU waited for the device.
 struct DeviceWait {
   Micros begin = 0, end = 0;
-  std::uint32_t awaited = kNoIndex;  ///< the last op that it waited for
-  std::uint32_t next_op = 0;         ///< the first op that was launched after it
-  /// The call that synchronized. It is kNoIndex for a wait that the program did not ask for, such
-  /// as that for a full launch queue, and for one that is only inferred.
+  std::uint32_t awaited = kNoIndex;  ///< index of the last op that the CPU waited for
+  std::uint32_t next_op = 0;         ///< index of the first op launched after the wait
+  /// The name of the synchronizing call, as an index into RankTimeline::names. It is kNoIndex if
+  /// the wait was implicit, as when the launch queue is full, or was only inferred from timestamps.
   std::uint32_t name = kNoIndex;
 };
 
@@ -63,7 +65,7 @@ enum class HostActivity : std::uint8_t {
 struct HostSpan {
   Micros begin = 0, end = 0;
   HostActivity activity{};
-  std::uint32_t name = kNoIndex;  ///< the event that covers it, if there is one
+  std::uint32_t name = kNoIndex;  ///< name index of the CPU event that covers the span, if any
 };
 
 struct TracedCollective {
@@ -75,7 +77,8 @@ struct TracedCollective {
   int direction = 0;       ///< 1: send, -1: receive, 0: both or neither
   std::int64_t peer = -1;  ///< the other rank of a send or receive; -1 if it is unknown
 
-  /// Identifies a process group by its name, which disjoint groups may share, and its first rank.
+  /// Identifies a process group by its name and its first rank. The name alone is not enough,
+  /// because disjoint groups may share a name.
   using GroupId = std::pair<std::string_view, std::uint32_t>;
   GroupId group_id() const { return {group, ranks.empty() ? 0 : ranks.front()}; }
 
@@ -85,7 +88,9 @@ struct TracedCollective {
 /// The durations of the calls of one operator with one shape.
 struct OperatorSamples {
   Kernel kernel;
-  std::vector<double> times;  ///< in microseconds; without the first step if there are several
+  /// Durations in microseconds. If the trace has several steps, the first step is excluded as
+  /// warm-up.
+  std::vector<double> times;
 };
 
 struct TracedStep {
@@ -99,8 +104,8 @@ struct TimeSplit {
   Micros begin = 0, end = 0;
   std::array<Micros, kNumComputeClasses> by_class = {};
   Micros compute = 0;
-  Micros exposed_communication = 0;  ///< A collective runs, but no other kernel.
-  Micros idle = 0;                   ///< No kernel runs.
+  Micros exposed_communication = 0;  ///< time in which only collectives run
+  Micros idle = 0;                   ///< time in which no kernel runs
   Micros copying = 0;                ///< the part of `idle` in which memory copies run
 };
 
@@ -115,21 +120,24 @@ struct RankTimeline {
 
   std::vector<TracedStep> steps;  ///< the annotated steps that launch kernels; may be empty
   std::int64_t optimizer_steps = 0;
-  /// The time window that spans all steps. It excludes kernels that were launched before them.
+  /// The start of the first step and the end of the last step. Kernels launched before the first
+  /// step are outside this window.
   Micros begin = 0, steps_end = 0;
 
-  /// The share of the steps that the graph below covers, which kMaxGraphOps may limit.
+  /// The fraction of the traced steps that `ops` covers. It is less than 1 if the trace was
+  /// truncated to kMaxGraphOps ops.
   double graph_share = 1;
-  Micros end = 0;                       ///< end time of the graph
-  Micros host_begin = 0, host_end = 0;  ///< the graph's window on the CPU, which may run ahead
-  std::deque<DeviceOp> ops;             ///< in launch order
-  std::vector<DeviceWait> waits;        ///< in order, and disjoint
-  std::vector<HostSpan> spans;          ///< in order, and disjoint
-  Micros launching = 0;  ///< the CPU's time apart from waits, stalls and data loading
+  Micros end = 0;  ///< end time of the graph
+  /// The start and end of the graph on the CPU, which may run ahead of the device.
+  Micros host_begin = 0, host_end = 0;
+  std::deque<DeviceOp> ops;       ///< in launch order
+  std::vector<DeviceWait> waits;  ///< sorted by time and non-overlapping
+  std::vector<HostSpan> spans;    ///< sorted by time and non-overlapping
+  Micros launching = 0;           ///< the CPU's time apart from waits, stalls and data loading
   std::vector<TracedCollective> collectives;
   std::vector<OperatorSamples> kernels;
-  /// The number of operator calls that are missing from `kernels` although operator_kernels.h knows
-  /// the operator, keyed by the reason.
+  /// The number of calls of supported operators (see operator_kernels.h) that were omitted from
+  /// `kernels`, keyed by the reason.
   std::map<std::string_view, std::int64_t> left_out;
 };
 

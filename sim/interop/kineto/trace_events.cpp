@@ -17,11 +17,12 @@ namespace {
 constexpr std::size_t kMaxTextBytes = std::size_t{192} << 20;
 constexpr std::size_t kLongestName = 1024;
 constexpr Micros kLatestTime = 1e17;
-/// Shorter Python function events are dropped: they cannot explain a stall, and make up most of a
-/// trace recorded with stacks.
+/// Python function events shorter than this are dropped. They cannot explain a stall, and they make
+/// up most of a trace recorded with with_stack=True.
 constexpr Micros kShortestPythonFunction = 500;
 
-/// The categories that are read. The capitalized ones are those of PyTorch 1.8 to 1.12.
+/// The event categories ("cat") that are read; all others are ignored. PyTorch 1.8 to 1.12 use the
+/// capitalized names.
 constexpr std::pair<std::string_view, EventKind> kCategories[] = {
     {"cpu_op", EventKind::kOperator},
     {"cuda_runtime", EventKind::kRuntimeCall},
@@ -56,7 +57,7 @@ constexpr std::pair<std::string_view, std::string EventArguments::*> kArgumentKe
     {"Dst Rank", &EventArguments::peer},
 };
 
-/// The members of the current event, as text. The strings are reused from event to event.
+/// The JSON fields of the event being parsed, as text. The strings are reused for each event.
 struct EventText {
   std::string phase, category, name, begin, duration, process, thread;
   std::string correlation, external_id, stream;
@@ -75,7 +76,8 @@ std::uint32_t id_of(const std::string& text) {
   return id ? static_cast<std::uint32_t>(*id % kNoIndex) : kNoIndex;
 }
 
-/// Returns a name of the trace that can be printed on one line.
+/// Returns `name` truncated to kLongestName bytes, with every byte that is not printable ASCII
+/// replaced by '?'.
 std::string printable(std::string_view name) {
   std::string text(name.substr(0, kLongestName));
   std::ranges::replace_if(
@@ -230,7 +232,8 @@ class EventReader {
                  " events that are allowed; profile fewer steps");
   }
 
-  /// Counts the memory of a new table entry with `bytes` of text.
+  /// Counts a new table entry with `bytes` of text, plus a fixed overhead, toward the memory limit.
+  /// Throws if kMaxTextBytes is exceeded.
   void charge(std::size_t bytes) {
     text_bytes_ += bytes + 160;
     if (text_bytes_ > kMaxTextBytes)

@@ -1,5 +1,5 @@
-// The events of one PyTorch profiler trace, at 40 bytes each. The file is streamed, and events and
-// arguments that no analysis uses are dropped on the way.
+// Reads a PyTorch profiler trace into a compact form of 40 bytes per event. The file is streamed,
+// and events and arguments that no analysis uses are not stored.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +17,10 @@ namespace stepcast {
 /// A time or duration in microseconds, the unit of the traces.
 using Micros = double;
 
-/// The value of an index that refers to nothing.
+/// The sentinel for a missing index.
 inline constexpr std::uint32_t kNoIndex = 0xffffffffU;
 
-/// The limit on the events that are kept of one trace, which fill about 10 GB of JSON.
+/// The maximum number of events stored for one trace. It corresponds to about 10 GB of JSON.
 inline constexpr std::size_t kMaxTraceEvents = 30'000'000;
 
 enum class EventKind : std::uint8_t { kOperator, kAnnotation, kRuntimeCall, kKernel, kMemoryCopy };
@@ -29,7 +29,7 @@ struct TraceEvent {
   Micros begin = 0, end = 0;
   std::uint32_t name = 0;                ///< index into TraceEvents::names
   std::uint32_t arguments = kNoIndex;    ///< index into TraceEvents::arguments
-  std::uint32_t correlation = kNoIndex;  ///< shared by a kernel and the call that launched it
+  std::uint32_t correlation = kNoIndex;  ///< ID shared by a kernel and its launch call
   std::uint32_t external_id = kNoIndex;  ///< an operator's ID; newer traces copy it to kernels
   std::uint32_t track = 0;               ///< ID of the CPU thread or GPU stream
   EventKind kind{};
@@ -44,8 +44,8 @@ struct EventName {
   bool is_cataloged = false;  ///< whether operator_kernels.h can translate this operator
 };
 
-/// The arguments of an operator or collective, as JsonScanner::value() reads them. Those that the
-/// trace lacks are empty.
+/// The "args" of an operator or collective event, as the unparsed text from JsonScanner::value(). A
+/// field is empty if the event lacks that argument.
 struct EventArguments {
   std::string input_dims, input_types, input_strides, concrete_inputs;
   std::string collective, dtype, in_elements, out_elements, group, group_size, group_ranks, peer;
@@ -66,12 +66,13 @@ struct TracedProcess {
 struct TraceEvents {
   TracedProcess process;
   std::vector<EventName> names;
-  std::vector<EventArguments> arguments;  ///< each distinct set once
-  std::deque<TraceEvent> host, device;    ///< in the order of the file
+  std::vector<EventArguments> arguments;  ///< the distinct argument sets, shared among events
+  std::deque<TraceEvent> host, device;    ///< CPU events and GPU events, in file order
 };
 
-/// Reads a trace. If it has several GPUs, only the busiest one is kept. Throws Error(kInput) for
-/// text that is not a trace, and for a trace that exceeds the limits on its events and names.
+/// Reads a trace. If it covers several GPUs, only the GPU with the most kernels is kept. Throws
+/// Error(kInput) if the text is not a trace, or if it exceeds kMaxTraceEvents or the memory limit
+/// for names and arguments.
 TraceEvents read_trace_events(TextSource source, const std::string& file);
 
 /// Returns the non-negative integers in the text of a list, such as "[0, 8]".

@@ -1,4 +1,4 @@
-// Finds the profiler traces that a path stands for, and streams them.
+// Finds and reads the PyTorch profiler traces in a file, an archive or a folder.
 #pragma once
 
 #include <functional>
@@ -12,9 +12,9 @@ namespace stepcast {
 /// bytes read so far.
 using ReadProgress = std::function<void(const std::string& file, std::uint64_t bytes)>;
 
-/// Calls `take` with each trace at `path`: a trace, or an archive or folder of files that end in
-/// .json. Any of them may be compressed. Throws as read_trace_events() and InputFile do, and
-/// Error(kInput) if there is no trace.
+/// Calls `take` with each trace at `path`, which is a trace file, or an archive or folder of .json
+/// traces. Files and archives may be compressed. Throws the errors of read_trace_events() and
+/// InputFile, and Error(kInput) if no trace is found.
 void read_traces(const std::string& path, const std::function<void(TraceEvents)>& take,
                  const ReadProgress& progress = {});
 

@@ -14,7 +14,8 @@
 
 namespace stepcast {
 
-/// The code of an importer's assumption about the number of GPUs, which --gpus makes unnecessary.
+/// The Note::code of an importer's assumption about the number of GPUs. Such notes do not apply if
+/// the user gives --gpus.
 inline constexpr std::string_view kGpuCountCode = "gpu_count";
 
 /// Name of the pseudo-flag whose value is the Python file that the training command starts.
@@ -24,7 +25,7 @@ struct Flag {
   std::string name;                      ///< the flag or key, such as "--num-layers"
   std::vector<std::string> values = {};  ///< the arguments up to the next flag
   int line = 0;
-  std::string written_as = {};  ///< the name in the file, if it differs
+  std::string written_as = {};  ///< the spelling in the input file, if it differs from `name`
 };
 
 /// The command-line flags or config settings of a training job. Records which ones were queried, so
@@ -39,11 +40,12 @@ class FlagList {
     flags_.push_back(std::move(flag));
   }
 
-  /// Returns the last flag with this name, which overrides earlier ones, or null.
+  /// Returns the last flag called `name`, since later flags override earlier ones, or null. Marks
+  /// the name as queried.
   const Flag* find(std::string_view name);
   bool has(std::string_view name) { return find(name) != nullptr; }
-  /// Returns the last flag among `names`, a list as for is_listed(), or null. The flag does not
-  /// count as queried.
+  /// Returns the last flag that matches `names`, a space-separated list in which `*` is a wildcard,
+  /// or null. Unlike find(), it does not mark the flag as queried.
   const Flag* peek(std::string_view names) const;
   /// Returns the first value of the flag, or `otherwise`.
   std::string word(std::string_view name, std::string_view otherwise = "");
@@ -53,9 +55,10 @@ class FlagList {
   /// Returns the integer value of a flag that is required and must be positive.
   std::int64_t size(std::string_view name);
 
-  /// Records an error about flag `name`, with the flag's line number if it is present. `message` is
-  /// appended to the name, so it reads like ": missing".
-  /// `options` are the options of `stepcast import` that the message recommends.
+  /// Records an error about the flag `name`, with its line number if the flag is present.
+  /// raise_problems() throws the recorded errors. `message` is printed after the name, so it should
+  /// look like ": missing". `options` lists the options of `stepcast import` that the message
+  /// recommends.
   void refuse(std::string_view name, std::string message, bool unsupported = true,
               std::vector<std::string> options = {});
   /// Records an error for a value that violates `rule`. If `is_open` is set, the value is a
@@ -67,29 +70,33 @@ class FlagList {
   std::vector<std::string> never_asked() const;
   void raise_problems() const { problems_.raise_if_any(); }
 
-  /// The settings of a config file that are null or an empty list, and so have no flag.
+  /// The names of config file settings whose value is null or an empty list. They do not appear in
+  /// all().
   std::set<std::string, std::less<>> empty_settings;
   bool from_log = false;              ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;         ///< the flags come from another framework's config file
-  std::vector<Note> assumed;          ///< what the reader of a script assumed
+  std::vector<Note> assumed;          ///< assumptions made while evaluating a launch script
   std::vector<std::string> left_out;  ///< messages about --set values that had no effect
   std::map<std::string, std::string> environment;  ///< the variables that a script exports
-  /// The exported variables that the script never reads itself, and that must therefore be meant
-  /// for a program.
+  /// The variables that the script exports but never reads. They are presumably meant for a program
+  /// that the script starts.
   std::set<std::string> exported_for_programs;
-  /// The texts of the JSON files that flags name, by path, as far as they are available.
+  /// The contents of the JSON files that flags such as --deepspeed-config refer to, keyed by path.
+  /// Unavailable files are omitted.
   std::map<std::string, std::string> config_files;
   std::vector<Problem> gpu_problems;  ///< why a command's number of GPUs is unknown, if it is
 
  private:
   std::string file_;
   std::vector<Flag> flags_;
-  std::map<std::string, std::size_t, std::less<>> last_;  ///< index into flags_, by name
+  /// Maps each flag name to the index of its last occurrence in `flags_`.
+  std::map<std::string, std::size_t, std::less<>> last_;
   std::set<std::string, std::less<>> asked_;
   Problems problems_;
 };
 
-/// Appends a flag for each of the `variables` whose name has a dash ("vocab-size", "--bf16").
+/// Returns `flags` with a flag appended for each --set entry in `variables` whose name contains a
+/// dash, such as "vocab-size" or "--bf16". Names without a dash are not treated as flags.
 std::vector<Flag> with_set_flags(std::vector<Flag> flags,
                                  const std::map<std::string, std::string>& variables);
 

@@ -22,11 +22,12 @@ class SettingList {
   /// file.
   void check_nodes(std::size_t nodes, int line) const;
   void add(const std::string& name, std::string value, int line);
-  /// Appends an element to a list of scalar values.
+  /// Appends the scalar `value` to the list setting `name`.
   void add_element(const std::string& name, std::string value, int line);
   /// Records a setting that is null or an empty list.
   void add_empty(const std::string& name) { empty_.insert(name); }
-  /// Returns the collected settings, with the entries of `replaced` overriding or added to them.
+  /// Returns the collected settings. Each entry of `replaced` overrides the setting of the same
+  /// name, or adds a new setting.
   FlagList take(const std::map<std::string, std::string>& replaced) &&;
   const std::string& file() const { return file_; }
 
@@ -45,8 +46,9 @@ inline std::string name_below(const std::string& object, const std::string& key)
   return object.empty() ? key : object + "." + key;
 }
 
-/// Returns a boolean or number that YAML 1.1 spells as `text` ("No", "1_024") in JSON's spelling,
-/// and any other text as it is. PyYAML and OmegaConf follow that version.
+/// Converts a YAML 1.1 boolean or number to JSON spelling, such as "No" to "false" and "1_024" to
+/// "1024". Other text is returned unchanged. YAML 1.1 is the version that PyYAML and OmegaConf
+/// implement.
 std::string yaml_scalar(const std::string& text);
 
 /// Parses YAML into `settings`. Throws Error(kInput) with the line of an error, and

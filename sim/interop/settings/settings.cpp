@@ -54,7 +54,8 @@ void read_json(const JsonValue& value, const std::string& name, int depth, Setti
   }
 }
 
-/// Returns whether the first line that is neither empty nor a comment opens a table of TOML.
+/// Returns whether the first line that is neither empty nor a comment is a TOML table header, such
+/// as "[training]".
 bool begins_as_toml(std::string_view text) {
   for (std::size_t at = 0;
        (at = text.find_first_not_of(" \t\r\n", at)) != std::string_view::npos;) {
@@ -71,8 +72,9 @@ void parse_settings(const std::string& text, SettingList& settings) {
   const std::string& file = settings.file();
   const bool is_yaml = has_extension(file, ".yaml") || has_extension(file, ".yml");
   const std::size_t begin = text.find_first_not_of(" \t\r\n\xef\xbb\xbf");
-  // Text that starts with a C-style comment goes to the JSON parser, which reports a helpful error.
-  // Text in braces may also be YAML, which allows comments and trailing commas.
+  // Text that starts with a C-style comment also goes to the JSON parser, which reports a helpful
+  // error. A file with a YAML extension never does, even if it starts with a brace, because it may
+  // have comments and trailing commas.
   const bool begins_as_json =
       begin != std::string::npos && (text[begin] == '{' || text.compare(begin, 2, "//") == 0 ||
                                      text.compare(begin, 2, "/*") == 0);

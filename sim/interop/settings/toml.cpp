@@ -50,12 +50,14 @@ std::size_t end_of_string(std::string_view text, std::size_t at) {
   at += delimiter.size();
   while (at < text.size() && !text.substr(at).starts_with(delimiter))
     at += quote == '"' && text[at] == '\\' ? 2 : 1;
-  // A multi-line string may end with quotes of its own before the delimiter.
+  // A multi-line string's content may end in quote characters directly before the closing
+  // delimiter, so take the last of the consecutive quotes.
   return is_multiline ? std::min(text.find_first_not_of(quote, at), text.size()) - 1 : at;
 }
 
-/// Bounds the parts of a dotted key and the nesting of brackets before parsing: toml++ makes a
-/// table of every part, and overflows the stack when it walks them.
+/// Throws if a dotted key has too many components or brackets are nested too deeply. This must be
+/// checked before parsing, because toml++ creates a nested table for each key component and would
+/// overflow the stack when traversing them.
 void check_nesting(std::string_view text, const SettingList& settings) {
   int line = 1, dots = 0, brackets = 0;
   for (std::size_t at = 0; at < text.size(); ++at) {

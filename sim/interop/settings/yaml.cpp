@@ -21,8 +21,9 @@ std::string text_of_scalar(const YAML::Node& node) {
 
 using YamlEntries = std::vector<std::pair<std::string, YAML::Node>>;
 
-/// Appends the entries of `map` whose keys are not in `seen`, the last one first. A repeated key
-/// overrides the earlier one, and any key overrides those that the merge key "<<" brings.
+/// Appends to `entries`, in reverse order, the entries of `map` whose keys are not yet in `seen`.
+/// If a key repeats, its last value wins. The map's own keys override keys inherited through the
+/// merge key "<<".
 void collect_entries(const YAML::Node& map, int depth, std::set<std::string>& seen,
                      YamlEntries& entries, SettingList& settings) {
   settings.count_node("", depth, map.Mark().line + 1);
@@ -99,7 +100,8 @@ void read_yaml(const std::string& text, SettingList& settings) {
   try {
     read_yaml_node(YAML::Load(text), "", 0, settings);
   } catch (const YAML::Exception& error) {
-    // yaml-cpp reports its own limit on nesting with this message.
+    // yaml-cpp reports BAD_FILE when its nesting limit is exceeded. Throw the clearer "nested too
+    // deeply" error instead.
     if (error.msg == YAML::ErrorMsg::BAD_FILE)
       settings.check_depth(std::numeric_limits<int>::max(), error.mark.line + 1);
     throw Error(ErrorKind::kInput, {{.file = settings.file(),

@@ -72,7 +72,8 @@ class Expression {
   }
 
  private:
-  /// Whether the current operand is evaluated, which ?:, && and || decide.
+  /// Whether bash would evaluate the current operand, given the short-circuiting of ?:, && and ||.
+  /// kMaybe means that the condition is unknown.
   enum class Reach : std::uint8_t { kYes, kMaybe, kNo };
 
   bool take(std::string_view token) {
@@ -103,7 +104,9 @@ class Expression {
     return value;
   }
 
-  /// Parses an operand that is evaluated only if the truth of `condition` is `wanted`.
+  /// Calls `parse` for an operand that bash evaluates only if (condition != 0) == wanted.
+  /// Assignments inside the operand are suppressed if bash would skip it, and store an unknown
+  /// value if `condition` is unknown.
   template <typename Parse>
   Number conditionally(Number condition, bool wanted, const Parse& parse) {
     const Reach outer = reach_;
@@ -185,7 +188,8 @@ class Expression {
     if (take("[")) {
       const Number index = sequence();
       expect("]");
-      // An assignment to an element is not modeled, so it makes the array unknown.
+      // Assignments to array elements are not modeled in arithmetic expressions, so mark the whole
+      // array as unknown.
       if ((take("") && rest_.starts_with('=') && !rest_.starts_with("==")) ||
           rest_.starts_with("++") || rest_.starts_with("--") ||
           (rest_.find('=') == 1 && rest_.find_first_of("+-*/%&|^") == 0))

@@ -15,7 +15,7 @@ namespace stepcast::shell {
 struct ArithmeticVariables {
   /// Returns the text of a variable, or of its element `index`.
   std::function<std::string(const std::string& name, std::int64_t index)> get;
-  /// Assigns a value, which is empty if it is unknown.
+  /// Assigns `value` to the variable `name`. nullopt means that the new value is unknown.
   std::function<void(const std::string& name, std::optional<std::int64_t> value)> set;
 };
 
@@ -24,7 +24,8 @@ struct ArithmeticResult {
   std::string unknown_operand = {};        ///< the first operand that contains an unknown value
 };
 
-/// Evaluates `text`, whose $ expansions are done already, with bash's 64-bit wrapping arithmetic.
+/// Evaluates `text` with bash's 64-bit wrapping arithmetic. The caller must already have performed
+/// the $ expansions in `text`.
 ArithmeticResult evaluate_arithmetic(std::string_view text, const ArithmeticVariables& variables,
                                      Budget& budget);
 

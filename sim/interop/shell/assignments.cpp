@@ -7,8 +7,9 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns X="$X more" as X+=" more", and X=("${X[@]}" more) as X+=(more). Loops build lists of
-/// thousands of data shards in this way, which would otherwise be copied each time.
+/// Rewrites X="$X more" as X+=" more", and X=("${X[@]}" more) as X+=(more). Returns nothing for any
+/// other assignment. Scripts build lists of thousands of data shards this way, and appending avoids
+/// copying the list in every iteration.
 std::optional<Assignment> as_append(const Assignment& assignment) {
   if (assignment.appends || !assignment.index.empty() || assignment.values.empty()) return {};
   const std::vector<WordPart>& parts = assignment.values[0].parts;
@@ -62,7 +63,8 @@ void Interpreter::assign_element(const std::string& name, const std::string& sub
   environment_.assign(name, std::move(values), /*is_array=*/true);
 }
 
-/// `before_store` runs between the expansion of the value and the assignment.
+/// Executes a variable assignment. If `before_store` is set, it is called after the value is
+/// expanded and before it is stored.
 void Interpreter::assign(const Assignment& assignment, const Action& before_store) {
   const std::string& name = assignment.name;
   if (environment_.can_append(name, assignment.is_array))

@@ -42,7 +42,8 @@ bool is_bare_text(const WordPart& part) {
   return part.kind == WordPart::Kind::kText && !part.is_quoted;
 }
 
-/// Returns a word of unknown value, which has flags if `word` has.
+/// Returns `word` with an unsupported part prepended, so that it expands to an unknown value. The
+/// original parts are kept, so that any flags in the word can still be detected.
 std::vector<Word> unmodeled(const Word& word) {
   Word result = word;
   result.parts.insert(result.parts.begin(),
@@ -64,7 +65,8 @@ std::vector<Word> expand_braces(const Word& word, Budget& budget) {
                                  : std::vector<std::string>();
     if (!items) return unmodeled(word);
     if (items->empty()) {
-      // Nested braces, and those around expansions, are not modeled.
+      // Nested braces and braces around expansions, as in {a,$b}, are not modeled. Treat the word
+      // as unknown if it has a comma or "..", since bash may then expand it.
       const bool has_list = std::ranges::any_of(word.parts, [](const WordPart& part) {
         return is_bare_text(part) && (part.text.find(',') != std::string::npos ||
                                       part.text.find("..") != std::string::npos);

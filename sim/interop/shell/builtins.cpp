@@ -8,7 +8,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns the letters of the options that follow a command's name, and the index of the next word.
+/// Returns the command's leading options concatenated into one string, such as "-r-a", and the
+/// index of the first argument after them.
 std::pair<std::string, std::size_t> option_letters(const Fields& words) {
   std::string letters;
   std::size_t at = 1;
@@ -20,7 +21,7 @@ bool has_letter(const std::string& letters, std::string_view any) {
   return letters.find_first_of(any) != std::string::npos;
 }
 
-/// Returns whether the command makes bash evaluate the commands after it differently.
+/// Returns whether the command is a trap or shopt that changes how bash evaluates later commands.
 bool changes_evaluation(const Fields& words) {
   const std::string& last = words.back().text;
   if (words[0].text == "trap") return is_one_of(last, {"DEBUG", "RETURN"});
@@ -37,9 +38,10 @@ void Interpreter::run_simple(const Command& command) {
   if (words.empty()) {
     const int outputs = serial_;
     for (const Assignment& assignment : command.assignments) assign(assignment);
-    // The status is that of the last command substitution, if there was one.
+    // A plain assignment succeeds. If it ran a command substitution, which changes `serial_`, keep
+    // the substitution's exit status instead.
     if (serial_ == outputs) set_status(true);
-    // $(< file) is the file's text.
+    // A command that has only an input redirection prints the file. This implements $(< file).
     return with_redirections(command, [&] {
       if (command.assignments.empty() && !command.redirections.empty() &&
           command.redirections[0].operation == "<")
@@ -47,7 +49,8 @@ void Interpreter::run_simple(const Command& command) {
     });
   }
   with_redirections(command, [&] {
-    // Assignments before a command apply to that command alone.
+    // In `X=1 command`, X is set only for that command, so save the previous values and restore
+    // them afterward.
     std::map<std::string, std::optional<Variable>> outer;
     for (const Assignment& assignment : command.assignments) {
       const auto found = state().variables.find(assignment.name);
@@ -60,7 +63,8 @@ void Interpreter::run_simple(const Command& command) {
     }
     dispatch(command, std::move(words));
     for (const auto& [name, variable] : outer)
-      // bash may keep the value if a function exports it.
+      // If a called function exported the variable, bash may keep the temporary value, so mark the
+      // variable as unknown.
       if (exported_.contains(name))
         environment_.assign(name, unsupported("$" + name, environment_.text(name)));
       else if (variable)
@@ -95,7 +99,7 @@ bool Interpreter::run_builtin(const Fields& words) {
     run_jump(words);
     return true;
   }
-  // The text of eval may read $?.
+  // Set the default exit status, except for eval, whose code may read the previous $?.
   if (name != "eval" || joined(words, 1).empty()) set_status(name != "false");
   if (name == "[" || name == "test") {
     run_test(words);
@@ -170,8 +174,8 @@ void Interpreter::run_jump(const Fields& words) {
     result_.exit_line = budget_.line;
     result_.exit_message = distance >= 0 && distance <= kNearLines ? last_printed_.text : "";
   }
-  // Discard any assumptions made while merging with other exits, since they do not affect the
-  // commands that still run.
+  // jump() merges the current state with the states of other exits, which may assume more variables
+  // to be unset. Discard those assumptions, since they do not affect the commands that still run.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   jump(*scope_.exited);
   environment_.assumed_unset = std::move(assumed_unset);
@@ -210,7 +214,8 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
     }
   };
   std::vector<std::string> names;
-  // bash expands all arguments before it assigns any.
+  // Expand all values before assigning any, as bash does. In `export A=1 B=$A`, B gets the old
+  // value of A.
   std::vector<Assignment> expanded;
   for (const Assignment& assignment : command.declared)
     if (command.declared.size() > 1 && !assignment.is_array) {
@@ -264,8 +269,9 @@ void Interpreter::run_shift(const Fields& words) {
     return;
   }
   if (*count > arguments.size()) {
-    // If the script requires arguments, more may exist than the user gave. Otherwise assume that
-    // there are no more.
+    // There are fewer known arguments than the shift count. If the script requires arguments, the
+    // user may have supplied only some of them, so let the shift succeed. Otherwise assume that
+    // there are no more, so it fails.
     const bool has_more = is_open && environment_.caller.required.contains(kArgumentCount);
     if (is_open && !has_more) environment_.assumed_unset.insert(kArgumentCount);
     if (!has_more) return set_status(false);
@@ -277,7 +283,8 @@ void Interpreter::run_shift(const Fields& words) {
         kShifted, arithmetic(environment_.text(kShifted) + "+" + std::to_string(*count), "shift"));
 }
 
-/// Runs read, mapfile or getopts. Only the first `read` of a known text gives known values.
+/// Runs read, mapfile or getopts. Only the first `read` from a known input is modeled. In all other
+/// cases the target variables become unknown.
 void Interpreter::run_read(const Fields& words) {
   const std::string& verb = words[0].text;
   if (verb == "getopts" && words.size() == 3 && parameter({.text = "@"}).values.empty())

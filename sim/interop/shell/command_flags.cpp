@@ -11,7 +11,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// The options of torchrun, torch.distributed.launch and deepspeed, without and with a value.
+/// The options of torchrun, torch.distributed.launch and deepspeed. kLauncherSwitches take no
+/// value, and kLauncherOptions take one.
 constexpr std::string_view kLauncherSwitches =
     "--standalone --module --no-python --run-path --use-env --no-local-rank --no-ssh "
     "--no-ssh-check --force-multi --bind-cores-to-rank --save-pid";
@@ -21,7 +22,8 @@ constexpr std::string_view kLauncherOptions =
     "--local-ranks-filter --logs-specs --hostfile --include --exclude --launcher --launcher-args "
     "--ssh-port";
 
-/// The options of mpirun, srun and containers whose value cannot be a launcher.
+/// Options of mpirun, srun and container runtimes that take a value. The value cannot be a
+/// launcher, so it can be skipped even if it is unknown.
 constexpr std::string_view kOuterOptions =
     "-x -H -B -v -e -np -hostfile -machinefile -npernode --np --npernode --machinefile --host "
     "--bind --jobid";
@@ -56,7 +58,7 @@ std::size_t program_index(const Fields& words, const std::string& marker) {
       continue;
     }
     if (!flag.empty() || (!words[i].text.ends_with(".py") && !is_module)) continue;
-    // Prefer a pretrain* program; any Python program before it is a launcher.
+    // Prefer a program named pretrain*, because any Python script before it only launches it.
     if (base_name(words[i].text).starts_with("pretrain")) return i;
     found = std::min(found, i);
   }
@@ -93,10 +95,11 @@ class CommandReader {
   }
 
  private:
-  /// The role that a non-flag word would have at the current position in the command.
+  /// The role of the next word if it is a value rather than a flag. It determines whether that word
+  /// may be unknown.
   enum class Place : std::uint8_t {
-    kFreeValue,  ///< the first value of a flag that takes any value
-    kHarmless,   ///< a further value of such a flag, or one of a harmless flag
+    kFreeValue,  ///< the first value of a flag for which FlagRules::takes_any_value holds
+    kHarmless,   ///< a later value of such a flag, or any value of an ignorable flag
     kRelevant,
   };
 
@@ -113,9 +116,11 @@ class CommandReader {
     }
   }
 
-  /// Reads the words before `end`. An unknown word that may be an option goes into `problems`.
+  /// Reads the node and process counts from the launcher's words, which precede the index `end`.
+  /// Each unknown word that may expand to an option is reported in `problems`.
   void read_launcher(std::size_t end, std::vector<Problem>& problems) {
-    // The options of srun and the like do not reach the launcher.
+    // Start after the last launcher name, such as torchrun. Earlier options belong to outer
+    // commands such as srun.
     std::size_t at = end;
     while (at > 0 && !is_launcher(words_[at - 1])) --at;
     const bool has_launcher = at > 0, has_program = !result_.flags.empty();
@@ -153,8 +158,9 @@ class CommandReader {
     if (sizes.empty() && !has_launcher) read_process_count(end);
   }
 
-  /// Detects a Python wrapper with custom options that starts the program at index `end`, and
-  /// records it as an unknown flag. Its options may determine the parallelism, as Varuna's do.
+  /// Detects a Python wrapper with custom options that starts the program at index `end`. The
+  /// wrapper is recorded as the pseudo-flag "launcher=NAME", so that it is reported as an unknown
+  /// setting. Its options may determine the parallelism, as Varuna's do.
   void read_wrapper(std::size_t end) {
     const Field* wrapper = nullptr;
     for (std::size_t i = 1; i < end; ++i) {
@@ -171,7 +177,8 @@ class CommandReader {
     }
   }
 
-  /// Reads DeepSpeed's --include HOST:0,1@HOST:0,1. A host without a list has all its GPUs.
+  /// Counts the GPUs in DeepSpeed's --include HOST:0,1@HOST:0,1. A host without a GPU list uses all
+  /// of its GPUs, so the count is then left unknown.
   void read_included_gpus(Field hosts) {
     if (hosts.text.empty() || !is_known(hosts.text) ||
         std::ranges::count(hosts.text, ':') != std::ranges::count(hosts.text, '@') + 1)
@@ -188,7 +195,8 @@ class CommandReader {
           words, [&](const Field& word) { return is_listed(base_name(word.text), names); });
     };
     result_.is_one_process = find("mpirun mpiexec") == words.end();
-    // A wrapper may start several processes, and a colon adds another group of them.
+    // Use -np as the world size only if mpirun starts the program directly. A wrapper script may
+    // start several processes, and a ":" argument adds another group of processes.
     const auto option = find("-np --np -n");
     if (find("mpirun mpiexec") < option && words.end() - option > 1 &&
         find("*.sh *.py -m") == words.end() && std::ranges::count(words_, ":", &Field::text) == 0)
@@ -215,8 +223,9 @@ class CommandReader {
     return text.substr(std::min(text.find(kMarkerBegin), text.size()));
   }
 
-  /// Returns whether a word cannot change the run, whatever its unknown pieces are, and moves
-  /// `place` past it. A word that `is_optional` is in only some branches of a condition.
+  /// Returns whether the word `text` leads to the same imported run for every possible value of its
+  /// unknown parts. Updates `place` to the role of the next word. `is_optional` means that the word
+  /// is present in only some branches of an undecided condition.
   bool is_safe(const std::string& text, bool is_optional, Place& place, int depth = 0) {
     if (const Unknown* const choice = unknowns_.whole(text);
         choice && !choice->alternatives.empty())
@@ -233,7 +242,8 @@ class CommandReader {
              (is_known(text) || place != Place::kRelevant);
     }
     if (before == Place::kFreeValue) place = Place::kHarmless;
-    // `eval` may expand or run the text of a branch.
+    // A conditional word with shell metacharacters is unsafe, because `eval` may expand or execute
+    // it.
     if (is_optional && text.find_first_of(";&|`$\"'") != std::string::npos &&
         before != Place::kFreeValue)
       return false;
@@ -261,7 +271,8 @@ class CommandReader {
   void read_arguments(std::size_t first) {
     std::vector<Flag>& flags = result_.flags;
     const std::size_t first_flag = flags.size();
-    // The problems with the first value of a flag, which do not count if the user sets the flag.
+    // Errors about the first value of each flag, keyed by flag name. They are discarded if the user
+    // overrides the flag with --set.
     std::map<std::string, std::vector<Problem>> of_values;
     Place place = Place::kRelevant;
     const bool has_unknowns = !is_known(joined(words_));
@@ -293,8 +304,8 @@ class CommandReader {
       if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);
-      // Conditional words, and whitespace that differs between branches, are not values of the
-      // current flag.
+      // Do not store an unknown word as a value of the current flag if it may expand to flags, or
+      // if it is only whitespace that differs between the branches of a condition.
       const bool is_no_value =
           !is_known(word.text) && (may_be_flags || (is_safe_alone && follows_relevant));
       if (!has_flag || (name.empty() ? is_no_value : equals == std::string::npos)) continue;

@@ -1,5 +1,5 @@
-// Converts the words of a training command into flags, and decides whether the words that could not
-// be evaluated ("unknown" words) may change the run.
+// Converts the shell words (arguments) of a training command into flags. Also decides whether the
+// words that could not be evaluated, called "unknown" words, may change the run.
 #pragma once
 
 #include <string>
@@ -11,12 +11,13 @@
 
 namespace stepcast {
 
-/// What the reader of a command must know about a framework's flags.
+/// Framework-specific rules for interpreting the flags of a training command.
 struct FlagRules {
   std::string marker;  ///< a flag that every training command has
-  /// Returns whether the run is the same with and without the flag.
+  /// Returns whether the flag can be ignored, because its presence does not affect the imported
+  /// run.
   bool (*is_harmless)(std::string_view flag);
-  /// Returns whether the flag needs a value, and the run is the same with any value.
+  /// Returns whether the flag takes a value that need not be known to import the run.
   bool (*takes_any_value)(std::string_view flag);
   /// Throws Error if the flags describe a kind of run that cannot be imported, whatever values the
   /// user supplies. If `has_all_flags` is false, an unknown word of the command may expand to more
@@ -30,20 +31,24 @@ struct CommandFlags {
   /// The program (kProgramFlag), its flags, and the launcher's --nnodes and --nproc-per-node
   /// or --world-size.
   std::vector<Flag> flags = {};
-  std::vector<Problem> problems = {};      ///< the unknown words that may change the run
-  std::vector<Problem> gpu_problems = {};  ///< unknown words that affect only the GPU count
-  bool may_hide_flags = false;             ///< An unknown word may hold further flags.
-  bool may_have_nodes = false;  ///< Without --nnodes, the launcher may still span several nodes.
-  bool is_one_process = false;  ///< The command has no launcher, and no mpirun.
+  std::vector<Problem> problems = {};  ///< errors for unevaluated words that may change the run
+  /// Errors for unevaluated words that affect only the GPU count.
+  std::vector<Problem> gpu_problems = {};
+  bool may_hide_flags = false;  ///< whether an unevaluated word may expand to more flags
+  /// Whether the launcher may span several nodes even if --nnodes is not given.
+  bool may_have_nodes = false;
+  bool is_one_process = false;  ///< true without a launcher such as torchrun or mpirun
 };
 
-/// Reads "LAUNCHER... PROGRAM.py FLAG...", of which the first two parts may be missing. Flags may
-/// be spelled with _ or -, and with = before the value. The last `set_flags` words are the user's,
-/// which replace unknown values. The problems have no file.
+/// Parses a command of the form "[LAUNCHER...] [PROGRAM.py] FLAG...". Flag names may use _ or -,
+/// and a value may follow after =. The last `set_flags` words are the user's --set overrides; an
+/// unknown value of a flag that they override is not an error. The `file` of each returned problem
+/// is left empty.
 CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
                           std::size_t set_flags = 0);
 
-/// Returns the name of the flag that `word` is, with dashes ("--num-layers"), or "" for a value.
+/// Returns the normalized flag name in `word`, such as "--num-layers" for "--num_layers=4", or ""
+/// if `word` is not a flag.
 std::string flag_name(std::string_view word);
 
 }  // namespace shell

@@ -61,7 +61,8 @@ Command Parser::list() {
   return all;
 }
 
-/// Reads pipelines that && and || join, and the ; or & after them.
+/// Parses a chain of pipelines joined by && and ||, including a final ; or &, and appends it to
+/// `list`.
 void Parser::read_statement(Command& list) {
   Command chain = around(Kind::kSequence, pipeline());
   while (sees("&&") || sees("||")) {
@@ -167,7 +168,7 @@ void Parser::read_for(Command& command) {
     Command loop = around(Kind::kWhile, clause(";"));
     Command step = clause("))");
     command.children[0].name = step.name = "for";
-    // A missing condition is true.
+    // An empty condition, as in `for ((;;))`, is always true.
     if (Word& test = loop.children[0].words[0];
         test.parts.empty() || (test.parts.size() == 1 && test.parts[0].text == " "))
       test = literal_word("1", command.line);
@@ -284,8 +285,9 @@ ParsedScript parse_script(std::string_view text, int line, Budget& budget) {
   ParsedScript parsed;
   budget.spend(text.size());
   parsed.commands = Parser(text, line, budget, parsed.flag_variables).script();
-  // A commented-out assignment of flags also marks its variable as the script's own, rather than an
-  // input from the environment.
+  // Also add variables from commented-out assignments such as `# ARGS="--fp16"` to
+  // `flag_variables`. They are then assumed to be unset, rather than inherited from the environment
+  // with an unknown value.
   for (const std::string& row : split_at(text, "\n")) {
     const std::size_t begin = row.find_first_not_of("# \t"), equals = row.find('=');
     if (row.find('#') > begin || equals == std::string::npos) continue;

@@ -14,7 +14,8 @@ bool is_comparison(std::string_view word) {
                           "-nt", "-ot", "-ef"});
 }
 
-/// Searches `text` for a regular expression, unless it is one that could take very long.
+/// Returns whether the extended regular expression `pattern` matches anywhere in `text`. Returns
+/// nullopt if the pattern is invalid, or if matching could take very long.
 std::optional<bool> matches_regex(const std::string& text, const std::string& pattern) {
   constexpr std::size_t kMaxSize = 200;
   if (text.size() > kMaxSize || pattern.size() > kMaxSize || std::ranges::count(pattern, '+') > 4 ||
@@ -104,7 +105,8 @@ class Interpreter::Test {
     if (is_last || tokens_[at_].text.size() != 2 || tokens_[at_].text[0] != '-')
       return is_set(operand());
     const std::string operation = tokens_[at_++].text;
-    // An unquoted operand that is empty leaves [ -n ], which is true as well.
+    // [ -n $X ] with an unquoted operand is true even if X is empty, because it then becomes [ -n
+    // ]. So the value of X need not be known.
     if (operation == "-n" && tokens_[at_].is_spread && tokens_.size() == at_ + 1)
       return take(tokens_[at_].text);
     const std::string text = operand();
@@ -118,7 +120,8 @@ class Interpreter::Test {
     return truth && operation == "-z" ? Truth(!*truth) : truth;
   }
 
-  /// Returns `text` without the environment variables in it, which are assumed to be unset.
+  /// Assumes that the environment variables referenced in `text` are unset, and returns `text`
+  /// without them. Returns `text` unchanged if it has other unknown parts.
   std::string assuming_unset(const std::string& text) {
     std::string rest = environment_.assuming_unset(text);
     if (rest != text) environment_.last_tested = environment_.unknowns.in(text).front()->variable;
@@ -141,7 +144,8 @@ class Interpreter::Test {
     std::string right = operand(is_equality);
     if (is_skipping_) return false;
     if (is_equality) {
-      // [ "x$A" = x ] asks whether A is set.
+      // The idiom [ "x$A" = x ] tests whether A is empty. As for -z, assume that an environment
+      // variable A is unset.
       if (!may_vanish && is_known(right) && known_part(left) == right) left = assuming_unset(left);
       if (!is_known(left + right)) return std::nullopt;
       return (words_ != nullptr ? matches_pattern(left, right) : left == right) == (how != "!=");
@@ -170,8 +174,10 @@ class Interpreter::Test {
 
   Interpreter& shell_;
   Environment& environment_;
-  const std::vector<Word>* words_;  ///< null for `test`
-  Fields tokens_;                   ///< For [[ ]], only the operators have text.
+  const std::vector<Word>* words_;  ///< the unexpanded words of [[ ]]; null for `test`
+  /// The expanded arguments of `test`. For [[ ]], only literal words such as operators have text
+  /// here, and operands are expanded from `words_`.
+  Fields tokens_;
   std::size_t at_ = 0;
   std::string inputs_;
   bool is_skipping_ = false, is_invalid_ = false;
@@ -185,7 +191,8 @@ void Interpreter::run_test(const Command& command) {
 
 void Interpreter::run_test(const Fields& words) {
   const bool has_bracket = words[0].text == "[";
-  // bash reports a missing bracket or operand, and goes on as after a false test.
+  // For a missing bracket or operand, bash prints an error and continues with exit status 2, so the
+  // test counts as false.
   if (has_bracket && words.back().text != "]" && is_known(words.back().text)) {
     state().status = "2";
     return;

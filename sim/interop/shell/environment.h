@@ -1,5 +1,5 @@
-// The variables of a script during its evaluation, and what the evaluation assumes about those
-// that come from outside.
+// Tracks a shell script's variables during evaluation, and the assumptions made about variables
+// that the script inherits from its environment.
 #pragma once
 
 #include <map>
@@ -11,7 +11,7 @@
 
 namespace stepcast::shell {
 
-/// The array of the positional parameters.
+/// The name of the internal array variable that holds the positional parameters ($1, $2, ...).
 inline constexpr const char* kArguments = "@";
 /// The internal variable that counts the arguments removed by `shift`. It exists only while the
 /// positional parameters are the script's own arguments, which the user may have given
@@ -26,13 +26,15 @@ inline constexpr const char* kWorkingFolder = ">folder";
 
 /// What is known about the script's caller.
 struct Caller {
-  /// The user's values (--set), by name or argument number. They also replace the script's own.
+  /// The values given with --set, keyed by variable name or argument number. They also override the
+  /// script's own assignments.
   std::map<std::string, std::string> given = {};
-  /// The names that must be set, since the script stops without them. Their values are unknown.
+  /// Variables and arguments that are assumed to be set, to unknown values, because the script
+  /// exits without them.
   std::set<std::string> required = {};
   std::int64_t gpus_per_node = 0;  ///< 0: not known
   bool is_job_array = false;
-  bool is_slurm = false;  ///< sbatch runs the script, so Slurm's variables are set.
+  bool is_slurm = false;  ///< whether sbatch runs the script, so that SLURM_* variables are set
 };
 
 class Environment {
@@ -41,52 +43,61 @@ class Environment {
 
   /// Returns "line N" for the current line.
   std::string here() const { return "line " + std::to_string(budget.line); }
-  /// Returns the marker of a value that stepcast cannot compute from `inputs`. If `inputs` already
-  /// contains an unknown value, the marker inherits that value's reason; otherwise it gets
-  /// `reason`.
+  /// Returns a placeholder string (a marker) for a value that stepcast cannot compute from
+  /// `inputs`. `written` is the expression as the script spells it, and `reason` tells the user why
+  /// it is unknown. If `inputs` already contains an unknown value, that value's reason is used
+  /// instead.
   std::string unknown(std::string written, std::string_view inputs, const std::string& reason);
-  /// Returns a value that is `one` or `other`, depending on the unknown value `cause`.
+  /// Returns an unknown value with the two alternatives `one` and `other`. `cause` is the unknown
+  /// condition that selects between them. Leading words that both share remain known.
   std::string either(const std::string& one, const std::string& other, const std::string& cause);
 
   /// Returns the variable, or null if neither the script nor the user has set it.
   const Variable* find(const std::string& name);
-  /// Returns the variable. One that is absent has an unknown value, unless it is assumed unset.
+  /// Returns the variable `name`. If neither the script nor the user has set it, the result has an
+  /// unknown value, or no value if the variable is assumed to be unset.
   Variable get(const std::string& name);
   /// Returns the value of a variable or positional parameter as a string.
   std::string text(const std::string& name);
-  /// Sets the values of a variable and keeps its attributes. If the user has given a value, that
-  /// one stays, unless the script computed the new one from it (since begin_assignment()).
+  /// Sets the values of a variable and keeps its attributes. A value given with --set overrides the
+  /// assignment. The exception is an assignment that has read the variable since
+  /// begin_assignment(), such as X="$X more".
   void assign(const std::string& name, Fields values, bool is_array);
   void assign(const std::string& name, std::string text) {
     assign(name, {{.text = std::move(text)}}, /*is_array=*/false);
   }
-  /// Returns whether append() works for an array or a string: the script has set the variable, and
-  /// it has no attribute that changes an assignment.
+  /// Returns whether append() can be used on the variable `name`. The script must have set it, as
+  /// an array if `is_array` and otherwise as a string. It must have no attribute that affects
+  /// assignments, such as readonly or integer, and no --set override.
   bool can_append(const std::string& name, bool is_array) const;
-  /// Appends to an array or to a string, at the cost of only what is added.
+  /// Appends to an array or string variable in place, without copying its existing value.
   void append(const std::string& name, const Fields& values);
   void append(const std::string& name, const std::string& text);
   void begin_assignment() { just_read_.clear(); }
-  /// Stores data of the interpreter, such as a command's output, under a name of its own.
+  /// Stores interpreter-internal data, such as a command's output, in the variable `name`. Unlike
+  /// assign(), it ignores attributes and --set overrides.
   void store(const std::string& name, std::string text);
 
-  /// If all unknown pieces of `text` come from the environment, assumes that they are unset and
-  /// returns the rest; otherwise returns `text`.
+  /// If every unknown part of `text` is an inherited environment variable or a script argument,
+  /// records them in `assumed_unset` and returns `text` without them. Otherwise returns `text`
+  /// unchanged.
   std::string assuming_unset(const std::string& text);
   /// Returns whether `text` is empty, if that is known.
   std::optional<bool> is_empty(std::string_view text) const;
 
   /// Returns the exported variables whose values are known.
   std::map<std::string, std::string> known_exports();
-  /// Makes all variables but Slurm's unknown, because code that is not read may have set them.
+  /// Makes the script's variables unknown, except for SLURM_*, PWD, BASH_SOURCE and --set values.
+  /// Call it after code that cannot be evaluated and so may have set any variable.
   void forget_variables(const std::string& reason);
-  /// Returns a copy of the state, and charges the copy to the work budget.
+  /// Returns a copy of the state, and counts its size toward the limit on evaluation work.
   State snapshot();
   /// Merges `other` into the current state after a branch on the unknown value `cause`. Variables
   /// that differ between the two states become unknown.
   void merge(State other, const std::string& cause);
-  /// Makes the variables unknown in which the state differs from `other`, and adds them to
-  /// `widened`. Returns whether any was not in `widened` yet.
+  /// Makes every variable unknown whose value differs between the current state and `other`, and
+  /// adds its name to `widened`. Returns whether a name was new or the state changed otherwise,
+  /// which means that a loop has not yet reached a fixed point.
   bool widen(State other, std::set<std::string>& widened, const std::string& reason);
 
   const Caller& caller;
@@ -95,7 +106,7 @@ class Environment {
   State state;
   std::set<std::string> flag_variables;  ///< variables to which the script assigns flags
   std::set<std::string> assumed_unset;
-  std::string last_tested;  ///< the last name that a test assumed to be unset
+  std::string last_tested;  ///< the variable that a condition most recently assumed to be unset
   std::set<std::string> given_and_read;
   std::map<std::string, int> replaced_lines;  ///< line of each assignment that --set overrides
 

@@ -30,9 +30,9 @@ PipelineDirection forward_direction();
 /// pipeline stage toward the first. They get separate communicators (channels), numbered after all
 /// others, so that the messages of each direction stay in order.
 PipelineDirection declare_reverse_direction(ProgramBuilder& program);
-/// Stores a rank's peers for the reverse pipeline direction in `place`: activations come from rank
-/// `next` and go to rank `previous`. `first` is the number of that direction's first communicator
-/// (channel).
+/// Stores in `place` the peers of a rank for activations that flow from the last pipeline stage
+/// toward the first: they come from rank `next` and go to rank `previous`. `first` is the index of
+/// the first of the four communicators (channels) that declare_reverse_direction() declared.
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next);
 
 }  // namespace stepcast

@@ -21,8 +21,9 @@ Dtype dtype_of(BetweenSites::Wire wire) {
 
 namespace {
 
-/// Emits the averaging of each fragment of the weights (Streaming DiLoCo). A stage with fewer
-/// weight buffers than fragments skips the fragments that are empty on it.
+/// Emits the weight averaging of Streaming DiLoCo, which splits the weights into fragments and
+/// averages each fragment separately. If a pipeline stage has fewer weight buffers than there are
+/// fragments, some of its fragments are empty and are skipped.
 BlocksBetweenSites write_fragments(StageWriter& writer, const Step& step,
                                    const StageBuffers& buffers, const GroupChannels& groups) {
   const std::int64_t fragments = step.plan.between_sites.fragments;

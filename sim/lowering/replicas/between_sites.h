@@ -1,7 +1,10 @@
-// Weight synchronization between sites, the groups of replicas that train independently between
-// exchanges (plan/sites.h). It adds op sequences (blocks) around an ordinary training step, each of
-// which specifies the steps in which it runs. To add a pattern, add a file with a function like
-// write_gossip() and a case in between_sites.cpp.
+// Emits the weight synchronization between sites, which are groups of replicas that train
+// independently between exchanges (plan/sites.h). The synchronization consists of op sequences
+// (blocks) added around an ordinary training step. Each block specifies the training steps in which
+// it runs.
+//
+// To add a communication pattern, add a file with a function like write_gossip(), and a case in
+// between_sites.cpp.
 #pragma once
 
 #include <vector>
@@ -12,11 +15,11 @@
 namespace stepcast {
 
 struct BlocksBetweenSites {
-  std::vector<BlockId> before = {};  ///< blocks that run before the first forward pass
+  std::vector<BlockId> before = {};  ///< op sequences that run before the first forward pass
   /// The op sequences (blocks) that run after a group of replicas (a site) has reduced its
   /// gradients, and before its optimizer step.
   std::vector<BlockId> amid = {};
-  std::vector<BlockId> after = {};  ///< blocks that run after the optimizer step
+  std::vector<BlockId> after = {};  ///< op sequences that run after the optimizer step
 };
 
 /// Emits the ops that synchronize sites (groups of replicas, as in local SGD or DiLoCo), and

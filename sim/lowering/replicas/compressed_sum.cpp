@@ -131,8 +131,9 @@ class CompressedSum {
     writer_.join(gathered_);
   }
 
-  /// Top-k sparsification [Lin et al. 2018]: all-gathers the indices and values of each replica's k
-  /// = density * elements largest entries. Adding their negatives to `error_` leaves exact zeros.
+  /// Emits top-k sparsification [Lin et al. 2018]: each replica selects its k = density * elements
+  /// largest gradient entries, and their indices and values are all-gathered. The selected values
+  /// are subtracted from `error_`, which leaves exactly zero at their positions.
   void send_largest(double density) {
     const std::int64_t ranks = step_.copies();
     const std::int64_t kept = std::clamp<std::int64_t>(
@@ -276,8 +277,9 @@ class CompressedSum {
     writer_.join(gathered_);
   }
 
-  /// Copies the gradients of all vectors from the concatenated gradients to the communication
-  /// buffer or, with `back`, in the opposite direction.
+  /// Copies the gradients of all one-dimensional weights, which PowerSGD does not compress, from
+  /// the concatenated gradients to the communication buffer. If `back` is true, copies in the
+  /// opposite direction.
   void copy_vectors(BufferId from, BufferId to, bool back) {
     if (vectors_.empty()) return;
     Operands operands;
@@ -347,7 +349,8 @@ class CompressedSum {
   std::vector<Vector> vectors_;
   std::int64_t size_of_p_ = 0, size_of_q_ = 0;
   std::int64_t elements_;
-  std::int64_t held_;  ///< `elements_` plus padding
+  /// The length of the buffers `error_` and `sum_`: `elements_`, padded for sign compression.
+  std::int64_t held_;
   EventId gathered_;
   BufferId error_ = kNone, sum_ = kNone;
 };

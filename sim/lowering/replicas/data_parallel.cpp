@@ -37,9 +37,10 @@ void DataParallel::reduce_bucket(std::vector<WeightBuffers>& bucket) {
   if (!weights.empty() && weights.front().group().copies > 1) reduce(weights);
 }
 
-/// Returns the inputs and outputs of an in-place gradient reduction. ZeRO-1 needs only this rank's
-/// shard of the sum (Rajbhandari et al. 2020, section 7.2). Each contiguous range is scattered
-/// separately, so that a weight's shard does not depend on the bucket size.
+/// Returns the input and output views of an in-place gradient reduction. With ZeRO-1, the output is
+/// only this rank's shard of the sum (Rajbhandari et al. 2020, section 7.2). Each contiguous range
+/// of weights is reduce-scattered separately, so that the shard boundaries do not depend on the
+/// bucket size.
 std::vector<CollectivePart> DataParallel::gradient_parts(
     const std::vector<WeightBuffers>& weights) const {
   std::vector<CollectivePart> parts;
@@ -167,8 +168,8 @@ BlockId DataParallel::write_update_block(bool compresses) {
   const BlockId block = writer_.begin_block("update", gradients_made());
   sum_gradients(compresses);
   optimizer_.write(compresses);
-  // The compressed update block follows this one in the program. It may begin with a collective,
-  // which must be ordered after these kernels.
+  // Make the host wait for the kernels of the uncompressed update. The compressed update comes next
+  // in the program and may begin with a collective, which must be ordered after those kernels.
   if (!compresses && step_.plan.gradient_compression.is_used()) writer_.host_wait(Stream::kCompute);
   writer_.end_block();
   return block;
@@ -235,7 +236,8 @@ void DataParallel::reduce_copies() {
   sum_in_place(weight_pieces(buffers_.weights()), copies.stream, copies.channel, copies.reduced);
 }
 
-/// All-reduces those gradients of `pieces` that this rank holds, and waits for the sum.
+/// Emits an in-place all-reduce of this rank's gradients for the weight ranges `pieces`, and makes
+/// subsequent kernels wait for the result.
 void DataParallel::sum_in_place(const std::vector<WeightPiece>& pieces, Stream stream,
                                 Channel channel, EventId done) {
   const Dtype dtype = step_.sum_dtype();

@@ -29,13 +29,15 @@ class DataParallel {
   /// Starts the reduction of the gradients that remain in the buckets at the end of a virtual
   /// stage's backward pass.
   void end_of_chunk();
-  /// All-reduces the accumulated gradient shards of `graphs` across HSDP shard groups, once the
-  /// last microbatch has added to them (Step::defers_all_reduce).
+  /// Emits the all-reduce of the accumulated gradient shards of `graphs` across HSDP shard groups.
+  /// Call it after the last microbatch has added its gradients to the shards
+  /// (Step::defers_all_reduce).
   void shards_ready(std::span<const GraphInstance> graphs);
 
   struct UpdateBlocks {
-    /// The op sequence (block) that reduces the gradients. It is separate from the optimizer step
-    /// only if groups of replicas (sites) exchange the reduced gradients before that step.
+    /// The op sequence (block) that reduces the gradients. It exists only if groups of replicas
+    /// (sites) exchange the reduced gradients before the optimizer step. Otherwise it is kNone, and
+    /// the blocks in `updates` include the reduction.
     BlockId sum = kNone;
     std::vector<EventId> summed = {};  ///< events that signal the end of the gradient reduction
     /// The blocks of ops for the optimizer step: one, or two (uncompressed and compressed) if
@@ -52,7 +54,8 @@ class DataParallel {
   struct Cast {
     BufferId wire = kNone;
     std::vector<WeightBuffers> gradients;
-    std::int64_t updated = 0;  ///< elements whose reduced values this rank needs
+    /// The number of gradient elements whose reduced values this rank needs.
+    std::int64_t updated = 0;
   };
 
   BlockId write_update_block(bool compresses);

@@ -7,7 +7,8 @@ namespace {
 
 /// DeepSpeed's default `reduce_bucket_size`, in elements.
 constexpr std::int64_t kDefaultBucket = 500'000'000;
-/// Bytes per element of a gradient's overflow test: two fp32 temporaries and three boolean masks.
+/// The temporary bytes that DeepSpeed needs per gradient element to check for inf and NaN: two fp32
+/// values and three boolean masks.
 constexpr std::int64_t kOverflowTestBytes = 11;
 /// ZeRO-3 computes a gradient's norm in fp64, in chunks of this many elements.
 constexpr std::int64_t kNormChunk = 250'000'000;
@@ -32,7 +33,8 @@ DeepspeedBuffers::DeepspeedBuffers(StageWriter& writer, const Step& step,
     : writer_(writer),
       step_(step),
       buffers_(buffers),
-      // ZeRO-1 frees the bucket only after the last microbatch.
+      // ZeRO-1 frees the gradient bucket only after the last microbatch, so with several
+      // microbatches the bucket is treated as allocated for the entire step.
       keeps_bucket_(step.plan.zero_stage == 3 ||
                     (step.plan.zero_stage == 1 && step.microbatches > 1)) {
   if (!step.runs_under_deepspeed() || buffers.parameters() == 0) return;
@@ -60,15 +62,17 @@ std::int64_t DeepspeedBuffers::bucket_bytes() const {
   const std::int64_t default_elements = of_plan > 0 ? of_plan : kDefaultBucket;
   const std::int64_t bucket_elements = given > 0 ? given : default_elements;
   const std::int64_t buckets = overlaps ? 2 : 1;
-  // The program already allocates the gradients that await their reduction, so subtract them.
+  // The gradients that wait in the bucket for their reduction already have their own buffers in the
+  // program. Subtract them, so that they are not counted twice.
   const std::int64_t waiting =
       step_.splits_gradients() ? std::min(of_plan, buffers_.parameters()) : 0;
   return width * std::max<std::int64_t>(buckets * bucket_elements - waiting, 0);
 }
 
-/// Returns the bytes of weights that ZeRO-3 prefetches beyond those that the program allocates (the
-/// head and the plan's prefetched graphs). ZeRO-3 prefetches until `max_live_parameters` are
-/// gathered, however small the layers are.
+/// Returns the bytes of additional weights that DeepSpeed's ZeRO-3 holds because of prefetching.
+/// ZeRO-3 prefetches until `max_live_parameters` are gathered, however small the layers are. The
+/// result excludes the weights that the program already allocates: the head and the layers within
+/// the plan's prefetch depth.
 std::int64_t DeepspeedBuffers::prefetched_bytes(const ChunkBuffers& chunk) const {
   std::int64_t all = 0, counted = 0;
   for (std::size_t i = 0; i < chunk.graphs.size(); ++i)
@@ -91,11 +95,12 @@ void DeepspeedBuffers::before_backward(const ChunkBuffers& chunk, std::size_t gr
 
 void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t graph) {
   if (!step_.runs_under_deepspeed() || buffers_.parameters() == 0 || step_.takes_turns()) return;
-  // DeepSpeed allocates these buffers in the hook of the first gradient, after the loss has freed
-  // its temporaries.
+  // Allocate these buffers after the first graph of the backward pass. DeepSpeed allocates them in
+  // the hook of the first gradient, when the loss has already freed its temporaries.
   if (graph + 1 == chunk.graphs.size() && !keeps_bucket_) {
     hold("deepspeed.bucket", bucket_bytes(), BufferCategory::kCommunication);
-    // Each later microbatch reduces into a second shard, and adds it to the first at its end.
+    // ZeRO-2 needs a second gradient shard for accumulation: every microbatch after the first
+    // reduces into this buffer, which is then added to the accumulated shard.
     if (step_.plan.zero_stage == 2 && step_.microbatches > 1 && !offloads())
       hold("deepspeed.reduced_gradients", buffers_.updated() * size_of(step_.reduced_dtype()),
            BufferCategory::kGradients);
@@ -105,9 +110,9 @@ void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t gra
   if (graph == 0) free_held();
 }
 
-/// Allocates and frees the temporaries of the overflow test or norm that DeepSpeed computes on the
-/// GPU before it offloads a gradient. The embedding and the head have the largest gradients. Ranks
-/// differ in which of them they own, so both count.
+/// Allocates and frees the temporaries of the overflow check or norm that DeepSpeed computes on the
+/// GPU before it offloads a gradient. This is done for both the embedding and the head, which have
+/// the largest gradients, because different ranks own these two gradients.
 void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
   std::int64_t largest = 0;
   for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::reduces))
@@ -136,8 +141,9 @@ void DeepspeedBuffers::free_held() {
 void write_deepspeed_update_peak(StageWriter& writer, const Step& step,
                                  const StageBuffers& buffers) {
   const std::int64_t shard = buffers.updated(), largest = largest_trained_tensor(writer);
-  // The gradients are flattened, and then cast to fp32. The foreach implementation of Adam holds
-  // the square root of the second moment beside that cast.
+  // Compute the peak temporary bytes per gradient element. DeepSpeed flattens the gradients and
+  // then casts them to an fp32 copy. The foreach implementation of Adam also allocates the square
+  // root of the second moment while that copy is alive.
   const bool foreach = step.traits.foreach_optimizer && step.optimizer.update == KernelKind::kAdam;
   constexpr std::int64_t kFp32Bytes = 4, kHalfBytes = 2;
   const bool has_half_gradients = size_of(step.sum_dtype()) < kFp32Bytes;
@@ -145,13 +151,14 @@ void write_deepspeed_update_peak(StageWriter& writer, const Step& step,
   const std::int64_t per_element = foreach ? 2 * kFp32Bytes : during_cast;
   std::int64_t bytes = 0;
   if (step.plan.zero_stage == 3) {
-    // ZeRO-3 updates one sub-group at a time, which holds at least one tensor's entire shard.
+    // ZeRO-3 updates one sub-group of parameters at a time, so only one sub-group needs
+    // temporaries. A sub-group is at least as large as this rank's shard of the largest tensor.
     const std::int64_t sub_group = std::max(step.traits.sub_group_size, largest / step.sharers());
     bytes = per_element * std::min(shard, sub_group);
   } else {
     bytes = std::max(per_element * shard, kOverflowTestBytes * std::min(largest, shard));
-    // By now ZeRO-1 has freed the gradients outside its shard. The program still holds them, so
-    // subtract them.
+    // At this point DeepSpeed's ZeRO-1 has freed the gradients outside this rank's shard, whereas
+    // the simulated program keeps them allocated. Subtract their size to get the same peak.
     if (!step.splits_gradients())
       bytes -= size_of(step.sum_dtype()) * (buffers.parameters() - shard);
   }

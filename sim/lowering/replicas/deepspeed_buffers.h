@@ -1,6 +1,7 @@
-// The memory that DeepSpeed's ZeRO optimizers hold beside weights, gradients and optimizer state.
-// No kernel of the program uses it. The sizes are those of DeepSpeed 0.19 (stage_1_and_2.py and
-// stage3.py in deepspeed/runtime/zero), and tests/validation/pytorch has captures that check them.
+// Models the memory that DeepSpeed's ZeRO optimizers allocate in addition to weights, gradients and
+// optimizer state. These buffers only count toward memory usage; no kernel accesses them. Their
+// sizes follow DeepSpeed 0.19 (stage_1_and_2.py and stage3.py in deepspeed/runtime/zero), and are
+// checked against recorded runs in tests/validation/pytorch.
 #pragma once
 
 #include <vector>
@@ -11,12 +12,14 @@ namespace stepcast {
 
 class DeepspeedBuffers {
  public:
-  /// Declares the resident buffers, and keeps references to its arguments. It and all methods do
-  /// nothing unless the step runs under DeepSpeed.
+  /// Declares the buffers that stay allocated for the entire step, and keeps references to its
+  /// arguments. The constructor and all methods do nothing unless the simulated framework is
+  /// DeepSpeed.
   DeepspeedBuffers(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// These two functions allocate and free DeepSpeed's temporary buffers. Call them before and
-  /// after the kernels of each graph in a backward pass through `chunk`.
+  /// Allocate and free DeepSpeed's temporary buffers in the backward pass of the virtual stage
+  /// `chunk`. For each of its graphs (a layer, the embedding or the head), call before_backward()
+  /// before emitting the graph's kernels and after_backward() afterwards.
   void before_backward(const ChunkBuffers& chunk, std::size_t graph);
   void after_backward(const ChunkBuffers& chunk, std::size_t graph);
 
@@ -35,7 +38,8 @@ class DeepspeedBuffers {
   std::vector<BufferId> held_;
 };
 
-/// Allocates and frees the temporaries of DeepSpeed's update on the GPU, at their peak.
+/// Accounts for the peak GPU memory of the temporaries in DeepSpeed's optimizer step, by allocating
+/// one buffer of that size and freeing it immediately.
 void write_deepspeed_update_peak(StageWriter& writer, const Step& step,
                                  const StageBuffers& buffers);
 

@@ -22,7 +22,8 @@ std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chu
   std::vector<Bucket> buckets;
   const bool several = step_.has_several_buckets(chunk.input == kNone);
   for (auto graph = chunk.graphs.rbegin(); graph != chunk.graphs.rend(); ++graph) {
-    // Buckets are closed only between graphs, so a graph's weights may exceed the bucket size.
+    // Decide which buckets are full before adding this graph (a layer, the embedding or the head).
+    // A bucket is never closed in the middle of a graph, so it may exceed the bucket size.
     std::vector<bool> full;
     for (const Bucket& bucket : buckets)
       full.push_back(several && step_.fills_bucket(bucket.elements));

@@ -1,6 +1,7 @@
-// With a sharded optimizer, every rank needs the other ranks' updated weights. This all-gathers
-// them bucket by bucket at the start of the next step, overlapped with its first forward passes,
-// instead of after the update (ReplicaPlan::overlap_param_gather).
+// With a sharded optimizer, every rank needs the weights that the other ranks have updated. With
+// ReplicaPlan::overlap_param_gather, this class all-gathers the weights bucket by bucket at the
+// start of the next training step instead of after the optimizer step. The all-gathers then overlap
+// with the first forward passes.
 #pragma once
 
 #include <utility>
@@ -37,7 +38,8 @@ class FirstGather {
   StageWriter& writer_;
   const Step& step_;
   const StageBuffers& buffers_;
-  std::vector<Bucket> buckets_;  ///< in the order of the forward passes
+  /// All buckets, in the order in which the forward passes need their weights.
+  std::vector<Bucket> buckets_;
 };
 
 }  // namespace stepcast

@@ -25,7 +25,7 @@ namespace {
 
 using enum BufferCategory;
 
-/// The send and receive channels for one peer offset.
+/// The send and receive channels for the gossip neighbors at one offset from the local site.
 struct Neighbour {
   GossipPeer peer;
   Channel to{}, from{};

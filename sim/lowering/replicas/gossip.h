@@ -1,5 +1,6 @@
-// The point-to-point channels for gossip averaging between sites: one send and one receive channel
-// for each neighbor offset, so that a rank's peers are numbered.
+// The point-to-point communicators (channels) for gossip averaging between groups of replicas
+// (sites). A neighbor is identified by its offset from the local site, and each offset has one send
+// channel and one receive channel.
 #pragma once
 
 #include "sim/plan/rank_grid.h"

@@ -1,6 +1,7 @@
-// FSDP1 reshards a unit with frozen weights from a hook on the unit's input. Under reentrant
-// checkpointing that input is a leaf tensor, so the hook keeps it and its gradient alive until the
-// backward pass ends (_register_post_backward_reshard_only_hook in PyTorch).
+// Models the layer inputs that FSDP1 keeps in memory when weights are frozen. FSDP1 reshards a unit
+// with frozen weights from a hook on the unit's input (_register_post_backward_reshard_only_hook in
+// PyTorch). Under reentrant checkpointing that input is a leaf tensor, so the hook keeps the input
+// and its gradient alive until the backward pass ends.
 #pragma once
 
 #include <vector>
@@ -11,7 +12,8 @@ namespace stepcast {
 
 class KeptLayerInputs {
  public:
-  /// Serves one pass of a virtual stage, and keeps references to its arguments.
+  /// Creates the object for one forward or backward pass of a virtual stage. Keeps references to
+  /// `writer` and `step`.
   KeptLayerInputs(StageWriter& writer, const Step& step, Pass pass)
       : writer_(writer),
         step_(step),

@@ -24,7 +24,8 @@ std::vector<double> shares_of(const Program& program, const ParameterServers& se
                        1 / static_cast<double>(servers.count));
   std::vector<std::pair<std::string, Bytes>> tensors;
   for (const WeightTensor& tensor : program.weights)
-    // Servers get no frozen weights, and no experts, whose ranks all-reduce among themselves.
+    // Skip frozen weights, which have no gradients, and MoE experts, whose gradients are
+    // all-reduced without the servers.
     if (tensor.gradients != kNone && !tensor.dealt_over)
       tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
                                               size_of(program.buffers[tensor.gradients].dtype)));
@@ -63,15 +64,15 @@ void place_servers(Job& job, const Plan& plan) {
   }
 }
 
-// `common` holds the servers' weights as this replica last pulled them:
+// The buffer `common` holds the servers' weights as this replica last pulled them:
 //
 //   before the first step:      common  = weights
 //   after each optimizer step:  change  = weights - common
 //                               change  = sum of all changes pushed since the last pull
 //                               weights = common = common + change
 //
-// A live run executes the exchange as an all-reduce, as if all replicas pushed before any pulled.
-// That is one valid order of an asynchronous run, and it is reproducible.
+// When the program is executed on real devices, the exchange is an all-reduce, as if all replicas
+// pushed before any pulled. That is one valid order of an asynchronous run, and it is reproducible.
 BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups) {
   const GroupChannel& sites = groups.find("sites");

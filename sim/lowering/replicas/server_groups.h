@@ -1,5 +1,6 @@
-// Lowers parameter servers: assigns them the reductions of data-parallel groups and, for
-// asynchronous replicas, emits the exchange of weight deltas.
+// Adds parameter servers to a job. With synchronous training, the servers perform the gradient
+// reductions of the data-parallel groups. With asynchronous training, each replica exchanges weight
+// deltas with the servers.
 #pragma once
 
 #include "sim/lowering/replicas/between_sites.h"
@@ -17,9 +18,9 @@ void place_servers(Job& job, const Plan& plan);
 std::vector<double> hashed_shares(const std::vector<std::pair<std::string, Bytes>>& tensors,
                                   std::int64_t servers);
 
-/// Emits the asynchronous exchange with parameter servers: after its optimizer step, a replica
-/// pushes its weight delta and pulls the servers' weights, which include its own and all earlier
-/// updates.
+/// Emits the asynchronous exchange with parameter servers. After its optimizer step, a replica
+/// pushes its weight delta and pulls the servers' weights. The pulled weights include that delta
+/// and all deltas that other replicas pushed earlier.
 BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups);
 

@@ -16,18 +16,21 @@ bool uses_second_copy(Pass pass, const WeightBuffers& weights) {
   return pass != Pass::kForward && weights.second != kNone;
 }
 
-/// Returns whether a kernel writes the shard into the output of the all-gather.
+/// Returns whether a copy kernel must write this rank's shard into the all-gather's output buffer
+/// before the all-gather. This is needed for FSDP2's staging buffer and for weights that must be
+/// cast.
 bool is_copied_in(const WeightBuffers& weights) {
   return weights.staged != kNone || weights.group().storage != weights.group().read;
 }
 
-/// The fixed CPU time of FSDP's hooks for one wrapped module (unit), as a multiple of their time
-/// for one tensor. The value is a tuning choice.
+/// The fixed CPU overhead of FSDP's hooks for each wrapped module (FSDP unit), expressed as the
+/// number of weight tensors whose hooks would take equally long. The value is a tuning choice.
 constexpr std::int64_t kTensorsOfAUnit = 4;
 
 /// Emits the CPU time of the Python hooks that ZeRO-3 and FSDP run for each tensor that they gather
-/// or reduce. Call it after emitting the collective: host_work() flushes the writer's pending
-/// kernel without the event that the collective must wait for.
+/// or reduce. Call it only after emitting the collective. Otherwise host_work() would emit the
+/// writer's pending kernel without a completion event, and the collective could not wait for that
+/// kernel.
 void run_parameter_hooks(StageWriter& writer, const Step& step, const GraphInstance& graph) {
   if (!step.splits_parameters() || (!step.uses_fsdp2() && !step.traits.autograd_accumulation))
     return;
@@ -94,8 +97,9 @@ void ShardedWeights::write(Pass pass, const ChunkStep& step,
   }
 }
 
-/// Starts the all-gathers of a graph's weights. Experts use another process group and follow the
-/// dense weights, so one event signals the end of both.
+/// Starts the all-gathers of a graph's weights. MoE expert weights need a separate all-gather on
+/// another process group. It is ordered after the all-gather of the dense weights, so one event
+/// signals the end of both.
 void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
   std::vector<const WeightBuffers*> dense, experts;
   EventId fetched = kNone;
@@ -274,7 +278,7 @@ void ShardedWeights::reduce(Graphs graphs) {
     std::vector<View> views;
     std::int64_t elements = 0;
   };
-  std::array<Shards, 2> shards;  // expert weights first, then dense weights
+  std::array<Shards, 2> shards;  // this rank's gradient shards: [0] experts, [1] dense weights
   for (const WeightBuffers* weights : weights_of(graphs)) {
     const ParameterGroup& group = weights->group();
     const BufferId wire = wires_.emplace_back(wire_of(*weights));

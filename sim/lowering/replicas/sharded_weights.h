@@ -1,5 +1,6 @@
-// Emits the FSDP ops that chunk_steps.h schedules: sharded weights are all-gathered while their
-// layer runs, and their gradients are reduced after it.
+// Emits the FSDP ops in the order that chunk_steps.h specifies. A layer's sharded weights are
+// all-gathered before the layer runs and released afterwards, and its gradients are reduced after
+// its backward pass.
 #pragma once
 
 #include <map>
@@ -36,7 +37,8 @@ class ShardedWeights {
   /// Allocates the buffers for all-gathering the weights `all`, and returns the collective. All of
   /// these weights must be sharded over one process group.
   CollectiveOp gather_of(Pass pass, const std::vector<const WeightBuffers*>& all);
-  /// Copies this rank's shard, cast to the kernels' dtype, to its place in `output`.
+  /// Casts this rank's weight shard to the compute dtype, and writes it to this rank's slice of the
+  /// all-gather buffer `output`.
   void copy_in(const WeightBuffers& weights, BufferId output);
   void wait(Pass pass, const GraphInstance& graph);
   /// The input (this rank's shard) and output (all shards) buffers of a weight all-gather. Without
@@ -58,11 +60,12 @@ class ShardedWeights {
   const GroupChannels& groups_;
   ShardGroups shard_groups_;
   StateOffload& host_;
-  /// Completion events of the concurrent weight all-gathers, used in rotation because an event
-  /// refers to its latest signal.
+  /// The completion events of weight all-gathers. Successive all-gathers use them in rotation: a
+  /// wait refers to an event's most recent signal, so concurrent all-gathers cannot share an event.
   std::vector<EventId> gathered_;
   EventId reduced_ = kNone;
-  EventId summed_ = kNone;  ///< signaled after the reduction across all shard groups
+  /// The event that signals that gradients are reduced across all HSDP shard groups.
+  EventId summed_ = kNone;
   std::size_t gathers_ = 0;
   /// A queue with the completion event of each weight all-gather in flight. An entry is kNone if
   /// there is nothing to wait for.

@@ -1,5 +1,6 @@
-// The table of ZeRO and FSDP stages: which training state is sharded across data-parallel ranks.
-// Other code queries how state is held, never the stage number.
+// The table of ZeRO and FSDP stages, which specifies the training state that each stage shards
+// across data-parallel ranks. Other code should look up whether a kind of state is sharded instead
+// of testing the stage number.
 #pragma once
 
 #include <cstdint>
@@ -8,15 +9,16 @@
 namespace stepcast {
 
 enum class Held : std::uint8_t {
-  kWhole,    ///< replicated on every rank
-  kPartial,  ///< allocated in full on every rank, but only its own shard is ever complete
-  kSplit,    ///< sharded: each rank holds only its shard
+  kWhole,  ///< replicated on every rank
+  /// Allocated in full on every rank, but only the rank's own shard holds fully reduced values.
+  kPartial,
+  kSplit,  ///< sharded: each rank holds only its shard
 };
 
 /// A ZeRO stage: whether it shards parameters, gradients and optimizer state (Rajbhandari et al.
 /// 2020, figure 1).
 struct Sharding {
-  std::int64_t zero_stage = 0;  ///< matches Plan::zero_stage
+  std::int64_t zero_stage = 0;  ///< the ZeRO stage number, as in Plan::zero_stage
   Held parameters{}, gradients{}, optimizer{};
   std::string_view description;
 };

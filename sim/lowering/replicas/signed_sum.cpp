@@ -1,4 +1,5 @@
-// compress(x) is the sign bits of x and, as their scale, the mean magnitude of each rank's shard.
+// Emits the 1-bit all-reduce. Below, compress(x) returns the sign bits of x and one scale per
+// shard, which is the shard's mean magnitude.
 //
 //   sent  = compress(from)
 //   from -= decompress(sent)                     error feedback of the first round
@@ -111,7 +112,7 @@ class SignsWriter {
   StageWriter& writer_;
   const SignedSum& what_;
   EventId exchanged_;
-  std::int64_t part_;  ///< elements that each rank sums
+  std::int64_t part_;  ///< the number of elements in the shard that each rank reduces
 };
 
 }  // namespace

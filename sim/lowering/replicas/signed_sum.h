@@ -7,18 +7,20 @@
 
 namespace stepcast {
 
-/// Returns `elements` padded so that each of `ranks` shards has a whole number of bytes of signs.
+/// Rounds `elements` up to a multiple of 8 * `ranks`, so that the sign bits of each rank's shard
+/// fill whole bytes.
 std::int64_t padded_for_signs(std::int64_t elements, std::int64_t ranks);
 
 /// The arguments of a sign-compressed (1-bit) all-reduce. `from` and `sum` each hold
 /// padded_for_signs() fp32 elements.
 struct SignedSum {
-  BufferId from = kNone;  ///< this rank's input; the compression error remains in it
+  BufferId from = kNone;  ///< this rank's input, which is overwritten with the compression error
   BufferId sum = kNone;
   std::int64_t elements = 0;  ///< number of elements in `from` and in `sum`
   std::int64_t ranks = 1;     ///< size of the data-parallel group (Channel::kData)
-  /// Whether error feedback also covers the second compression, that of the reduced shard: its
-  /// error is then added in the next training step instead of being dropped.
+  /// Whether error feedback also applies to the second round, in which each rank compresses the
+  /// shard that it has reduced. If true, that compression error is added to the shard in the next
+  /// training step. If false, it is dropped.
   bool keeps_rest = true;
 };
 void write_signed_sum(StageWriter& writer, const SignedSum& what, EventId exchanged);

@@ -74,8 +74,9 @@ class SiteMeans {
     return buffer;
   }
 
-  /// Begins a block that runs in step `number` of every period, counted from 1. A number beyond the
-  /// period's length refers to the following period.
+  /// Begins an op sequence (block) that runs once per averaging period, in the period's training
+  /// step `number` (counted from 1). If `number` exceeds the period's length, the count continues
+  /// into the following period.
   BlockId begin(const char* name, std::int64_t number) {
     const BlockId id = writer_.begin_block(name);
     Block& block = block_of(id);
@@ -126,8 +127,9 @@ class SiteMeans {
     return block;
   }
 
-  /// Emits the outer optimizer's step from `common_`, given the sum `change` of all sites' weight
-  /// changes. Writes the new weights to `result`, which may be `common_`.
+  /// Emits one step of DiLoCo's outer optimizer. `common_` holds the weights before the step, and
+  /// `change` holds the sum of all sites' weight deltas. Writes the new weights to `result`, which
+  /// may be `common_`.
   void step_along(BufferId change, BufferId result) {
     const double part = 1 / static_cast<double>(step_.plan.sites), rate = rule_.learning_rate;
     const bool moves = velocity_ != kNone;
@@ -162,7 +164,8 @@ class SiteMeans {
       start_sum({.buffer = travelling, .layout = Layout::dense(1, count, first)});
       writer_.end_block();
     }
-    // The merge comes first: one step may end an exchange and begin the next.
+    // One training step may finish an exchange and start the next. Both use the buffer
+    // `travelling`, so merge the received sum before overwriting it with the new weight delta.
     blocks.after = {write_merge(travelling), write_departure(travelling)};
     return blocks;
   }

@@ -113,7 +113,8 @@ void SiteShare::gather(const Set& set, View Piece::*from, View Piece::*to, Dtype
                       .dtype = dtype,
                       .parts = std::move(parts)},
                      gathered_);
-  // The CPU waits here, because later blocks cannot wait for an event that only some steps signal.
+  // Make the host wait for the all-gather. Later op sequences (blocks) cannot wait for its event
+  // instead, because the all-gather does not run in every training step.
   writer_.host_wait(set.like->data->stream);
   writer_.join(gathered_);
 }

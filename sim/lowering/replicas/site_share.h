@@ -1,6 +1,7 @@
-// The slice of the weights that a rank exchanges with other sites. A site's ranks have equal
-// slices, so all of its NICs are used and every byte leaves a shard group once. The values are the
-// fp32 master weights, from which 16-bit weights are cast.
+// The slice of the weights that one rank exchanges with other sites (groups of replicas that train
+// independently). The ranks of a site divide the weights equally, so all of the site's NICs are
+// used and a shard group sends each weight only once. The exchange uses the fp32 master weights;
+// the 16-bit weights are cast from them afterwards.
 #pragma once
 
 #include <array>
@@ -15,15 +16,17 @@ namespace stepcast {
 
 class SiteShare {
  public:
-  /// A sentinel BufferId that refers to this rank's slice of the weights where they are stored,
-  /// without a copy. In an object from of_gradients(), it refers to the gradients. Any other
-  /// BufferId is a contiguous copy of the slice.
+  /// Pass this sentinel to copy() or blend() to access this rank's slice of the weights in place,
+  /// or its slice of the gradients if the object came from of_gradients(). Any other BufferId must
+  /// be a contiguous buffer of elements() values.
   static constexpr BufferId kWeights = kNone;
 
   /// Selects the slice of the weights that this rank exchanges with other groups of replicas
-  /// (sites). The stage's weight buffers, one per layer and parameter group, are assigned
-  /// round-robin to `fragments` fragments (the strided pattern of [Douillard et al. 2025]); the
-  /// slice covers only number `fragment`. Keeps references to its arguments.
+  /// (sites). Keeps references to its arguments.
+  ///
+  /// For Streaming DiLoCo, the stage's weight buffers (one per layer and parameter group) are
+  /// assigned round-robin to `fragments` fragments, the strided pattern of [Douillard et al. 2025].
+  /// The slice then covers only the fragment with index `fragment`.
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1, bool of_gradients = false);
   /// Returns the slice of the gradients that this rank exchanges with other groups of replicas
@@ -49,13 +52,14 @@ class SiteShare {
   struct Piece {
     /// This rank's slice of one contiguous range of the flat fp32 weight buffer.
     View weights;
-    /// The entire range of the flat fp32 weight buffer of which `weights` is a slice, if this rank
-    /// holds it.
+    /// The entire contiguous range of fp32 weights that contains the slice `weights`. Meaningful
+    /// only if this rank stores the range unsharded.
     View all;
     /// The 16-bit copies of this rank's weight slice (`weights`) and of the entire weight range
     /// (`all`).
     View rounded, all_rounded;
-    /// The slice's element range in a contiguous buffer of all this rank's slices.
+    /// The offset and length of this slice, in elements, within the concatenation of all this
+    /// rank's slices.
     std::int64_t first = 0, count = 0;
   };
 

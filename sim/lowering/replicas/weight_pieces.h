@@ -17,8 +17,8 @@ struct WeightPiece {
 std::vector<WeightPiece> weight_pieces(const std::vector<WeightBuffers>& weights);
 std::int64_t count_of(const std::vector<WeightBuffers>& weights);
 
-/// These two functions return the parameters that this rank's optimizer updates within one range of
-/// a flat weight buffer, and their reduced gradients.
+/// own_parameters() returns the elements of `piece` that this rank's optimizer updates.
+/// own_gradients() returns the reduced gradients of those elements.
 View own_parameters(const WeightPiece& piece);
 View own_gradients(const WeightPiece& piece);
 

@@ -1,6 +1,6 @@
-// Offloads saved activations to host memory (ReplicaPlan::offload_activations). They are copied to
-// the host after a layer's forward pass, and prefetched during the backward pass that precedes the
-// layer's own.
+// Offloads saved activations to host memory (ReplicaPlan::offload_activations). The activations of
+// layer i are copied to the host after its forward pass, and are prefetched during the backward
+// pass of layer i + 1.
 #pragma once
 
 #include <array>
@@ -34,8 +34,9 @@ class ActivationOffload {
  private:
   /// The minimum size of an offloaded tensor. As in Megatron-LM, smaller ones are not worth a copy.
   static constexpr Bytes kLeast{1 << 20};
-  /// A tensor stays on the GPU while its copy is under way. The frameworks release a layer's
-  /// tensors after the next layer, and TRL and torchtune keep this many (`max_fwd_stash_size`).
+  /// The number of offloaded tensors that stay allocated on the GPU while they are being copied to
+  /// the host. Frameworks free a layer's tensors only after the next layer has run. The value is
+  /// `max_fwd_stash_size` of TRL and torchtune.
   static constexpr std::size_t kStash = 5;
 
   void free_all_but(std::size_t count);
@@ -49,10 +50,12 @@ class ActivationOffload {
   std::map<BufferId, BufferId> on_host_;  ///< the host copy of each device buffer
   std::deque<BufferId> being_copied_;     ///< tensors that are being offloaded, oldest first
   EventId stored_ = kNone;
-  /// Prefetch completion events, used alternately because an event refers to its latest signal.
+  /// The completion events of prefetches. Consecutive prefetches alternate between the two, because
+  /// a wait refers to an event's most recent signal.
   std::array<EventId, 2> fetched_{};
   std::size_t fetches_ = 0;
-  bool is_under_way_ = false;  ///< the next backward pass's tensors are being fetched
+  /// Whether a prefetch is in flight for the next layer of the backward pass.
+  bool is_under_way_ = false;
 };
 
 }  // namespace stepcast

@@ -1,7 +1,7 @@
-// The 16-bit copies of fp32 weights that PyTorch's autocast makes in every forward pass. Autograd
-// saves them for the backward pass. Those of a checkpointed layer stay in autocast's cache until
-// the forward pass ends, and are made again when the layer is recomputed. The cache holds no
-// frozen weights.
+// Models the 16-bit copies of fp32 weights that PyTorch's autocast makes in every forward pass.
+// Autograd normally saves these copies for the backward pass. With activation checkpointing, a
+// layer's copies instead stay in autocast's cache until the forward pass ends, and the weights are
+// cast again when the layer is recomputed. Copies of frozen weights are never cached.
 #pragma once
 
 #include "sim/lowering/stage_buffers.h"
@@ -27,12 +27,15 @@ class Autocast {
 
  private:
   enum class Life : std::uint8_t {
-    kLookup,  ///< An embedding table is read in fp32, so its cast lasts only for its kernel.
+    /// The copy is freed right after the lookup, because PyTorch reads an embedding table in fp32
+    /// and keeps no 16-bit copy.
+    kLookup,
     kCached,
     kSaved,
   };
   Life life_of(const GraphInstance& graph) const;
-  /// Frees the copies of the graph's trained weights, of its frozen ones, or of both.
+  /// Frees the 16-bit copies of the graph's weights. `trained` selects the trainable weights, and
+  /// `frozen` selects the frozen weights.
   void free(const GraphInstance& graph, bool trained = true, bool frozen = true);
 
   StageWriter& writer_;

@@ -21,13 +21,14 @@ bool is_backward(When when) {
 /// trainable weight's gradient, a needed input gradient, or a tensor that a remaining kernel reads.
 class Pruner {
  public:
-  /// `wanted` says, for each tensor, whether its gradient is needed.
+  /// `wanted[t]` is true if the gradient of tensor t is needed.
   Pruner(const OperatorGraph& graph, const std::vector<bool>& wanted, Operator& op)
       : graph_(graph), op_(op), alive_(2 * graph.tensors.size()) {
     for (const TensorId input : op.inputs)
       if (wanted[input]) alive_[slot({input, true})] = true;
-    // A collective's input is needed if its output is. Collectives between kernels are never
-    // removed, so their inputs are always needed.
+    // Mark the inputs of collectives as needed. A collective that follows the operator's backward
+    // kernels needs its input only if its output is needed. A collective that runs between those
+    // kernels is never removed, so it always needs its input.
     for (const SlotExchange& exchange : op.exchanges) {
       if (exchange.when == When::kAfterBackward && alive_[slot(exchange.to)])
         alive_[slot(exchange.from)] = true;
@@ -86,7 +87,8 @@ class Pruner {
     return ref.source == Source::kLoss;
   }
 
-  /// Keeps the collectives between the same kernels when the kernel at `index` is removed.
+  /// Updates the kernel indices at which collectives start and end, after the backward kernel at
+  /// `index` is removed. Each collective thus keeps its position among the remaining kernels.
   void move_exchanges_after(std::size_t index) {
     for (SlotExchange& exchange : op_.exchanges)
       for (std::uint32_t* const position : {&exchange.begin, &exchange.end})
@@ -130,7 +132,9 @@ class Pruner {
 
   const OperatorGraph& graph_;
   Operator& op_;
-  std::vector<bool> alive_;  ///< for each slot, whether it is read after the current kernel
+  /// For each tensor and each gradient, indexed by slot(): whether it is read after the kernel that
+  /// prune() is examining.
+  std::vector<bool> alive_;
 };
 
 }  // namespace
@@ -149,7 +153,8 @@ void leave_out_gradients(OperatorGraph& graph, bool behind_trained, bool linears
     const bool learns = !op.weights.empty() ||
                         std::ranges::any_of(op.inputs, [&](TensorId t) { return wanted[t]; });
     for (const TensorId output : op.outputs) wanted[output] = learns;
-    if (learns && op.backward.empty() && op.wgrad.empty()) continue;  // it only moves tensors
+    // An operator without backward kernels only moves tensors, so it has nothing to prune.
+    if (learns && op.backward.empty() && op.wgrad.empty()) continue;
     if (learns) {
       Pruner(graph, wanted, op).run();
       if (saves_all) op.saved = all_saved;
@@ -159,7 +164,7 @@ void leave_out_gradients(OperatorGraph& graph, bool behind_trained, bool linears
       op.saved.clear();
       std::erase_if(op.exchanges, [](const SlotExchange& e) { return is_backward(e.when); });
     }
-    // Inputs that need no gradient become constants of the operator.
+    // Move the inputs that need no gradient from `op.inputs` to `op.constants`.
     const auto unread = std::stable_partition(op.inputs.begin(), op.inputs.end(),
                                               [&](TensorId t) { return wanted[t]; });
     op.constants.insert(op.constants.end(), unread, op.inputs.end());

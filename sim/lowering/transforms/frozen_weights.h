@@ -1,5 +1,6 @@
-// Frozen weights need no gradients, and operators before all trainable weights need no backward
-// pass. This removes both from the graphs, before steps and memory are derived from them.
+// Removes the backward computation that frozen weights make unnecessary: their own gradients, and
+// the backward pass of operators that precede all trainable weights. This runs on the operator
+// graphs before kernel order and memory usage are derived from them.
 #pragma once
 
 #include "sim/model/operators.h"
@@ -17,8 +18,8 @@ void leave_out_gradients(OperatorGraph& graph, bool behind_trained, bool linears
 /// Returns whether any kernel remains in the graph's backward pass.
 bool has_backward_pass(const OperatorGraph& graph);
 
-/// Gives a graph without a backward pass one that stores the gradient of its output, as autograd
-/// does after `requires_grad_()` on that tensor.
+/// Adds a minimal backward pass to a graph that has none. The pass only stores the gradient of the
+/// graph's output, as autograd does after `requires_grad_()` on that tensor.
 void require_output_gradient(OperatorGraph& graph);
 
 }  // namespace stepcast

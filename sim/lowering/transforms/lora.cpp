@@ -1,10 +1,14 @@
-// An adapter is two operators around the frozen linear operator y = x W':
+// A LoRA adapter consists of two operators around the frozen linear operator y = x W':
 //
-//   lora_A   h = dropout(x) A'          before it, so that its input gradient is added last
-//   lora_B   y += (alpha / rank) h B'   after it, in place
+//   lora_A   h = dropout(x) A'
+//   lora_B   y += (alpha / rank) h B'
 //
-// With tensor parallelism, B is split like a column-parallel W and A like a row-parallel W. The
-// collectives of such a layer then apply to the low-rank activation h or to its gradient.
+// lora_A precedes the frozen operator, so the backward pass adds lora_A's input gradient last.
+// lora_B follows the frozen operator and updates y in place.
+//
+// With tensor parallelism, B is sharded if W is column-parallel, and A is sharded if W is
+// row-parallel. The adapter's collectives then operate on the low-rank activation h or on its
+// gradient.
 #include "sim/lowering/transforms/lora.h"
 
 #include <cmath>
@@ -39,7 +43,8 @@ class AdapterBuilder {
     const Layout all = stack(rows, in), low = stack(rows, rank_);
     WeightShape shape{.rows = rank_, .columns = in};
     const bool is_split = matrix_.shape.split == SplitAxis::kColumns;
-    // PEFT draws A uniformly from +-1 / sqrt(inputs); this is a normal of the same variance.
+    // PEFT initializes A uniformly within +-1 / sqrt(input features). Use a normal distribution
+    // with the same variance.
     shape.deviation = 1 / std::sqrt(3 * static_cast<double>(in * (is_split ? split_ranks() : 1)));
     if (is_split) {
       shape.split = SplitAxis::kColumns;
@@ -109,11 +114,14 @@ class AdapterBuilder {
 
  private:
   bool is_fused() const { return step_.traits.fused_adapters; }
-  /// Returns whether the adapter's input is cast to fp32. Eager PEFT casts it to the dtype of fp32
-  /// adapters, and autocast casts it back. FSDP2 presents the adapters in 16 bits, so there is no
-  /// cast. DeepSpeed also converts the adapters to 16 bits, except in stage 3, which has no
-  /// autocast either. FSDP1 all-gathers each adapter only after PEFT has read the dtype of its fp32
-  /// shard (with use_orig_params, the default).
+  /// Returns whether the adapter's input is cast to fp32. Unfused PEFT casts the input to the dtype
+  /// of the adapter weights, and autocast casts it back. The dtype that PEFT sees depends on the
+  /// framework:
+  /// - FSDP2 presents the adapters in 16 bits, so there is no cast.
+  /// - DeepSpeed ZeRO-1 and ZeRO-2 convert the adapters to 16 bits, so there is no cast.
+  /// - DeepSpeed ZeRO-3 leaves fp32 adapters unconverted, and does not use autocast.
+  /// - FSDP1 with use_orig_params (the default) still exposes the fp32 shard, because it
+  ///   all-gathers an adapter only after PEFT has read the dtype.
   bool widens_input() const {
     if (is_fused() || size_of(dtype_) == 4) return false;
     if (step_.runs_under_deepspeed_3()) return step_.adapters->dtype != StateDtype::kBf16;
@@ -130,10 +138,13 @@ class AdapterBuilder {
   std::int64_t output_rows() const {
     return graph_.tensors[base_.outputs.front()].elements / (batch() * matrix_.shape.rows);
   }
-  /// With sequence parallelism, the rank holds h for its own tokens only.
+  /// Returns the number of rows (tokens) of the low-rank activation h on this rank. With sequence
+  /// parallelism, h covers only the rank's own tokens, like the smaller of the layer's input and
+  /// output.
   std::int64_t rows_of_low_rank() const { return std::min(input_rows(), output_rows()); }
 
-  /// Returns the layout of one matrix, or of one for each expert.
+  /// Returns the layout of a `rows` x `columns` matrix. For MoE experts, returns the layout of a
+  /// batch with one such matrix per expert.
   Layout stack(std::int64_t rows, std::int64_t columns) const {
     Layout layout = Layout::dense(rows, columns);
     if (batch() > 1) layout.outer = {.count = batch(), .stride = rows * columns};
@@ -163,8 +174,9 @@ class AdapterBuilder {
             .submodule = base_.submodule};
   }
 
-  /// Adds an adapter matrix to the graph. A replicated matrix gets only a partial gradient on each
-  /// rank under sequence parallelism, and within experts that tensor parallelism splits.
+  /// Adds an adapter matrix to the graph and returns its ID. A replicated matrix is marked as
+  /// needing a gradient all-reduce across tensor-parallel ranks if each rank computes only a
+  /// partial gradient. That is the case with sequence parallelism and in tensor-parallel experts.
   WeightId add_weight(Operator& op, WeightShape shape) {
     shape.matrices = batch();
     const bool partial =
@@ -179,7 +191,8 @@ class AdapterBuilder {
   }
 
   /// Adds the collectives of a tensor-parallel GEMM on `rows` rows, and returns the tensor that the
-  /// GEMM reads or writes in place of `local`. Experts need none: their layer sums its outputs.
+  /// GEMM must read or write instead of `local`. Adds no collectives for MoE experts, because the
+  /// MoE layer reduces their outputs itself.
   TensorId add_exchanges(Operator& op, TensorId local, std::int64_t rows, bool sums_output) {
     if (base_.projection.routed) return local;
     if (step_.shape.splits_sequence()) op.full = tensor(".lora_A.full", rows * rank_, dtype_);
@@ -203,17 +216,20 @@ class AdapterBuilder {
   OperandRef like_input(TensorId id) const {
     return value(id, Layout::dense(batch() * input_rows(), matrix_.shape.columns));
   }
-  /// A cast between 16 bits and fp32 moves as many bytes as a copy of 1.5 times the elements.
+  /// Returns a kernel that models a cast of an input-sized tensor between 16 bits and fp32. It is a
+  /// 16-bit copy of 1.5 times the elements, which moves the same number of bytes.
   KernelCall cast(TensorId from, TensorId to) const {
     return elementwise(KernelKind::kCopy, input_size() * 3 / 2, {like_input(from), like_input(to)});
   }
 
-  /// Adds the casts and the dropout of the input, and returns the tensor that A multiplies.
+  /// Adds the kernels that cast the adapter's input and apply dropout to it. Returns the resulting
+  /// tensor, which is the input of the GEMM with the adapter matrix A.
   TensorId add_input_kernels(Operator& op) {
     const bool drops = step_.adapters->dropout > 0, wide = widens_input();
     TensorId x = op.inputs.front();
     if (!drops && !wide) return x;
-    // Without autocast the copy stays in fp32; the GEMMs read 16 bits in the first half of it.
+    // Without autocast, the framework saves the input in fp32, so allocate twice the 16-bit size.
+    // The simulated GEMMs still use 16 bits, and read only the first half of this tensor.
     const bool autocasts = step_.mixed_precision && !step_.runs_under_deepspeed_3();
     const std::int64_t width = wide && !autocasts ? 2 : 1;
     const TensorId copy = op.outputs.emplace_back(tensor(".input", width * input_size(), dtype_));
@@ -262,7 +278,9 @@ class AdapterBuilder {
   OperatorGraph& graph_;
   const Operator& base_;
   LinearModule module_;
-  Weight matrix_;  ///< a copy, because the graph's weights grow
+  /// The frozen weight matrix. It is held by value, because adding weights to the graph would
+  /// invalidate a reference.
+  Weight matrix_;
   std::string name_;
   Dtype dtype_;
   std::int64_t rank_;
@@ -279,7 +297,7 @@ void apply_adapters(const Step& step, OperatorGraph& graph) {
   for (Operator& base : std::exchange(graph.operators, {})) {
     std::vector<Operator> after;
     for (const LinearModule& module : adapted_modules(*step.adapters, graph, base)) {
-      if (step.teaches) break;  // DPO's reference is the base model alone.
+      if (step.teaches) break;  // The DPO reference model gets no adapters.
       AdapterBuilder adapter(step, graph, base, module);
       graph.operators.push_back(adapter.make_a());
       after.push_back(adapter.make_b());

@@ -5,9 +5,10 @@
 
 namespace stepcast {
 
-/// Freezes the model's weights in `graph`, adds the operators and weights of the step's adapters,
-/// and quantizes the frozen matrices if the step says so. Does nothing without adapters. The frozen
-/// weights keep their gradient kernels until leave_out_gradients() removes them.
+/// Applies the LoRA configuration `step.adapters` to `graph`: freezes the base weights, adds the
+/// adapters' operators and weights, and quantizes the frozen matrices for QLoRA. Does nothing
+/// without adapters. The frozen weights keep their gradient kernels until leave_out_gradients()
+/// removes them.
 void apply_adapters(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

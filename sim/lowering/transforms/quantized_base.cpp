@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Puts `kernels` before those of one pass of `op`, whose collectives stay between the same GEMMs.
+/// Inserts `kernels` at the start of the forward or backward kernels of `op`. Shifts the kernel
+/// indices of the operator's collectives, so that they keep their positions between the GEMMs.
 void put_before_gemms(Operator& op, bool forward, const std::vector<KernelCall>& kernels) {
   using enum SlotExchange::When;
   std::vector<KernelCall>& calls = forward ? op.forward : op.backward;
@@ -27,26 +28,30 @@ KernelCall pass_over(std::int64_t elements, Dtype dtype, const OperandRef& scrat
           .operands = {absent(), scratch}};
 }
 
-/// The elements of a module's input and output in a microbatch.
+/// The number of elements in a linear module's input and output for one microbatch.
 struct ModuleActivations {
   std::int64_t inputs = 0, outputs = 0;
 };
 
-/// Appends the kernels of LLM.int8() [Dettmers et al. 2022] around its GEMMs, as bitsandbytes
-/// launches them.
+/// Appends to `forward` and `backward` the auxiliary kernels that bitsandbytes launches around the
+/// GEMMs of LLM.int8() [Dettmers et al. 2022]. Each is modeled as a copy kernel.
 void add_int8_kernels(const ModuleActivations& sizes, Dtype dtype, const OperandRef& scratch,
                       std::vector<KernelCall>& forward, std::vector<KernelCall>& backward) {
-  // A cast, abs, a comparison, two reductions that find the outliers, and the quantization.
+  // The number of kernels that process the entire input: a cast, abs, a comparison, two reductions
+  // that find the outliers, and the quantization.
   constexpr std::size_t kOverInputs = 6;
-  // The dequantization of the int32 result, the GEMM that adds the outliers, and a cast.
+  // The number of kernels that process the entire output: the dequantization of the int32 result,
+  // the GEMM that adds the outliers, and a cast.
   constexpr std::size_t kOverOutputs = 3;
-  // The outlier columns are listed, zeroed, gathered from both operands and scaled, and the CPU
-  // reads whether there are any, and how many.
+  // The number of tiny operations on the outlier columns. Six kernels list these columns, zero
+  // them, gather them from both operands and scale them. Two reads by the CPU check whether there
+  // are outliers and get their count.
   constexpr std::size_t kOverOutliers = 6 + 2;
   forward.insert(forward.end(), kOverInputs, pass_over(sizes.inputs, dtype, scratch));
   forward.insert(forward.end(), kOverOutputs, pass_over(sizes.outputs, dtype, scratch));
   forward.insert(forward.end(), kOverOutliers, pass_over(1, dtype, scratch));
-  // The backward pass casts both gradients, and dequantizes in three kernels instead of one.
+  // Add four backward kernels: casts of the output gradient and of the input gradient, and two tiny
+  // kernels, because bitsandbytes dequantizes int8 weights in three kernels instead of one.
   for (const std::int64_t elements :
        {sizes.outputs, sizes.inputs, std::int64_t{1}, std::int64_t{1}})
     backward.push_back(pass_over(elements, dtype, scratch));
@@ -64,7 +69,8 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
   weight.quantized = true;
   weight.shape = {.columns = quantized_size(format, matrix).value()};
 
-  // Modules and experts are dequantized one after the other, so the buffer holds the largest one.
+  // Modules and experts are dequantized one at a time into the same buffer, so size the buffer for
+  // the largest matrix.
   const std::int64_t largest = std::ranges::max(modules, {}, &LinearModule::count).count;
   const Dtype dtype = step.shape.storage();
   const Layout all = Layout::dense(1, largest * matrix.columns);
@@ -93,7 +99,8 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
   std::vector<KernelCall> forward, backward;
   for (const LinearModule& module : modules) {
     const ModuleActivations sizes{inputs, inputs / matrix.columns * module.count};
-    // A cast between 16 bits and fp32 moves as many bytes as a copy of 1.5 times the elements.
+    // Model each cast between 16 bits and fp32 as a 16-bit copy of 1.5 times the elements, which
+    // moves the same number of bytes.
     if (casts)
       for (std::vector<KernelCall>* const pass : {&forward, &backward})
         for (const std::int64_t elements : {sizes.inputs, sizes.outputs})
@@ -104,7 +111,8 @@ void quantize_base(const Step& step, OperatorGraph& graph, Operator& op) {
                         .operands = {codes, scratch}});
     forward.push_back(backward.back());
     if (format != BaseWeights::kInt8) continue;
-    // The forward pass dequantizes only the outlier columns, whose number the CPU waits for.
+    // LLM.int8() dequantizes only the outlier columns in the forward pass, so shrink that kernel to
+    // one column. The CPU also waits for the GPU to count these columns.
     forward.back().kernel.dims[0] = module.count;
     add_int8_kernels(sizes, dtype, scratch, forward, backward);
     op.waits_for_counts = true;

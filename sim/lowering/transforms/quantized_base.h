@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Turns the matrix of `op` into a vector of bytes, and makes its GEMMs read a temporary 16-bit
-/// copy. Does nothing if the step's adapters leave that matrix unquantized.
+/// Quantizes the frozen weight matrix of `op` for QLoRA: stores the matrix as packed bytes, and
+/// makes the operator's GEMMs read a temporary dequantized 16-bit copy. Does nothing if
+/// `step.adapters` does not quantize this matrix.
 void quantize_base(const Step& step, OperatorGraph& graph, Operator& op);
 
 }  // namespace stepcast

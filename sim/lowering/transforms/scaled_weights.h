@@ -21,8 +21,8 @@ class ScaledWeights {
   /// Emits the kernels that quantize the weights of `graph` to FP8 or FP4. Call it before the
   /// graph's kernels.
   void make(const GraphInstance& graph, Pass pass, bool first_of_step);
-  /// Frees the FP8 or FP4 copies of the weights of `graph` if `pass` reads them. Call it after the
-  /// graph's kernels.
+  /// Frees the FP8 or FP4 weight copies that make() allocated for `graph` in `pass`. Call it after
+  /// emitting the graph's kernels.
   void give_back(const GraphInstance& graph, Pass pass);
   /// Reduces the amax values of delayed scaling across tensor-parallel ranks. Call it at the start
   /// of a pass.

@@ -19,8 +19,8 @@ bool is_linear(const Operator& op) {
          op.backward.size() == 1 && op.wgrad.size() == 1;
 }
 
-/// Adds a tensor that is saved for the backward pass, and returns an operand that GEMMs can read in
-/// place of `instead`.
+/// Adds an output tensor to `op` and saves it for the backward pass. Returns an operand for the new
+/// tensor with the shape of the operand `instead`, which it can replace in a GEMM.
 OperandRef add_tensor(OperatorGraph& graph, Operator& op, const char* what,
                       const OperandRef& instead, std::int64_t elements, Dtype dtype) {
   graph.tensors.push_back({.name = op.name + what, .elements = elements, .dtype = dtype});

@@ -21,8 +21,9 @@ StateOffload::StateOffload(StageWriter& writer, const Step& step, const StageBuf
     program.put_on_host(buffer);
     return buffer;
   };
-  // With one microbatch, gradients are copied straight into the host's accumulators and need no
-  // staging buffer. The dtypes must match, unless FSDP casts the gradients on the GPU.
+  // With one microbatch, gradients are copied directly into the host's accumulators and need no
+  // staging buffer. This requires that they arrive in the accumulators' dtype: either they are
+  // reduced in that dtype, or FSDP casts them on the GPU.
   const bool are_sums =
       step.keeps_on_host(Offload::kGradients) && step.microbatches == 1 &&
       (step.reduced_dtype() == step.sum_dtype() || step.fsdp_reduces_in_16_bits());
@@ -40,7 +41,7 @@ StateOffload::StateOffload(StageWriter& writer, const Step& step, const StageBuf
 void StateOffload::work(std::int64_t bytes, Compute kernel) {
   std::vector<Compute> kernels;
   kernels.push_back(std::move(kernel));
-  // HostTask::kMemory counts KiB.
+  // Round `bytes` up to KiB, the unit of HostTask::kMemory.
   writer_.host_work(HostTask::kMemory, static_cast<std::uint32_t>((bytes + 1023) / 1024),
                     std::move(kernels));
 }

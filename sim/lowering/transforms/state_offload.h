@@ -1,5 +1,5 @@
-// Offloads weights, gradients or optimizer state to host memory (ReplicaPlan::offload): emits the
-// CPU's work on them and the copies that it needs.
+// Offloads weights, gradients or optimizer state to host memory (ReplicaPlan::offload). Emits the
+// CPU computation on the offloaded state, and the copies between host and GPU.
 #pragma once
 
 #include <functional>
@@ -18,16 +18,17 @@ class StateOffload {
   /// Creates the writer of a stage's CPU offloading. Keeps references to its arguments.
   StateOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// This rank's shard of one contiguous range of a microbatch's reduced gradients, and the
-  /// accumulator that it is added to.
+  /// One contiguous range of `count` gradient elements in this rank's shard. `gradients` holds a
+  /// microbatch's reduced gradients on the GPU, and `sum` is the host accumulator to which they are
+  /// added.
   struct Reduced {
     View gradients, sum;
     std::int64_t count = 0;
   };
   /// A callback that returns the optimizer kernel that updates the tensor slices `parts`.
   using Optimize = std::function<Compute(const std::vector<UpdatedTensor>& parts)>;
-  /// Emits the optimizer step on the CPU. Copies gradients to the host and updated weights to the
-  /// device, unless they reside on the host.
+  /// Emits the optimizer step on the CPU. If the gradients are stored on the GPU, first copies them
+  /// to the host. If the weights are stored on the GPU, copies the updated weights back afterwards.
   void update(std::vector<UpdatedTensor> parts, const Optimize& optimize);
   /// Computes the norm of the offloaded gradients on the CPU, and copies it to the GPU, where it
   /// enters the global gradient norm. `norm` is the GPU kernel that this computation replaces.
@@ -40,7 +41,8 @@ class StateOffload {
   /// Copies this rank's weight shard from the host buffer `parameters` to the device buffer `to`.
   /// Returns the event that signals completion.
   EventId fetch(BufferId parameters, BufferId to);
-  /// These two functions return the streams for device-to-host and host-to-device copies.
+  /// down() returns the stream for device-to-host copies, and up() the stream for host-to-device
+  /// copies.
   Stream down() const { return down_; }
   Stream up() const { return up_; }
 

@@ -21,8 +21,8 @@ Plan teaching_plan(const Plan& student) {
   return plan;
 }
 
-/// Returns the Step of a model that only runs forward. It uses 16 bits even if the student's GEMMs
-/// use FP8 or FP4.
+/// Returns the step configuration of a model that only runs forward passes (a teacher or a DPO
+/// reference model). That model's GEMMs use 16 bits even if the student's use FP8 or FP4.
 Step forward_step(const Model& model, const Step& student, const Plan& plan) {
   const Training training{
       .global_batch_size = student.microbatches * plan.dp * plan.micro_batch_size,
@@ -44,7 +44,8 @@ Step teaching_step(const Step& student, const Plan& plan) {
   return step;
 }
 
-/// Returns the plan of DPO's reference model: the policy's, without the backward pass's options.
+/// Returns the plan of the DPO reference model. It is the policy model's `plan` with the options
+/// that serve the backward pass disabled, such as recomputation.
 Plan reference_plan(Plan plan) {
   plan.recompute = Recompute::kNone;
   plan.replicas.reshard_after_forward = plan.replicas.reshard_root = true;
@@ -65,7 +66,9 @@ Step reference_step(const Step& policy, const Plan& plan) {
   step.shape.fp32_residual &= step.casts_weights;
   step.shape.preference = {.role = Preference::Role::kReference};
   step.reference = policy.reference;
-  step.adapters = policy.adapters;  // for the format of the base weights
+  // The reference model has no adapters, but these settings also specify how the base weights are
+  // quantized.
+  step.adapters = policy.adapters;
   return step;
 }
 

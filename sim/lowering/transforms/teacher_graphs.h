@@ -1,6 +1,7 @@
-// The distillation teacher (plan/teacher.h) as the student's ranks run it: each microbatch passes
-// forward through the teacher's layers before the student's. DPO's reference model
-// (plan/objective.h) is lowered as a teacher, with the layers and the sharding of its student.
+// The operator graphs of the distillation teacher (plan/teacher.h), which runs on the student's
+// ranks. Each microbatch passes forward through the teacher's layers before the student's. The DPO
+// reference model (plan/objective.h) is also treated as a teacher, with the same layers and
+// sharding as the policy model.
 #pragma once
 
 #include <vector>
@@ -22,8 +23,9 @@ struct TeacherGraphs {
 };
 
 /// Distributes the distillation teacher's layers as evenly as possible over the student's virtual
-/// stages `parts` or, with Teacher::own_ranks, over those without student layers. `parts` holds
-/// `copies` consecutive copies of the model.
+/// stages `parts`. With Teacher::own_ranks, uses only the virtual stages that have no student
+/// layers. `parts` holds `copies` consecutive copies of the model, and each copy gets all teacher
+/// layers.
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);
 
 /// Returns the distillation teacher's virtual stages: one for each of the student's `parts`, with

@@ -22,8 +22,9 @@ bool recomputes(const Step& step, const OperatorGraph& graph, LayerModule module
          step.plan.recompute_detail.modules.contains(module);
 }
 
-/// Returns whether recomputation stops after the last tensor that the backward pass needs. It
-/// cannot if layers are recomputed in groups, because each needs the previous one's output.
+/// Returns whether a layer's recomputation stops after the last tensor that the backward pass
+/// needs. Returns false if several layers are recomputed as a group, because each layer must then
+/// produce the input of the next.
 bool stops_early(const Step& step) {
   return step.traits.checkpoint_early_stop && step.plan.recompute != Recompute::kUniform;
 }
@@ -41,15 +42,17 @@ constexpr Technique discarding(std::string_view name) {
           }};
 }
 
-/// Returns whether per-operator checkpointing saves GEMM outputs. It does not in an MoE layer whose
-/// submodules are compiled inside the checkpoint: Inductor calls mm.out, which is not on
-/// torchtitan's save list.
+/// Returns whether per-operator activation checkpointing saves GEMM outputs. Returns false for an
+/// MoE layer whose submodules are compiled inside the checkpointed region: Inductor calls mm.out,
+/// which is not among the ops whose outputs torchtitan saves.
 bool saves_gemm_outputs(const Step& step, const OperatorGraph& graph) {
   return !step.traits.moe_graph_breaks || !step.traits.fused_norm ||
          std::ranges::count(graph.operators, Submodule::kExpertFc1, &Operator::submodule) == 0;
 }
 
-/// Returns per-operator checkpointing for the layers that have this save list.
+/// Returns one variant of per-operator activation checkpointing. `kGemms` specifies whether the
+/// variant saves GEMM outputs, and `kAllToAlls` whether it saves all-to-all outputs. It applies
+/// only to layers whose configuration matches both.
 template <bool kGemms, bool kAllToAlls>
 constexpr Technique by_operator(std::string_view name) {
   return {name,
@@ -64,7 +67,8 @@ constexpr Technique by_operator(std::string_view name) {
 }
 
 constexpr Technique kTechniques[] = {
-    // This technique comes first, because recomputation copies the order of the forward steps.
+    // This entry must come first: it reorders the forward steps, and the recomputation entries
+    // below copy that order.
     {"shared experts beside their rows",
      [](const Step& step, const OperatorGraph& graph) {
        return step.plan.experts.shared_overlap && step.experts.ranks > 1 &&
@@ -95,7 +99,8 @@ constexpr Technique kTechniques[] = {
         "recomputation of the MLP's activation function"),
     discarding<LayerModule::kMlaUpProjection, Submodule::kMlaUpProjection>(
         "recomputation of latent attention's up-projections"),
-    // This technique follows those whose recomputed steps may read the outputs of norms.
+    // This entry must follow the recomputation entries above. The steps that they add may read a
+    // norm's output, and the norm must be recomputed before its first reader.
     {"recomputation of norms", recomputes_module<LayerModule::kNorm>, recompute_norms},
     by_operator<true, true>("recomputation by operator"),
     by_operator<true, false>("recomputation by operator, with all-to-alls"),

@@ -1,6 +1,6 @@
-// Techniques that change what a pass does or in which order, such as recomputation and overlap.
-// Each edits a graph's step lists. To add one, add a file in techniques/ and an entry in
-// techniques.cpp.
+// Optimizations that change which kernels and collectives a pass runs, or their order, such as
+// recomputation and communication overlap. Each such technique edits a graph's lists of forward and
+// backward steps. To add a technique, add a file in techniques/ and an entry in techniques.cpp.
 #pragma once
 
 #include <span>
@@ -21,8 +21,9 @@ struct Technique {
 
 std::span<const Technique> technique_table();
 
-/// Marks the tensors as saved that checkpointing keeps although the backward pass never reads them.
-/// Call it before the techniques.
+/// Per-operator activation checkpointing saves some GEMM outputs that the backward pass never
+/// reads. Marks these tensors as saved, so that their memory is counted. Call it before applying
+/// the techniques of technique_table().
 void save_unread_results(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

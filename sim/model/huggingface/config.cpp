@@ -36,8 +36,8 @@ constexpr std::pair<std::string_view, std::string_view> kSpellings[] = {
     {"sliding_window_pattern", "sliding_window_pattern _sliding_window_pattern"},
     {"channels", "num_channels in_channels in_chans"}};
 
-/// Keys of tokenizers, generation, initialization, RoPE, losses and scale factors, none of which
-/// changes a weight or a GEMM.
+/// The config.json keys that are ignored without a warning, because they change no weight shape and
+/// no GEMM. They configure tokenizers, generation, initialization, RoPE, losses and scale factors.
 constexpr std::string_view kInertKeys =
     "model_type architectures auto_map transformers_version torch_dtype dtype use_cache "
     "quantization_config pretraining_tp tokenizer_class id2label label2id problem_type "
@@ -56,8 +56,9 @@ constexpr std::string_view kInertKeys =
     "gradient_checkpointing use_flash_attn max_sequence_length initial_context_length "
     "moe_renormalize use_grouped_topk swiglu_limit *_dtype ignore_index comment";
 
-/// Keys that have no effect on the sizes in the families listed in families.cpp. In the code of an
-/// unknown family they may have one.
+/// Keys that are ignored without a warning for the model families in families.cpp, where they do
+/// not affect the model's size. For any other family they count as unknown keys, because its code
+/// may use them differently.
 constexpr std::string_view kKeysOfKnownFamilies =
     "is_encoder_decoder sliding_window use_sliding_window *_scale *_scaling_factor scale_* "
     "*_softcapping query_pre_attn_scalar attn_temperature_tuning *_in_fp32 clip_qkv "
@@ -71,8 +72,8 @@ constexpr std::string_view kKeysOfKnownFamilies =
     "order_of_interleaved_layers "
     "sliding_windows use_embedding_sharing";
 
-/// Keys of multi-token prediction modules. Transformers does not build these modules, although the
-/// checkpoint has them.
+/// Keys that give the number of multi-token prediction modules. Transformers does not build these
+/// modules even if the checkpoint contains them, so they are omitted here too, with a warning.
 constexpr std::string_view kMtpKeys =
     "num_nextn_predict_layers mtp_num_hidden_layers num_mtp_modules mtp_num_layers";
 

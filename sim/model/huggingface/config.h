@@ -1,5 +1,6 @@
-// Looks up the keys of a Hugging Face config.json: under any of the names that families use for
-// them, and with the family's defaults for those that the file omits.
+// Reads settings from a Hugging Face config.json. A lookup accepts any of the keys that different
+// model families use for a setting, and falls back to the family's default if the file omits the
+// setting.
 #pragma once
 
 #include <initializer_list>
@@ -13,33 +14,37 @@
 
 namespace stepcast {
 
-/// Returns the first of the keys `names` that has a value in a Hugging Face config, or an empty
-/// view. Model families use different keys for one size, and null for a default.
+/// Returns the first of the alternative keys `names` that has a value in a Hugging Face config, or
+/// an empty view if none does. Model families use different keys for the same size. A null value is
+/// skipped, because it requests the default.
 std::string_view first_present(const Fields& fields, std::initializer_list<std::string_view> names);
 std::int64_t size_named(Fields& fields, std::initializer_list<std::string_view> names);
 std::int64_t size_named(Fields& fields, std::initializer_list<std::string_view> names,
                         std::int64_t otherwise);
 
-/// One object of a config.json. A `name` is a key, or a short name for several keys such as
-/// "layers". An omitted key has its default, whereas null turns a setting off.
+/// Reads one JSON object of a config.json. The `name` argument of each method is either a key, or
+/// an alias for several alternative keys, such as "layers". An omitted key takes its default,
+/// whereas null turns the setting off.
 class HuggingFaceConfig {
  public:
   /// `defaults` is a space-separated list of "name=integer" entries. If a name occurs twice, its
   /// first entry applies.
   HuggingFaceConfig(Fields& fields, std::string_view defaults);
 
-  /// Returns the key under which the file has `name`, or else the usual key.
+  /// Returns the key that the file uses for the setting `name`. If the file omits the setting,
+  /// returns its standard key.
   std::string key(std::string_view name);
-  /// Returns the value in the file, unless it is omitted or null.
+  /// Returns the file's value for `name`, or nullopt if it is omitted or null.
   std::optional<JsonValue> value(std::string_view name);
-  /// Returns a positive integer, and reports an error if neither file nor defaults have one.
+  /// Reads the setting `name` as a positive integer. The overload without `otherwise` reports an
+  /// error if neither the file nor the defaults have a value.
   std::int64_t size(std::string_view name);
   std::int64_t size(std::string_view name, std::int64_t otherwise);
-  /// Returns an integer that may be 0.
+  /// Reads the setting `name` as a non-negative integer. Returns `otherwise` if it has no value.
   std::int64_t count(std::string_view name, std::int64_t otherwise = 0);
   bool flag(std::string_view name, bool otherwise = false);
   std::string text(std::string_view name, const std::string& otherwise = "");
-  /// Returns the elements of a list, or none if the file has no list.
+  /// Returns the elements of the list `name`, or an empty vector if the file has no such list.
   std::vector<JsonValue> list(std::string_view name);
   /// Returns the default of `name` if the file omits the key.
   std::optional<std::int64_t> by_default(std::string_view name);
@@ -51,9 +56,9 @@ class HuggingFaceConfig {
   void mark_read(std::string_view key);
   /// Returns the keys that were never looked up and may affect the architecture.
   std::vector<std::string> unknown_keys() const;
-  /// Adds warnings that name the unknown_keys() of a config whose family is known. `harmless` lists
-  /// exceptions in the format of is_listed(): keys without effect, and settings such as
-  /// "rmsnorm=true" that are modeled anyway.
+  /// Adds warnings about the unknown_keys() of a config from a supported model family. The entries
+  /// of `harmless`, in the format of is_listed(), cause no warning. They are keys that have no
+  /// effect, and settings that match what is modeled anyway, such as "rmsnorm=true".
   void name_unread_keys(std::string_view harmless, std::vector<Problem>& warnings) const;
 
  private:

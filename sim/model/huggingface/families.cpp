@@ -5,13 +5,14 @@
 #include "sim/base/plain_text.h"
 
 namespace stepcast {
-// A named namespace keeps the short names of the traits out of the rest of a unity build.
+// The enclosing namespace has a name so that, in a unity build, this using-declaration does not
+// expose the enumerators to other source files.
 namespace families {
 
 using enum Family::Trait;
 
-// The defaults are those of Transformers 5.17. config.cpp lists the keys that the short
-// names stand for.
+// The default values come from Transformers 5.17. kSpellings in config.cpp maps short names such as
+// "ffn" to the config.json keys.
 constexpr Family kFamilies[] = {
     {"llama"},
     {"mistral", kWindow, "kv_heads=8 ffn=14336 sliding_window=4096"},

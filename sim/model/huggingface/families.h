@@ -1,6 +1,6 @@
-// The Hugging Face model families that consist of attention and MLP or MoE layers, as rows of data.
-// To support another one, add a row to families.cpp, and a config.json with the
-// parameter count of Transformers to tests/model/huggingface_counts.json.
+// The table of Hugging Face model families that consist of attention and MLP or MoE layers. To
+// support another family, add a row to families.cpp. Then add one of its config.json files, with
+// the parameter count that Transformers reports, to tests/model/huggingface_counts.json.
 #pragma once
 
 #include <cstdint>
@@ -12,20 +12,20 @@ namespace stepcast {
 /// The architecture of a model family: properties that its code in Transformers
 /// (models/<model_type>/) determines, rather than its config.json.
 struct Family {
-  /// Differences from Llama.
+  /// Bit flags for the ways in which a family's architecture differs from Llama's.
   enum Trait : std::uint32_t {
-    kTied = 1U << 0,  ///< The embeddings are tied unless the file says otherwise.
+    kTied = 1U << 0,  ///< Input and output embeddings are tied by default.
     kLayerNorm = 1U << 1,
     kNoNormBias = 1U << 2,
     kFp32Norm = 1U << 3,
     kPostNorms = 1U << 4,
     kParallelBlock = 1U << 5,
     kUngatedMlp = 1U << 6,
-    kGelu = 1U << 7,  ///< The activation is GELU unless the file says otherwise.
+    kGelu = 1U << 7,  ///< The default activation function is GELU.
     kLearnedPositions = 1U << 8,
     kAlibi = 1U << 9,
-    kAllBiases = 1U << 10,     ///< All linear layers have a bias unless the file says otherwise.
-    kQkvBias = 1U << 11,       ///< The QKV projection has a bias unless the file says otherwise.
+    kAllBiases = 1U << 10,     ///< All linear layers have a bias by default.
+    kQkvBias = 1U << 11,       ///< The QKV projection has a bias by default.
     kNoOutputBias = 1U << 12,  ///< `attention_bias` does not apply to the output projection.
     kNormsPerHead = 1U << 13,  ///< per-head QK norms, unless `use_qk_norm` is false
     kNormsOfAllHeads = 1U << 14,
@@ -37,13 +37,14 @@ struct Family {
     kSigmoidRouter = 1U << 19,
     kExpertBias = 1U << 20,
     kSharedGate = 1U << 21,
-    kWindow = 1U << 22,  ///< `sliding_window` applies.
+    kWindow = 1U << 22,  ///< The family uses the `sliding_window` key of its config.
   };
 
   std::string_view model_types;  ///< the family's `model_type` values, separated by spaces
   std::uint32_t traits = 0;
-  /// The defaults of the configuration class as "key=integer" entries; 0 and 1 stand for booleans.
-  /// Keys without a default here have Llama's.
+  /// The defaults of the family's configuration class in Transformers, as space-separated
+  /// "key=integer" entries; booleans are 0 or 1. In a nested text config, sizes that are not listed
+  /// here default to Llama's.
   std::string_view defaults = {};
 
   bool has(Trait trait) const { return (traits & trait) != 0; }

@@ -119,7 +119,8 @@ void read_biases(HuggingFaceConfig& config, const Family& family, Model& model) 
 }
 
 void read_opt(HuggingFaceConfig& config, Model& model) {
-  model.max_positions += 2;  // OPT's positions start at 2.
+  // OPT offsets position IDs by 2, so its embedding table has two extra rows.
+  model.max_positions += 2;
   model.final_norm =
       config.flag("do_layer_norm_before", true) && !config.flag("_remove_final_layer_norm");
   if (config.size("word_embed_proj_dim", model.hidden_size) != model.hidden_size)
@@ -151,16 +152,18 @@ void read_family(HuggingFaceConfig& config, const Family& family, const std::str
   read_activation(config, family, model);
   read_norms(config, family, model);
   read_biases(config, family, model);
-  if (type == "llama4_text") config.mark_read("use_qk_norm");  // These norms have no weights.
-  if (type == "gpt_neox") config.mark_read("use_parallel_residual");  // Both forms have two norms.
+  // Ignore this key, because Llama 4's QK norms have no weights.
+  if (type == "llama4_text") config.mark_read("use_qk_norm");
+  // Ignore this key, because a GPT-NeoX layer has two norms with either setting.
+  if (type == "gpt_neox") config.mark_read("use_parallel_residual");
   if (type == "opt") read_opt(config, model);
   if (type == "bert") read_bert(config, model);
   read_huggingface_layers(config, family, type, model);
 }
 
-/// Returns the known family as which the unknown model_type `type` is read. That is the family
-/// whose name is a prefix of `type`, if both agree in their use of MoE and latent attention.
-/// Otherwise the family is guessed from the keys in the config.
+/// Returns the known model family that best matches the unknown model_type `type`. Prefers a family
+/// whose name is a prefix of `type`, provided that the family and the config agree on whether they
+/// use MoE and latent attention. Otherwise guesses the family from the config's keys.
 std::string nearest_relative(Fields& fields, const std::string& type) {
   HuggingFaceConfig config(fields, "");
   const bool latent = config.value("kv_lora_rank").has_value();
@@ -222,7 +225,8 @@ void read_as_relative(Fields& fields, const std::string& type, Problems& problem
                                    ". Write its sizes as tools/manual/models.md describes");
 }
 
-/// Returns the model_type of the text model, which the model_type of a multimodal config may imply.
+/// Returns the model_type of the text model. If a multimodal config gives no separate type for its
+/// text model, the type is derived from the top-level model_type.
 std::string type_of_text(const JsonValue& whole, Fields& fields) {
   const auto outer = whole.member("model_type");
   const std::string wrapper = outer ? outer->as_string().value_or("") : "";
@@ -232,9 +236,9 @@ std::string type_of_text(const JsonValue& whole, Fields& fields) {
   return own == wrapper || own.empty() ? implied : own;
 }
 
-/// Warns about unknown objects in a multimodal config, other than the text model at `text_path`,
-/// since they may describe further models. The config's other keys concern its encoders or repeat
-/// those of the text model.
+/// Warns about each unrecognized nested object in a multimodal config, because it may describe a
+/// submodel that is not simulated. Skips the text model at `text_path`. Keys with other kinds of
+/// value get no warning: they configure the encoders or repeat the text model's settings.
 void name_further_models(Fields& outer, const std::string& text_path, Model& model) {
   HuggingFaceConfig config(outer, "");
   for (const std::string& key : config.unknown_keys())
@@ -264,7 +268,9 @@ Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& p
   const bool is_nested = fields.value().path() != whole.path();
   const std::string type = type_of_text(whole, fields);
   if (const Family* const family = family_named(type)) {
-    // Only a nested config may omit the depth and width. Families without defaults need all sizes.
+    // A nested text config may omit any size, so add Llama's sizes as a fallback. A top-level
+    // config must give the layer count and hidden size ("layers= hidden=" disables their defaults),
+    // and every required size for which its family has no default.
     const std::string defaults(family->defaults);
     HuggingFaceConfig config(
         fields, is_nested ? defaults + std::string(kLlamaSizes) : "layers= hidden= " + defaults);

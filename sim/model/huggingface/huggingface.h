@@ -1,21 +1,25 @@
-// Reads a Hugging Face config.json as a model. The file gives the sizes; the rest (norms, biases,
-// gates, positions) follows from its model_type, by the table in families.cpp.
+// Converts a Hugging Face config.json to a Model. The file specifies the sizes. The rest of the
+// architecture (norms, biases, gating, position embeddings) is looked up by model_type in
+// families.cpp.
 #pragma once
 
 #include "sim/model/model.h"
 
 namespace stepcast {
 
-/// Detects a Hugging Face config by keys that stepcast's model files do not have.
+/// Returns whether `value` is a Hugging Face config. It is recognized by the key "model_type" or
+/// "architectures", which stepcast's own model files do not have.
 bool is_huggingface_config(const JsonValue& value);
 
 /// Returns the nested text model of a multimodal config, or else `value` itself.
 JsonValue text_part(const JsonValue& value);
 
-/// Returns the model that the config.json `whole` describes; `fields` reads its text_part(). Keys
-/// that do not affect a training step are ignored. An unknown model_type is read as its nearest
-/// relative if all keys are known, and is unsupported otherwise. Model::warnings lists what was
-/// assumed or left out.
+/// Returns the model that the config.json `whole` describes. `fields` must read text_part(whole).
+/// Keys that do not affect a training step are ignored.
+///
+/// A config with an unknown model_type is read as the most similar known family if all its keys are
+/// recognized. Otherwise it is reported as unsupported. Model::warnings lists all assumptions and
+/// omissions.
 Model read_huggingface_model(const JsonValue& whole, Fields& fields, Problems& problems);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Keys and defaults are those of Transformers' configuration classes. Multi-token prediction
-// modules are left out, as in Transformers.
+// The config keys and default values in this file follow the configuration classes of Transformers.
+// Multi-token prediction modules are omitted, as in Transformers.
 #include "sim/model/huggingface/hybrids.h"
 
 #include <algorithm>
@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// The accepted number of layers, which bounds the loops over a config's layers.
+/// The valid range for the number of layers. The upper limit bounds the loops over a config's
+/// layers.
 constexpr IntegerRange kHybridLayers = {.min = 1, .max = 100'000};
 
 /// Keys and settings that need no warning, because they only restate the fixed behavior of the
@@ -82,8 +83,8 @@ class HybridReader {
     rule.value_heads = rule.key_heads;
     rule.value_head_dim = rule.key_head_dim;
     read_layer_types(Mixer::kKda);
-    // The output gate is modeled only with low-rank queries. Otherwise its key stays unread, which
-    // causes a warning.
+    // The attention output gate is modeled only if queries use a low-rank projection. Otherwise,
+    // leave its key unread, so that the user is warned that the key is not modeled.
     if (model_.latent_attention.query_rank > 0)
       model_.attention_output_gate = is_set("mla_use_output_gate", false);
   }
@@ -119,7 +120,9 @@ class HybridReader {
                       .top_k = size({"index_topk"}, 512)};
     swiglu_layers();
     read_compressed_layers();
-    config_.mark_read("mlp_layer_types");  // Layers that route by a hash have the same weights.
+    // Ignore this key. It selects the MoE layers that route by a hash, and those have the same
+    // weights as other MoE layers.
+    config_.mark_read("mlp_layer_types");
     if (!read_experts()) return fields_.reject("n_routed_experts", "must be given");
     model_.experts.score = Experts::Score::kSigmoid;
     model_.experts.shared_ffn_hidden_size = model_.experts.ffn_hidden_size;
@@ -144,8 +147,8 @@ class HybridReader {
     model_.experts.shared_ffn_hidden_size = size({"moe_shared_expert_intermediate_size"});
   }
 
-  /// Stores the layers run-length encoded, and clears the sizes of any mixer type that no layer
-  /// uses.
+  /// Warns about unread keys, and stores the layers in the model, run-length encoded. Clears the
+  /// Mamba and delta-rule sizes if the model has no recurrent layer.
   void finish() {
     config_.name_unread_keys(kSettingsOfHybrids, model_.warnings);
     model_.num_layers = static_cast<std::int64_t>(layers_.size());
@@ -158,7 +161,8 @@ class HybridReader {
   }
 
  private:
-  /// Returns the first of `keys` that has a value, or an empty view. All of them count as read.
+  /// Returns the first of `keys` that has a value, or an empty view if none does. Marks all of
+  /// `keys` as read, so that they are not reported as unknown.
   std::string_view present(std::initializer_list<std::string_view> keys) {
     for (const std::string_view key : keys) config_.mark_read(key);
     return first_present(fields_, keys);
@@ -213,8 +217,8 @@ class HybridReader {
                  " layers, but must list num_hidden_layers = " + std::to_string(layers_.size()));
     return {};
   }
-  /// Returns the layers whose numbers appear in `list`, where the first layer has the number
-  /// `first`.
+  /// Returns the layers whose numbers appear in `list`. `first` is 0 if the list numbers layers
+  /// from 0, and 1 if it numbers them from 1.
   std::vector<LayerRun*> listed_layers(const std::optional<JsonValue>& list, std::int64_t first) {
     std::vector<LayerRun*> listed;
     for (const JsonValue& number : list ? list->elements() : std::vector<JsonValue>()) {
@@ -256,7 +260,7 @@ class HybridReader {
       layers_[i].mixer = is_linear[i] ? linear : Mixer::kAttention;
   }
 
-  /// Returns whether the model has experts.
+  /// Reads the MoE sizes into the model. Returns false if the config has no experts.
   bool read_experts() {
     Experts& experts = model_.experts;
     experts.count = count_or_zero({"num_experts", "n_routed_experts", "num_local_experts"}, 0);
@@ -326,7 +330,8 @@ class HybridReader {
 
   void sparse_attention(std::int64_t heads) {
     latent_attention_and_experts(3, size({"q_lora_rank"}));
-    config_.mark_read("layer_types");  // All layers of these families have sparse attention.
+    // Ignore this key, because every layer of these families uses sparse attention.
+    config_.mark_read("layer_types");
     model_.indexer = {.heads = size({"index_n_heads"}, heads),
                       .head_dim = size({"index_head_dim"}, 128),
                       .top_k = size({"index_topk"}, 2048)};
@@ -400,9 +405,9 @@ class HybridReader {
   }
 
   Fields& fields_;
-  HuggingFaceConfig config_;  ///< only records which keys are read
+  HuggingFaceConfig config_;  ///< tracks which keys were read, to warn about the others
   Model& model_;
-  std::vector<LayerRun> layers_;  ///< one for each layer
+  std::vector<LayerRun> layers_;  ///< the settings of each layer, not yet run-length encoded
 };
 
 struct HybridFamily {

@@ -1,4 +1,5 @@
-// Reads the config.json of Hugging Face families with recurrent mixers or sparse attention.
+// Reads the config.json of Hugging Face model families that have recurrent layers (Mamba or linear
+// attention) or sparse attention.
 #pragma once
 
 #include <string_view>

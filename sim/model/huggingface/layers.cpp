@@ -12,7 +12,9 @@ constexpr const char* kWriteByHand = "; write the model as tools/manual/models.m
 
 /// Returns the shortest pattern that, repeated, gives `layers`.
 std::vector<LayerRun> shortest_pattern(const std::vector<LayerRun>& layers) {
-  // This is the prefix function of Knuth, Morris and Pratt.
+  // Compute the Knuth-Morris-Pratt prefix function: border[i] is the length of the longest proper
+  // prefix of layers[0..i] that is also its suffix. The shortest period is layers.size() -
+  // border.back().
   std::vector<std::size_t> border(layers.size());
   for (std::size_t i = 1, matched = 0; i < layers.size(); ++i) {
     while (matched > 0 && !layers[i].is_like(layers[matched])) matched = border[matched - 1];
@@ -90,8 +92,8 @@ class LayerReader {
     model_.ffn_hidden_size = config_.size("intermediate_size_mlp", model_.ffn_hidden_size);
   }
 
-  /// Reads which layers are dense instead of MoE. An explicit list is supported only if it names
-  /// the leading layers.
+  /// Reads which layers have a dense MLP instead of experts. If the config lists them explicitly,
+  /// all dense layers must precede the first MoE layer.
   void read_dense_layers() {
     Experts& experts = model_.experts;
     experts.dense_layers = config_.count("dense_layers");
@@ -122,8 +124,9 @@ class LayerReader {
     if (layer > 0 || dense > 0) experts.dense_layers = dense;
   }
 
-  /// Returns the per-layer list `key`, or an empty list if it is absent or too short (an error). It
-  /// may be longer than needed, since configs of truncated models keep the original list.
+  /// Returns the list `key`, which has one entry per layer, or an empty list if the key is absent.
+  /// Reports an error and returns an empty list if there are too few entries. Extra entries are
+  /// allowed, because configs of truncated models keep the original list.
   std::vector<JsonValue> per_layer(std::string_view key) {
     std::vector<JsonValue> entries = config_.list(key);
     if (entries.empty() || entries.size() >= layers_.size()) return entries;
@@ -133,7 +136,8 @@ class LayerReader {
     return {};
   }
 
-  /// Reads which layers use RoPE. Despite its name, no_rope_layers has a 1 for each of them.
+  /// Reads which layers use RoPE. Despite its name, the list no_rope_layers has a 1 for each layer
+  /// that does use RoPE.
   void read_rotary_layers() {
     const std::vector<JsonValue> listed = per_layer("no_rope_layers");
     const auto period = static_cast<std::size_t>(config_.count("no_rope_layer_interval"));
@@ -153,7 +157,9 @@ class LayerReader {
     return tokens < config_.count("positions", tokens + 1) ? tokens : 0;
   }
 
-  /// Returns the period of the layers with full attention. EXAONE writes 4 as "LLLG".
+  /// Returns N if every Nth layer uses full attention, or 0 if there is no such pattern. EXAONE
+  /// gives a string of N letters instead of a number: "LLLG" means three local layers and one
+  /// global layer.
   std::size_t full_attention_period() {
     const auto pattern = config_.value("sliding_window_pattern");
     if (pattern && pattern->is_string()) return pattern->as_string()->size();
@@ -226,8 +232,8 @@ class LayerReader {
     std::int64_t kv_heads = keys_as_values
                                 ? config_.size("num_global_key_value_heads", model_.num_kv_heads)
                                 : model_.num_kv_heads;
-    // Transformers repeats the head size and the number of KV heads for every full-attention layer,
-    // so the first entry suffices.
+    // Read only the first entry of per_layer_config. Transformers writes the same head size and
+    // number of KV heads for every full-attention layer.
     if (overrides && !overrides->keys().empty()) {
       const JsonValue sizes = *overrides->member(overrides->keys().front());
       const auto take = [&](const char* key, std::int64_t& size) {
@@ -249,7 +255,9 @@ class LayerReader {
     }
     if (!model_.experts.are_used()) return;
     model_.experts.shared_ffn_hidden_size = model_.ffn_hidden_size;
-    model_.experts.balance_bias = true;  // models the router's per-expert scale parameters
+    // Gemma 4's router has one scale parameter per expert. Model these scales as the per-expert
+    // routing bias, which has the same size.
+    model_.experts.balance_bias = true;
     model_.moe_branch_norms = true;
   }
 
@@ -295,7 +303,7 @@ class LayerReader {
   const Family& family_;
   const std::string& type_;
   Model& model_;
-  std::vector<LayerRun> layers_;  ///< one for each layer
+  std::vector<LayerRun> layers_;  ///< the settings of each layer, not yet run-length encoded
   std::vector<bool> is_local_;
 };
 

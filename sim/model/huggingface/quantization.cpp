@@ -21,7 +21,8 @@ std::int64_t bits_in(const JsonValue& config) {
   return 0;
 }
 
-/// Returns whether compressed-tensors or ModelOpt stores all quantized weights in FP8.
+/// Returns whether `config`, a quantization_config written by the compressed-tensors or ModelOpt
+/// library, stores all quantized weights in FP8.
 bool has_fp8_weights(const JsonValue& config) {
   if (text_in(config, "quant_algo") == "FP8") return true;
   const auto groups = config.member("config_groups");
@@ -40,7 +41,7 @@ std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_f
     found = text->member("quantization_config");
   if (!found || !found->is_object() || found->keys().empty()) return std::nullopt;
   const JsonValue& config = *found;
-  // FP4 and NF4 of bitsandbytes differ only in their table of 16 values.
+  // Treat bitsandbytes' FP4 format as NF4. The two differ only in their lookup table of 16 values.
   if (is_true_in(config, "load_in_4bit") || is_true_in(config, "_load_in_4bit"))
     return {{config, "4-bit bitsandbytes",
              is_true_in(config, "bnb_4bit_use_double_quant") ? "nf4_double" : "nf4"}};
@@ -50,7 +51,7 @@ std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_f
   if (is_one_of(method, {"fp8", "fbgemm_fp8", "mxfp4"}) || has_fp8_weights(config))
     return std::nullopt;
   const std::int64_t bits = bits_in(config);
-  // AWQ stores what GPTQ stores: 4-bit integers, and a scale and a zero point for each group.
+  // Treat AWQ as GPTQ, because both store 4-bit integers with a scale and a zero point per group.
   const bool is_int4 = bits == 4 && is_one_of(method, {"gptq", "awq"});
   return {{config,
            (bits > 0 ? std::to_string(bits) + "-bit " : "") + (method.empty() ? "unnamed" : method),

@@ -11,14 +11,16 @@ namespace stepcast {
 
 /// A checkpoint whose matrices are stored in a format that cannot be trained.
 struct QuantizedCheckpoint {
-  JsonValue config;    ///< the quantization_config; locates error messages in the file
-  std::string format;  ///< for messages: "4-bit bitsandbytes"
+  /// The quantization_config object, whose file position is used in error messages.
+  JsonValue config;
+  std::string format;  ///< the format's name in messages, such as "4-bit bitsandbytes"
   /// The value of training.base_weights for this format; empty if the format is not modeled.
   std::string base_weights = {};
 };
 
-/// Returns the quantization of a model file. Returns nothing if it has none, and for FP8 and MXFP4
-/// checkpoints, which frameworks convert to 16 bits for training.
+/// Returns the quantization format of the checkpoint that `model_file` describes, or nullopt if it
+/// is not quantized. Also returns nullopt for FP8 and MXFP4 checkpoints, because frameworks convert
+/// them to 16 bits for training.
 std::optional<QuantizedCheckpoint> quantized_checkpoint(const JsonValue& model_file);
 
 }  // namespace stepcast

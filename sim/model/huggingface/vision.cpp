@@ -1,4 +1,5 @@
-// Towers and their defaults follow Transformers 5.17. Each is written as parts of a composed model.
+// Translates each vision tower into JSON that describes it as components of a composed model
+// (composition.h). Architectures and default sizes follow Transformers 5.17.
 #include "sim/model/huggingface/vision.h"
 
 #include <algorithm>
@@ -12,10 +13,12 @@
 namespace stepcast {
 namespace {
 
-/// A config.json does not describe the training data, so these sizes of a sample are assumed.
+/// The assumed size of a training sample, which a config.json does not specify: the number of text
+/// tokens, and the number of patches along each side of an image.
 constexpr std::int64_t kTextTokens = 1024, kPatchesPerSide = 48;
 
-/// These families are fine-tuned mostly on text, so a sample is not assumed to have an image.
+/// Multimodal families that are mostly fine-tuned on text. Their samples contain no image by
+/// default, whereas samples of other families contain one.
 constexpr std::string_view kGeneralPurposeWrappers =
     "qwen3_5 qwen3_5_moe gemma3 gemma4 mistral3 llama4 kimi_k25";
 
@@ -24,7 +27,8 @@ constexpr std::string_view kGeneralPurposeWrappers =
 constexpr std::string_view kWithoutInputEmbedding =
     "qwen3_vl qwen3_vl_moe qwen3_5 qwen3_5_moe gemma4 kimi_k25 glm4v glm46v glm4v_moe";
 
-/// Keys of a vision_config that change no weight, or that repeat a size of the text model.
+/// Keys of a vision_config that are ignored without a warning, because they change no weight shape
+/// or only repeat a size of the text model.
 constexpr std::string_view kKeysOfTowers =
     "hidden_act tokens_per_second spatial_patch_size in_chans in_channels num_channels "
     "drop_path_rate "
@@ -38,28 +42,35 @@ constexpr std::string_view kClipModules = "q_proj k_proj v_proj out_proj fc1 fc2
 
 /// A vision transformer. The defaults describe SigLIP.
 struct Encoder {
-  std::int64_t side = 0;    ///< side length of the square image, in patches
-  std::int64_t frames = 1;  ///< copies of an image; Qwen repeats it to fill a temporal patch
+  std::int64_t side = 0;  ///< side length of the square image, in patches
+  /// The number of frames per image. Qwen repeats a still image to fill a temporal patch.
+  std::int64_t frames = 1;
   std::optional<std::int64_t> positions = {};  ///< position embedding rows; default: one per token
   bool class_token = false, patch_bias = true, embedding_norm = false;
   bool rms_norm = false, gated = false, bias = true, rotary = false, final_norm = true;
-  bool gemma_norms = false;  ///< QK norms and post-norms
+  bool gemma_norms = false;  ///< whether layers have Gemma's QK norms and post-norms
   std::int64_t ffn = 0;      ///< the MLP width; 0: the config's intermediate_size
-  std::int64_t window = 0;   ///< patches that attend to each other in most layers; 0: all
-  /// Under autocast the residual stream is fp32, as happens when an fp32 position embedding is
-  /// added.
+  /// Patches per window in the layers with windowed attention, or 0 if all layers use full
+  /// attention.
+  std::int64_t window = 0;
+  /// Whether the residual stream stays in fp32 under autocast. This happens when an fp32 position
+  /// embedding is added to it.
   bool fp32_residual = true;
-  std::string_view modules = {};  ///< names of the linear modules; empty: as in Llama
+  /// The space-separated names of the linear modules, or empty to use Llama's names.
+  std::string_view modules = {};
 };
 
-/// The projector from the vision encoder to the text model, written as a "dense" component.
+/// The projector that maps the vision encoder's output to the text model's input. It becomes a
+/// model component of the kind "dense".
 struct Projector {
   std::vector<std::int64_t> widths = {};
   std::int64_t merge = 1, pool = 1;
   std::string_view norm = "none";
   bool bias = true, gated = false, last_activation = false, learned_token = false;
   std::int64_t side_branches = 0;
-  std::string_view modules = {};  ///< names of the linear modules; empty: no adapters apply
+  /// The space-separated names of the linear modules. If empty, the projector gets no LoRA
+  /// adapters.
+  std::string_view modules = {};
 };
 
 class TowerWriter {
@@ -87,7 +98,8 @@ class TowerWriter {
   const std::string& omission() const { return omission_; }
 
   void qwen2() {
-    // Qwen2-VL's vision hidden_size is the text model's width, so the encoder's is in embed_dim.
+    // Read the encoder's width from embed_dim. In Qwen2-VL's vision_config, hidden_size is the
+    // width of the text model.
     width_ = vision_.size("embed_dim", 1280);
     qwen({.positions = 0,
           .patch_bias = false,
@@ -204,8 +216,8 @@ class TowerWriter {
   std::int64_t width() { return width_ > 0 ? width_ : vision_.size("hidden"); }
   std::int64_t patch() { return vision_.size("patch_size"); }
   std::int64_t fixed_side() { return vision_.size("image_size") / patch(); }
-  /// Notes that images may have any size, with a token for every `side` x `side` patches, and
-  /// returns that number of patches.
+  /// Returns the number of patches that are merged into one token, `side` * `side`. Also records a
+  /// token's side length in pixels, which marks the tower as accepting images of any size.
   std::int64_t merged_patches(std::int64_t side) {
     token_side_ = side * patch();
     return squared(side);
@@ -235,7 +247,7 @@ class TowerWriter {
          .modules = "linear_1 linear_2"});
   }
 
-  /// Adds the encoder that the model_type of the vision_config names.
+  /// Adds the encoder selected by vision_config.model_type, or by `usual` if that key is absent.
   void named_encoder(const std::string& usual) {
     const std::string type = vision_.text("model_type", usual);
     if (type == "clip_vision_model") {
@@ -366,7 +378,7 @@ class TowerWriter {
   std::string last_, obstacle_, omission_;
 };
 
-/// A multimodal family.
+/// A multimodal model family, which wraps a text model and a vision tower.
 struct Wrapper {
   std::string_view model_types;  ///< the family's `model_type` values, separated by spaces
   std::string_view text_type;
@@ -406,7 +418,8 @@ const Wrapper* wrapper_named(std::string_view model_type) {
   return found == std::end(kWrappers) ? nullptr : found;
 }
 
-/// Sets Model::vision, or returns why the tower cannot be modeled.
+/// Reads the vision_config `tower` into Model::vision. Returns an empty string on success, and
+/// otherwise the reason why the tower cannot be modeled.
 std::string read_tower(Fields& fields, const JsonValue& tower, Problems& problems, Model& model) {
   const std::string type = fields.text("model_type", "");
   const Wrapper* const wrapper = wrapper_named(type);

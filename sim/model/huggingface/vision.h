@@ -11,12 +11,13 @@ namespace stepcast {
 inline constexpr std::string_view kTowerKeys =
     "vision_config img_processor visual audio_config speech_config";
 
-/// Returns the model_type of the text model in the multimodal family `wrapper`, for files that omit
-/// it. The result is empty for other families.
+/// Returns the model_type of the text model inside the multimodal family `wrapper`, for configs
+/// that do not specify it. Returns an empty string if `wrapper` is not a known multimodal family.
 std::string_view text_type_of_wrapper(std::string_view wrapper);
 
-/// Sets Model::vision from the whole config.json in `fields`, given the text model in `model`. Adds
-/// a warning for every encoder that is left out.
+/// Reads the vision tower into Model::vision. `fields` is the top-level object of the config.json,
+/// and `model` must already hold the text model. Adds a warning for every encoder that cannot be
+/// modeled and is therefore omitted.
 void read_huggingface_towers(Fields& fields, Problems& problems, Model& model);
 
 }  // namespace stepcast

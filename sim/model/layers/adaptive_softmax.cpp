@@ -100,7 +100,8 @@ TensorId add_product(GraphBuilder& graph, const Tables& tables, const Product& o
   return output;
 }
 
-/// Selects `rows` rows of `input`, which represent the tokens of one vocabulary cluster.
+/// Models gathering the tokens of one vocabulary cluster, by copying the first `rows` rows of
+/// `input` to a new tensor. Returns that tensor.
 TensorId add_choice(GraphBuilder& graph, const std::string& name, TensorId input,
                     std::int64_t rows) {
   const std::int64_t hidden = graph.model().hidden_size;
@@ -175,7 +176,8 @@ void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters&
     const std::string name = "head.logits" + std::to_string(i);
     const std::int64_t rows = i == 0 ? tokens : std::min(tokens, tokens_of(graph, of, i));
     TensorId x = i == 0 ? input : add_choice(graph, name + ".tokens", input, rows);
-    // The first cluster's projection is not tied to the embedding, so the head has its own.
+    // Give the head its own projection weights for the first cluster. Only the other clusters share
+    // their projections with the input embedding.
     if (tables.widens() && i == 0)
       x = graph.linear({.name = name + ".narrowed",
                         .input = x,

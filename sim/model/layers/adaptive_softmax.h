@@ -13,18 +13,20 @@ namespace stepcast {
 struct WordClusters {
   struct Cluster {
     std::int64_t words = 0;
-    double share = 1;  ///< fraction of the tokens in this cluster; unused for the first
+    /// The fraction of the training tokens that belong to this cluster. Ignored for the first
+    /// cluster, which gets all remaining tokens.
+    double share = 1;
   };
   std::vector<Cluster> clusters;  ///< vocabulary clusters, from most frequent to rarest
-  /// Each cluster's embeddings are narrower than the previous cluster's by this factor. Above 1,
-  /// every cluster has a projection to the hidden size.
+  /// The factor by which the embedding width shrinks from each cluster to the next. If it is
+  /// greater than 1, every cluster also has a projection to the hidden size.
   std::int64_t narrower = 1;
 
   std::int64_t words() const;
 };
 
-/// Appends the adaptive input embedding, whose vocabulary is clustered by frequency, and returns
-/// its (local_tokens, H) output. Dropout follows it.
+/// Appends the adaptive input embedding, whose vocabulary is clustered by frequency. Returns its
+/// output of shape (local tokens, hidden size), before dropout.
 TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of);
 /// Appends the adaptive softmax loss for an input of shape (local_tokens, H).
 void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters& of);

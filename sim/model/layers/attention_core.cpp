@@ -69,8 +69,9 @@ TensorId add_scores(GraphBuilder& graph, const AttentionCore& core) {
   return scores;
 }
 
-/// Adds the position scores to the content scores. Implementations with such scores do not fuse
-/// this step, so the mask is a separate kernel.
+/// Appends an operator that adds the position bias `core.more_scores` to `scores` and applies the
+/// attention mask. Masking is a separate kernel, because implementations with such a bias do not
+/// fuse it.
 TensorId add_sum(GraphBuilder& graph, const AttentionCore& core, TensorId scores) {
   const std::int64_t elements = score_elements(core);
   const Layout all = Layout::dense(core.batch * core.heads * core.query_tokens, core.key_tokens);
@@ -95,10 +96,12 @@ TensorId add_sum(GraphBuilder& graph, const AttentionCore& core, TensorId scores
   return sum;
 }
 
-/// Adds the extra tensors and casts of Transformers' eager attention to the softmax `op`. That
-/// softmax runs in fp32 and its result is cast to 16 bits; autograd saves both, 6 bytes per score.
-/// Its backward pass holds three fp32 tensors, 12 bytes per score, of which the tensors added here
-/// and the two 16-bit gradients account for 10.
+/// Adds the extra tensors and casts of Transformers' eager attention to the softmax `op`.
+/// Transformers computes the softmax in fp32 and casts the result to 16 bits. Autograd saves both
+/// versions, which take 6 bytes per score.
+///
+/// The real backward pass holds three fp32 tensors, or 12 bytes per score. The tensors added here
+/// and the two 16-bit gradients model 10 of these 12 bytes.
 void add_fp32_probabilities(GraphBuilder& graph, Operator& op, std::int64_t elements) {
   const TensorId copy = graph.tensor(op.name + ".fp32", elements, Dtype::kFp32);
   const TensorId temporary = graph.activation(op.name + ".fp32.gradient", elements);
@@ -173,9 +176,10 @@ TensorId add_weighted_values(GraphBuilder& graph, const AttentionCore& core, Ten
   return context;
 }
 
-/// Returns `op` with the CPU overhead of a loop over a vision tower's attention windows, if that
-/// applies. Without the flash-attn package, Transformers reads the window lengths from the GPU and
-/// calls SDPA once per window. The GPU time remains that of a single call.
+/// Returns `op` with the CPU overhead of looping over a vision tower's attention windows. Without
+/// the flash-attn package (Traits::tower_window_loop), Transformers reads the window lengths from
+/// the GPU and calls SDPA once per window. The GPU time is still modeled as a single call. In all
+/// other cases, returns `op` unchanged.
 Operator with_window_loop(const GraphBuilder& graph, Operator op) {
   const LocalShape& shape = graph.shape();
   const std::int64_t window = graph.run().chunk;

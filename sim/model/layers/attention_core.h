@@ -19,14 +19,17 @@ struct AttentionCore {
 
   std::string name = "attention";
   Part queries = {}, keys = {}, values = {};
-  std::int64_t batch = 0, heads = 0, kv_heads = 0;  ///< sequences, and this rank's heads
-  std::int64_t query_tokens = 0, key_tokens = 0;    ///< lengths of one sequence
+  /// The number of sequences, and the numbers of query heads and KV heads on this rank.
+  std::int64_t batch = 0, heads = 0, kv_heads = 0;
+  std::int64_t query_tokens = 0, key_tokens = 0;  ///< queries and keys per sequence
   std::int64_t dim = 0, value_dim = 0;
-  std::int64_t window = 0;    ///< sliding window in tokens; 0: no window
-  std::int64_t document = 0;  ///< AttentionDims::document; unfused attention computes all scores
+  std::int64_t window = 0;  ///< sliding window in tokens; 0: no window
+  /// The document length for attention over packed sequences; see AttentionDims::document. Unfused
+  /// attention ignores it and computes all scores.
+  std::int64_t document = 0;
   bool causal = false;
   std::vector<WeightId> sinks = {};
-  /// A position-dependent bias with the shape of the scores, which is added to them.
+  /// An optional position-dependent bias that is added to the attention scores and has their shape.
   TensorId more_scores = kNoTensor;
 
   std::int64_t rows() const { return batch * query_tokens; }

@@ -70,8 +70,8 @@ Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Fl
   return planes;
 }
 
-/// Output frame t concatenates the input frames t * stride + tap - window / 2, for each tap of the
-/// window.
+/// Output frame t is the concatenation of the input frames t * stride + tap - window / 2, for tap =
+/// 0, ..., window - 1.
 Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow& input,
                        std::int64_t window, std::int64_t stride) {
   const std::int64_t frames = input.positions(), features = input.features;
@@ -97,7 +97,9 @@ Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow&
                   .outer = {.count = samples, .stride = sample}};
   };
   std::vector<OperandRef> copies;
-  std::vector<std::vector<OperandRef>> sums(2);  // gradient operands: [0] overwrite, [1] accumulate
+  // The operands of the two backward kernels: sums[0] for the copy that initializes the input
+  // gradient, and sums[1] for the kernel that accumulates into it.
+  std::vector<std::vector<OperandRef>> sums(2);
   const std::int64_t wide = output.features;
   const auto add_tap = [&](std::int64_t tap) {
     const std::int64_t shift = tap - middle;
@@ -131,7 +133,8 @@ Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow&
     op.inputs = {input.tensor};
     op.backward = {
         graph.streaming(KernelKind::kCopy, stride * elements / window, 0, std::move(sums[0]))};
-    // Only windows that overlap give a frame more than one gradient.
+    // The accumulation kernel is needed only if windows overlap, so that an input frame receives
+    // several gradients.
     if (!sums[1].empty())
       op.backward.push_back(graph.streaming(
           KernelKind::kAddGradient, (window - stride) * elements / window, 0, std::move(sums[1])));

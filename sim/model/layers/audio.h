@@ -1,5 +1,5 @@
-// Layers that audio models need in addition to those of images.h: frames as tokens, and windows of
-// frames.
+// Layers that audio models need in addition to those in images.h. They convert audio frames to and
+// from tokens, and gather windows of frames for convolutions over time.
 #pragma once
 
 #include <string>
@@ -10,8 +10,8 @@ namespace stepcast {
 
 Flow add_dropout(GraphBuilder& graph, const std::string& name, const Flow& input);
 
-/// These two functions convert feature maps to tokens (one vector of all channels per position),
-/// and tokens to feature maps of height 1.
+/// add_frames_of_planes() converts feature maps to tokens, with one vector of all channels per
+/// position. add_planes_of_frames() converts tokens back to feature maps of height 1.
 Flow add_frames_of_planes(GraphBuilder& graph, const std::string& name, const Flow& planes);
 Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Flow& frames);
 

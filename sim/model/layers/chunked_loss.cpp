@@ -1,9 +1,11 @@
-// The output projection and the cross entropy, fused so that the logits of only some tokens exist
-// at a time [Hsu et al. 2024, Liger Kernel, section 3.2]. Each chunk of tokens computes its logits,
-// loss and gradients at once, so no GEMM is repeated. Liger does this at the end of the forward
-// pass, and this operator at the start of the backward pass. Under DPO a chunk is one pair, and the
-// reference model computes its chunks in the forward pass. TRL's chunked_nll checkpoints each chunk
-// instead, so both passes compute the logits.
+// The output projection fused with the cross-entropy loss, so that the logits of only one chunk of
+// tokens exist at a time [Hsu et al. 2024, Liger Kernel, section 3.2]. Logits, loss and gradients
+// are computed together for each chunk, so no GEMM is repeated. Liger does this work at the end of
+// the forward pass; this operator does it at the start of the backward pass.
+//
+// With DPO, a chunk is one pair of chosen and rejected sequences, and the reference model processes
+// its chunks in the forward pass. TRL's chunked_nll applies activation checkpointing to each chunk
+// instead, so it computes the logits in both the forward and the backward pass.
 #include <algorithm>
 #include <bit>
 #include <optional>
@@ -18,12 +20,13 @@ namespace {
 /// relative to the hidden size.
 constexpr std::int64_t kMaxChunks = 256;
 
-/// Every chunk reads the whole output matrix. A matrix of more than kCachedWeights elements is
-/// taken to exceed the L2 cache, so a chunk then needs kMinChunkTokens tokens for its GEMMs to be
-/// compute-bound.
+/// If the output projection has more than kCachedWeights elements, a chunk gets at least
+/// kMinChunkTokens tokens. Every chunk reads the entire matrix, and a matrix of that size is
+/// assumed not to fit in L2, so smaller chunks would make the GEMMs memory-bound.
 constexpr std::int64_t kMinChunkTokens = 512, kCachedWeights = 16 << 20;
 
-/// TRL's chunks have this many tokens, unless there would be more than kMaxCheckpoints of them.
+/// TRL's checkpointed loss uses kCheckpointTokens tokens per chunk. If that would give more than
+/// kMaxCheckpoints chunks, larger chunks are simulated instead.
 constexpr std::int64_t kCheckpointTokens = 256, kMaxCheckpoints = 1024;
 
 class ChunkedLoss {
@@ -61,8 +64,9 @@ class ChunkedLoss {
   bool is_reference() const { return shape_.preference.role == Preference::Role::kReference; }
   std::vector<KernelCall>& calls() { return is_reference() ? op_.forward : op_.backward; }
 
-  /// Returns the number of tokens per chunk. Except under DPO and TRL's checkpointed loss, it
-  /// follows Liger: a chunk's logits are about as large as the hidden states of all tokens.
+  /// Returns the number of tokens per chunk. DPO uses one pair of sequences, and TRL's checkpointed
+  /// loss normally uses kCheckpointTokens. Otherwise the size follows Liger: a chunk's logits take
+  /// about as much memory as the hidden states of all tokens.
   std::int64_t rows_of_chunk() const {
     if (shape_.preference.role != Preference::Role::kNone) return 2 * shape_.seq_len;
     if (shape_.checkpoints_loss)
@@ -91,10 +95,11 @@ class ChunkedLoss {
     return op_.inner.emplace_back(graph_.tensor(name, elements, dtype));
   }
 
-  /// Adds a temporary that brings a chunk's memory up to the peak of TRL's loss. The peak is either
-  /// in a GEMM (copies of the output matrix, plus 2 bytes per logit) or in the softmax's backward
-  /// pass (14 bytes per logit). The existing logits and probabilities already account for 6 bytes
-  /// per logit. Making the copies is not timed.
+  /// Adds a dummy temporary so that a chunk's memory matches the peak of TRL's loss. That peak
+  /// occurs either in a GEMM (temporary copies of the output projection's weights, plus 2 bytes per
+  /// logit) or in the softmax's backward pass (14 bytes per logit). The logits and probabilities
+  /// already take 6 bytes per logit, which are subtracted. The time to copy the weights is not
+  /// modeled.
   void add_temporaries() {
     const std::int64_t bytes =
         columns_ * std::max(shape_.head_copy_bytes * hidden_ - (6 - 2) * rows_, (14 - 6) * rows_);
@@ -184,7 +189,7 @@ class ChunkedLoss {
   GraphBuilder& graph_;
   const LocalShape& shape_;
   std::int64_t hidden_, columns_;
-  std::int64_t rows_;  ///< tokens of a chunk; the last one may have fewer
+  std::int64_t rows_;  ///< tokens per chunk; the last chunk may have fewer
   WeightId weight_;
   Operator op_;
   TensorId logits_, probabilities_, sums_, targets_;

@@ -1,8 +1,13 @@
-// The attention of DeepSeek-V4 [DeepSeek-AI 2026]. All heads share one vector for each token, which
-// is both key and value. A query sees a short window of these, and compressed ones for all earlier
-// tokens: each a gated mean over a group of tokens. With an indexer, groups overlap by half, and a
-// query sees only the best of them. Context-parallel ranks all-gather the compressed keys; the
-// window at the start of a rank's tokens is not exchanged.
+// The compressed attention of DeepSeek-V4 [DeepSeek-AI 2026]. Each token has one KV vector, which
+// serves as both key and value for all heads. A query attends to the KV vectors in a short sliding
+// window, and to compressed KV vectors that cover all earlier tokens. A compressed vector is a
+// gated mean over a group of tokens.
+//
+// In layers with an indexer, consecutive groups overlap by half, and a query attends only to the
+// top-k compressed vectors that the indexer selects.
+//
+// Context-parallel ranks all-gather the compressed vectors. No exchange is modeled for sliding
+// windows that reach into the previous rank's tokens.
 #include <algorithm>
 #include <cstdint>
 #include <string>
@@ -44,8 +49,8 @@ class CompressedAttention {
   }
 
  private:
-  /// Appends a linear layer. With `of_indexer`, it never uses FP8 or FP4, and passes no gradient to
-  /// its input.
+  /// Appends a linear layer. Set `of_indexer` for the projections of the sparse-attention indexer:
+  /// they never use FP8 or FP4, and pass no gradient to their input.
   TensorId project(const std::string& name, TensorId input, std::int64_t inputs,
                    std::int64_t outputs, bool of_indexer = false) {
     return graph_.linear({.name = name,
@@ -89,8 +94,8 @@ class CompressedAttention {
     return queries;
   }
 
-  /// Returns the compressed keys of the unsharded sequences: one key of `dim` elements for every
-  /// `ratio_` tokens.
+  /// Appends the operators that compress every `ratio_` tokens into one key of `dim` elements, and
+  /// all-gathers these keys across context-parallel ranks. Returns the keys of the full sequences.
   TensorId compress(const std::string& name, TensorId input, std::int64_t dim, bool of_indexer) {
     const std::int64_t width = (is_indexed_ ? 2 : 1) * dim;
     const std::int64_t rows = std::max<std::int64_t>(tokens_ / ratio_, 1);
@@ -110,7 +115,8 @@ class CompressedAttention {
                           graph_.shape().cp, "context");
   }
 
-  /// Returns the keys of this rank's tokens, followed by the compressed ones.
+  /// Appends the key computation. Returns one tensor with the uncompressed keys of this rank's
+  /// tokens, followed by the compressed keys if the layer has any.
   TensorId add_keys(TensorId input) {
     const std::int64_t dim = heads_.dim;
     const TensorId own =

@@ -1,9 +1,9 @@
 // Context-parallel attention by all-gather [Llama Team 2024, section 3.3.2; Transformer Engine's
-// all_gather]. Each sequence is split into 2 * cp chunks ("pieces"). Every rank all-gathers the
-// keys and values, and computes attention for the queries of its own two chunks. Causal queries
-// attend to all earlier chunks, so a rank runs two kernels with different key counts, whose total
-// is equal on all ranks. The backward pass gathers the keys and values again, and reduce-scatters
-// their gradients.
+// all_gather]. Each sequence is split into 2 * cp chunks ("pieces"), and each rank owns two of
+// them. Every rank all-gathers the keys and values, and runs one attention kernel for the queries
+// of each of its chunks. With a causal mask the two kernels see different numbers of keys, but the
+// sum is the same on all ranks. The backward pass all-gathers the keys and values again, and
+// reduce-scatters their gradients.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
@@ -76,16 +76,16 @@ class ContextCore {
     return Layout::dense(piece_, width_, (sequence * pieces + piece) * piece_ * width_);
   }
 
-  /// Reorders the gathered keys and values by sequence. Returns one tensor for each of this rank's
-  /// query chunks, with the keys and values that it attends to.
+  /// Reorders the gathered keys and values from rank order to token order. Returns two tensors, one
+  /// for each of this rank's query chunks, with the keys and values that the chunk attends to.
   std::vector<TensorId> put_in_order(TensorId gathered) {
     const std::vector<std::int64_t> pieces = pieces_seen();
     Operator op{.name = "attention.keys.order", .inputs = {gathered}};
     std::vector<OperandRef> copies;
     std::int64_t elements = 0;
     for (std::size_t i = pieces.size();
-         // The chunk that attends to the most keys writes the gradient first; the other
-         // accumulates.
+         // Iterate in reverse, so that the query chunk that attends to the most keys initializes
+         // the KV gradient, and the other query chunk accumulates into it.
          i-- > 0;) {
       std::vector<OperandRef> sums;
       const std::int64_t held = heads_.batch * pieces[i] * piece_ * width_;
@@ -115,7 +115,9 @@ class ContextCore {
     return outputs;
   }
 
-  /// Returns the layout of this rank's chunk i: a (piece, side) matrix per sequence and query head.
+  /// Returns the layout of this rank's sequence chunk `i` (0 or 1) in a tensor with `width`
+  /// columns. It has one (chunk length, `side`) matrix per sequence and query head, where `side` is
+  /// the head size.
   Layout own(std::size_t i, std::int64_t width, std::int64_t side) const {
     return {.offset = static_cast<std::int64_t>(i) * heads_.batch * piece_ * width,
             .rows = piece_,
@@ -124,7 +126,8 @@ class ContextCore {
             .outer = {.count = heads_.batch, .stride = piece_ * width},
             .inner = {.count = heads_.query, .stride = side}};
   }
-  /// Returns the layout of the keys that a chunk attends to, or of the values stored after them.
+  /// Returns the layout of the keys in a tensor from put_in_order(), or the layout of the values if
+  /// `values` is true. `keys` is the number of tokens per sequence in that tensor.
   Layout seen(std::int64_t keys, bool values) const {
     const std::int64_t side = values ? heads_.value_dim : heads_.dim;
     return {.offset = values ? heads_.key * heads_.dim : 0,

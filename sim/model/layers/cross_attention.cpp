@@ -8,8 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the layout of one (tokens, head size) matrix per sequence and query head, in a tensor of
-/// `width` columns whose `held` heads start at column `first`.
+/// Returns the layout of one (tokens, head size) matrix per sequence and query head. The tensor has
+/// `width` columns, and stores `held` heads starting at column `first`.
 Layout heads_at(const Heads& heads, std::int64_t tokens, std::int64_t width, std::int64_t first,
                 std::int64_t held) {
   return {.offset = first,
@@ -44,9 +44,9 @@ TensorId add_output(GraphBuilder& graph, const std::string& name, TensorId conte
                        .ends_branch = true});
 }
 
-/// Returns a per-layer copy of the encoder output, which all layers attend to. Tensor-parallel
-/// ranks each compute a partial gradient of it, and reducing that layer by layer requires a
-/// separate tensor.
+/// Returns the encoder output for this layer's cross-attention. With tensor parallelism, returns a
+/// copy: each rank computes a partial gradient of the encoder output, and reducing it in every
+/// layer requires a separate tensor per layer.
 TensorId own_copy(GraphBuilder& graph, const OtherSequence& other) {
   if (graph.shape().tp == 1) return other.tensor;
   const std::int64_t ranks = graph.shape().splits_sequence() ? graph.shape().tp : 1;

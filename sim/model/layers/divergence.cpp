@@ -4,10 +4,11 @@
 
 namespace stepcast {
 
-/// The divergence needs three sums per token: the exponentials of each model's logits, and the
-/// logit differences weighted by the teacher's exponentials. With a sharded vocabulary, two
-/// all-reduces of the row maxima precede the sums, and one all-reduce of all three sums follows.
-/// Both models' logits are saved in 16 bits for the backward pass.
+/// Appends the KL divergence loss. For each token, it sums three terms over the vocabulary: the
+/// exponentials of the student's logits, the exponentials of the teacher's logits, and the logit
+/// differences weighted by the teacher's exponentials. With a sharded vocabulary, each model's row
+/// maxima are all-reduced first, and the three sums are all-reduced together afterwards. Both
+/// models' logits are saved in 16 bits for the backward pass.
 void add_divergence(GraphBuilder& graph, const Logits& logits) {
   const LocalShape& shape = graph.shape();
   const std::int64_t tokens = shape.tokens(), columns = shape.padded_vocab / shape.tp;

@@ -39,13 +39,15 @@ Layout stacked(std::int64_t count, std::int64_t rows, std::int64_t columns) {
 struct UnfusedCopies {
   std::int64_t forward, backward;
 };
-/// The traffic of the experts' down-projection bias. Megatron-Core multiplies it by the fp32
-/// routing weights, adds it in fp32, concatenates the experts and casts the result. This moves 28
-/// bytes per element forward, and 40 backward.
+/// The memory traffic of adding the bias of the experts' down-projection. Megatron-Core multiplies
+/// the bias by the fp32 routing weights, adds it in fp32, concatenates the experts' outputs and
+/// casts the result. This moves 28 bytes per element in the forward pass, and 40 in the backward
+/// pass.
 constexpr UnfusedCopies kExpertBiasCopies{.forward = 7, .backward = 10};
-/// The traffic of GPT-OSS's clamping, which is applied to all gated experts with biases. The gate
-/// and the value are clamped and concatenated again before the activation. This moves 16 bytes per
-/// element forward, and 32 backward because of the masks.
+/// The memory traffic of GPT-OSS's clamping, which the simulator assumes for all gated experts with
+/// biases. The gate and the value are clamped and concatenated again before the activation. This
+/// moves 16 bytes per element in the forward pass, and 32 in the backward pass, which also
+/// processes the clamps' masks.
 constexpr UnfusedCopies kClampCopies{.forward = 4, .backward = 8};
 
 class ExpertLayer {
@@ -78,7 +80,9 @@ class ExpertLayer {
   }
 
  private:
-  /// Adds a projection of latent MoE. Its matrix is replicated on every rank, as in Megatron-Core.
+  /// For latent MoE, appends the projection from the hidden size to the latent size if `down` is
+  /// true, and the reverse projection otherwise. The weight is replicated on every rank, as in
+  /// Megatron-Core. Returns `input` unchanged for other models.
   TensorId project_latent(TensorId input, bool down) {
     if (experts_.latent_size == 0) return input;
     return graph_.linear({.name = down ? "mlp.latent.down" : "mlp.latent.up",
@@ -157,8 +161,9 @@ class ExpertLayer {
   /// Returns the number of rows that each local expert processes, including those gathered from the
   /// expert-tensor-parallel ranks.
   std::int64_t expert_rows() const { return place_.tensor_ranks * received_rows(); }
-  /// Returns the number of rows that this rank's permutation produces: from its own tokens, or from
-  /// the received ones if the dispatcher sends tokens.
+  /// Returns the number of rows in the output of this rank's permute operator. The operator
+  /// normally permutes the rank's own tokens before dispatch. If the dispatcher sends unpermuted
+  /// tokens, it permutes the received tokens instead.
   std::int64_t made_rows() const { return moves_tokens() ? held_ * received_rows() : sent_rows(); }
   bool moves_tokens() const {
     return place_.ranks > 1 && (place_.gathers_tokens || place_.near > 0);
@@ -323,8 +328,10 @@ class ExpertLayer {
     std::string over = {};
     std::int64_t arrive = 0;  ///< elements received, if that differs from the number sent
   };
-  /// Appends a collective that sends `elements` local elements to other ranks or receives them.
-  /// Gradients flow in the opposite direction; routing slots have no gradient.
+  /// Appends the collective that `travel` describes on the tensor `from`, which has `elements`
+  /// elements on this rank, and returns its output. The backward pass sends the gradient with the
+  /// inverse collective. The routing indices (`slots_`) have no gradient and need no such
+  /// collective.
   TensorId exchange(const std::string& name, TensorId from, std::int64_t elements,
                     const Travel& travel, OperatorRole role = OperatorRole::kMlp) {
     if (travel.ranks == 1) return from;
@@ -356,10 +363,10 @@ class ExpertLayer {
     return output;
   }
 
-  /// Returns the expected number of the G `groups` of ranks that hold at least one of a token's
-  /// experts. With top-k routing over E experts, this is G (1 - C(E - E/G, k) / C(E, k)).
-  /// Group-limited routing scales both E and G by the fraction of expert groups that a token may
-  /// use.
+  /// Returns the expected number of rank groups (such as nodes) to which a token is sent, if the
+  /// experts are spread evenly over G = `groups` groups. With top-k routing over E experts, this is
+  /// G (1 - C(E - E/G, k) / C(E, k)), where C is the binomial coefficient. Group-limited routing
+  /// scales both E and G by the fraction of expert groups that a token may use.
   double groups_reached(std::int64_t groups) const {
     if (place_.round_robin)
       return std::max(1.0, static_cast<double>(experts_.per_token * groups) /
@@ -376,9 +383,10 @@ class ExpertLayer {
     return among * (1 - none);
   }
 
-  /// Appends a hierarchical dispatch or combine, with input and output (tokens, H). The inter-node
-  /// and intra-node transfers are pipelined, so they run concurrently. Tokens that reach a node are
-  /// forwarded within it, so the output is read from the last transfer.
+  /// Appends a hierarchical MoE dispatch or combine, with input and output of shape (tokens, hidden
+  /// size). The inter-node and intra-node all-to-alls are pipelined, so they are modeled as
+  /// concurrent. Tokens that reach a node are then forwarded within it, so the output is read from
+  /// the intra-node all-to-all if there is one.
   TensorId send_by_node(const std::string& name, OperatorRole role, TensorId tokens) {
     const std::int64_t near = place_.near, far = place_.ranks / near;
     const TensorId output = graph_.activation(name, tokens_ * width_);
@@ -398,7 +406,8 @@ class ExpertLayer {
         return both;
       };
       auto forward = buffers(name + "." + which, graph_.shape().storage()), backward = forward;
-      // The gradient of a combine is a dispatch.
+      // FP8 applies to data that is sent toward the experts: the forward pass of a dispatch, and
+      // the backward pass of a combine.
       if (place_.fp8_dispatch)
         (role == OperatorRole::kDispatch ? forward : backward) =
             buffers(name + "." + which + ".fp8", Dtype::kFp8);
@@ -418,8 +427,8 @@ class ExpertLayer {
     };
     add(far, groups_reached(far), "far");
     add(near, groups_reached(place_.ranks), "near");
-    // The communication kernels replicate tokens as they send, so the only additional memory
-    // traffic is one read or write per token.
+    // Time each copy kernel for one row per token, however many ranks receive the token. The real
+    // communication kernels replicate tokens while sending, which adds no further memory traffic.
     const auto copy = [&](std::vector<OperandRef> operands) {
       return graph_.streaming(KernelKind::kCopy, all.elements(), 0, std::move(operands));
     };
@@ -429,8 +438,9 @@ class ExpertLayer {
     return output;
   }
 
-  /// Appends the staging copy of a tensor-parallel collective in dropless MoE. That collective is
-  /// given a list of tensors, which PyTorch copies from or into a flat buffer.
+  /// Appends the extra copy that PyTorch makes around a tensor-parallel collective in dropless MoE.
+  /// The collective is called with a list of tensors, which PyTorch copies to or from a flat
+  /// buffer.
   TensorId stage(const std::string& name, TensorId rows) {
     if (place_.tensor_ranks == 1 || place_.has_static_shapes()) return rows;
     const std::int64_t elements = held_ * expert_rows() * width_;
@@ -476,15 +486,17 @@ class ExpertLayer {
     return has_unfused_biases() ? add_unfused_biases(output, ffn) : output;
   }
 
-  /// Returns whether the experts' biases need separate kernels. A GEMM cannot add a bias that is
-  /// scaled by a routing weight, and PyTorch's grouped GEMM has no bias. Such programs can be
-  /// simulated, but not executed.
+  /// Returns whether the experts' biases are added by separate kernels instead of by the GEMM. This
+  /// happens if the bias is scaled by a routing weight, which a GEMM cannot do, and with PyTorch's
+  /// grouped GEMM, which has no bias. Programs with these kernels can be simulated, but not
+  /// executed.
   bool has_unfused_biases() const {
     return graph_.model().linear_bias &&
            (place_.weighs_activation || !graph_.shape().traits.fused_bias_gelu);
   }
 
-  /// Times the elementwise operators of experts with biases as one copy in each pass.
+  /// Appends an operator that models the experts' unfused bias and clamp kernels. In each pass, it
+  /// runs one copy kernel with the same total memory traffic.
   TensorId add_unfused_biases(TensorId input, std::int64_t ffn) {
     const std::int64_t rows = held_ * expert_rows(), clamped = graph_.model().gated_mlp ? ffn : 0;
     const TensorId output = graph_.activation("mlp.experts.biased", rows * width_);
@@ -499,7 +511,8 @@ class ExpertLayer {
                 .forward = {copy(&UnfusedCopies::forward, {value(input, all), value(output, all)})},
                 .backward = {
                     copy(&UnfusedCopies::backward, {gradient(output, all), gradient(input, all)})}};
-    // Autograd also saves both clamped halves, and the sigmoid.
+    // Account for three more tensors that autograd saves without fusion: the clamped gate, the
+    // clamped value and the sigmoid's output.
     if (clamped > 0 && !graph_.shape().traits.fused_bias_gelu)
       save_also(op, ".clamped", 3 * rows * clamped, graph_.shape().storage());
     graph_.add(std::move(op));
@@ -559,8 +572,9 @@ class ExpertLayer {
                           .projection = Projection::Kind::kSharedGate});
   }
 
-  /// Returns sigmoid(gate) * shared, row by row. That is routing to a single expert that takes
-  /// every token, so the kernels of the router compute it.
+  /// Appends sigmoid(gate) * shared, with one gate value per token, and returns the result. This
+  /// reuses the MoE routing kernels, because it is equivalent to routing every token to a single
+  /// expert.
   TensorId weigh(TensorId shared, TensorId gate) {
     const Layout all = Layout::dense(tokens_, hidden_), column = Layout::dense(tokens_, 1);
     const auto to_one_expert = [&](KernelKind kind, std::int64_t width, std::int64_t rows,
@@ -608,7 +622,8 @@ class ExpertLayer {
     return output;
   }
 
-  /// Adds the bias of the shared expert's last GEMM, which the gate scales as well.
+  /// Adds the bias of the shared expert's last GEMM to `shared` in a separate kernel. This must
+  /// happen before the gate is applied, because the gate also scales the bias.
   TensorId with_bias(TensorId shared) {
     if (!graph_.model().linear_bias) return shared;
     const std::int64_t elements = tokens_ * hidden_;
@@ -651,7 +666,7 @@ class ExpertLayer {
   std::int64_t tokens_;          ///< number of tokens on this rank
   std::int64_t here_ = tokens_;  ///< number of tokens that this rank permutes into rows
   std::int64_t hidden_;
-  std::int64_t width_;     ///< row width of the routed experts
+  std::int64_t width_;     ///< features per token in a routed expert's input and output
   std::int64_t capacity_;  ///< rows that each rank sends to one expert
   std::int64_t held_;      ///< number of local experts
   std::int64_t senders_;   ///< number of ranks that send tokens to this one

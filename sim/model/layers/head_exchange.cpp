@@ -1,16 +1,18 @@
 // Ulysses context parallelism [Jacobs et al. 2023, DeepSpeed-Ulysses]. Before attention, an
-// all-to-all gives each rank all tokens for a subset of the heads, and a second all-to-all reverses
-// this afterwards. Attention then sees complete sequences. In the hierarchical variant only
-// neighboring ranks exchange, so it sees their group's two chunks of each sequence.
+// all-to-all gives each rank all tokens for a subset of the heads, so attention sees complete
+// sequences. A second all-to-all reverses the exchange afterwards.
+//
+// In the hierarchical variant, the all-to-all runs only within groups of neighboring ranks. Each
+// group then holds two chunks of every sequence, and ring attention runs across the groups.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
 namespace {
 
-/// Builds the all-to-all between a token-sharded and a head-sharded tensor. Both layouts are mapped
-/// to the blocks of the message: one block per peer, with one rank's tokens and one rank's share of
-/// the features.
+/// Builds the all-to-all that converts between a token-sharded and a head-sharded tensor, with the
+/// copies that pack and unpack its buffers. Each buffer has one block per peer. A block holds the
+/// tokens of one rank, restricted to the heads of one rank.
 class Swap {
  public:
   /// `sections` lists the widths of the column ranges (queries, keys, values) whose heads are
@@ -41,8 +43,9 @@ class Swap {
   std::int64_t rows() const { return 2 * batch_ * piece_; }
   std::int64_t share() const { return width_ / members_; }
 
-  /// Maps the token-sharded tensor to message blocks. It stores the first chunk of every sequence,
-  /// followed by all second chunks.
+  /// Pairs each region of the token-sharded tensor with its location in the all-to-all buffer. A
+  /// rank owns two chunks of every sequence; the tensor stores all first chunks, followed by all
+  /// second chunks.
   std::vector<Match> tokens_and_blocks() const {
     if (members_ == 1) return {{Layout::dense(rows(), width_), Layout::dense(rows(), width_)}};
     std::vector<Match> matches;
@@ -59,8 +62,9 @@ class Swap {
     return matches;
   }
 
-  /// Maps the head-sharded tensor to message blocks. It stores each sequence contiguously: the
-  /// ranks' first chunks in rank order, then their second chunks in reverse order.
+  /// Pairs each region of the head-sharded tensor with its location in the all-to-all buffer. The
+  /// tensor stores each sequence contiguously: the ranks' first chunks in rank order, then their
+  /// second chunks in reverse rank order.
   std::vector<Match> heads_and_blocks() const {
     std::vector<Match> matches;
     for (std::int64_t member = 0; member < members_; ++member)
@@ -131,7 +135,8 @@ class Swap {
   std::int64_t width_ = 0;
 };
 
-/// Copies each key-value head until there are `count`, one for each rank, as DeepSpeed and verl do.
+/// Replicates the KV heads in `qkv` to a total of `count`, so that every rank of the all-to-all
+/// gets one, as DeepSpeed and verl do. Updates `heads` and returns the new QKV tensor.
 TensorId repeat_key_heads(GraphBuilder& graph, TensorId qkv, Heads& heads, std::int64_t count) {
   const Heads before = heads;
   heads.key = count;

@@ -24,7 +24,8 @@ struct Heads {
         document_share(static_cast<double>(graph.shape().document) / static_cast<double>(tokens)) {
     const std::int64_t chunk = graph.run().chunk;
     if (chunk == 0 || chunk >= tokens) return;
-    // Unequal chunks (the windows at an image's edge are smaller) are modeled as a document mask.
+    // If the attention chunks do not divide the sequence evenly, model them with a document mask.
+    // This happens in vision encoders, whose windows are smaller at the edges of an image.
     if (tokens % chunk != 0) {
       document_share = static_cast<double>(chunk) / static_cast<double>(tokens);
       return;
@@ -35,13 +36,16 @@ struct Heads {
         std::min(1.0, static_cast<double>(graph.shape().document) / static_cast<double>(chunk));
   }
   std::int64_t query, key;
-  std::int64_t dim, value_dim;  ///< head size of queries and keys, and of values and outputs
-  std::int64_t batch, tokens;   ///< number of sequences, and their unsharded length
-  std::int64_t window;          ///< sliding window in tokens; 0: no window
-  double document_share;        ///< document length / sequence length; 0: no document mask
+  /// `dim` is the head size of queries and keys. `value_dim` is the head size of values and of the
+  /// attention output.
+  std::int64_t dim, value_dim;
+  std::int64_t batch, tokens;  ///< number of sequences, and their unsharded length
+  std::int64_t window;         ///< sliding window in tokens; 0: no window
+  double document_share;       ///< document length / sequence length; 0: no document mask
 
   /// Returns the document length (AttentionDims::document) for an attention kernel with `keys`
-  /// keys. As in Transformer Engine, context parallelism shards each document like a sequence.
+  /// keys, or 0 without a document mask. The length is proportional to `keys`, because context
+  /// parallelism shards each document separately, as in Transformer Engine.
   std::int64_t document(std::int64_t keys) const {
     if (document_share == 0) return 0;
     return std::max<std::int64_t>(1, std::llround(document_share * static_cast<double>(keys)));
@@ -52,9 +56,9 @@ struct Heads {
   std::int64_t results_width() const { return query * value_dim; }
   float scale() const { return 1 / std::sqrt(static_cast<float>(dim)); }
 
-  /// Returns the layout of one (tokens, side) matrix per sequence and query head within a packed
-  /// tensor. The `heads` stored heads start at column `first`, and consecutive tokens are `width`
-  /// elements apart.
+  /// Returns the layout of one (tokens, `side`) matrix per sequence and query head within a packed
+  /// tensor, where `side` is the head size. The tensor has `width` columns, and stores `heads`
+  /// heads starting at column `first`.
   Layout per_head(std::int64_t first, std::int64_t width, std::int64_t side,
                   std::int64_t heads) const {
     return {.offset = first,

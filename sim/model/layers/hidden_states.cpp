@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Each error is scaled by the square root of its element's weight in the loss, so the sum of
-/// squares is the loss. Ranks that shard the tokens all-reduce their sums.
+/// Appends the mean squared error between the student's projected hidden states and the teacher's.
+/// Each difference is multiplied by the square root of its weight in the loss, so that a plain sum
+/// of squares gives the loss. With sequence parallelism, the ranks all-reduce that sum.
 void add_error_of_states(GraphBuilder& graph, TensorId input) {
   using enum KernelKind;
   const LocalShape& shape = graph.shape();

@@ -1,5 +1,6 @@
-// Each weighted sum is modeled as a fused kernel that moves its operands once; it can be simulated,
-// but not executed. The time of the Sinkhorn iterations on a token's 4 x 4 weights is ignored.
+// Each weighted sum is modeled as a fused kernel that reads or writes each operand once. This
+// kernel can be simulated, but not executed. The time of the Sinkhorn iterations, which normalize
+// each token's 4 x 4 mixing matrix, is ignored.
 #include "sim/model/layers/hyper_connections.h"
 
 #include <cstdint>
@@ -30,8 +31,9 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
     forward.insert(forward.end(), {value(input, all), value(output, result)});
     backward.insert(backward.end(), {gradient(output, result), gradient(input, all)});
   }
-  // Time the kernel as a copy with equal traffic: copying n elements moves 2 n. The backward pass
-  // also reads the inputs again, for the gradient of the mixing weights.
+  // Time the kernel as a copy with the same memory traffic. A copy reads and writes each element,
+  // so its size is half the elements moved. The backward pass also reads the inputs again to
+  // compute the gradient of the mixing weights.
   const bool is_weighted = inputs.size() > 1;
   const std::int64_t moved = read + result.elements();
   graph.add({.name = name,

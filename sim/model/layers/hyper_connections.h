@@ -1,6 +1,8 @@
-// Manifold-constrained hyper-connections [DeepSeek-AI 2026, DeepSeek-V4]: a model has several
-// residual streams. Each block reads a weighted sum of them, and its result is added to a mixture
-// of them. All weights are computed for each token. With one stream, these are plain residuals.
+// Manifold-constrained hyper-connections [DeepSeek-AI 2026, DeepSeek-V4], which give a model
+// several parallel residual streams. Each attention or MLP block reads a weighted sum of the
+// streams. The streams are then mixed with each other, and the block's output is added to them. The
+// mixing weights are computed per token. With one stream, this reduces to plain residual
+// connections.
 #pragma once
 
 #include <string>
@@ -9,7 +11,8 @@
 
 namespace stepcast {
 
-/// The state of a residual branch: the residual streams that bypass one block, and its input.
+/// The tensors of the residual connection around one attention or MLP block: the residual streams
+/// that bypass the block, and the block's input.
 struct Branch {
   TensorId streams = kNoTensor;
   TensorId input = kNoTensor;  ///< the block's input, (local_tokens, H)
@@ -18,14 +21,16 @@ struct Branch {
 
 Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId streams);
 
-/// Adds `result` of the block to the streams, and returns them.
+/// Adds the block's output `result` to the residual streams of `branch`, and returns the updated
+/// streams.
 TensorId end_branch(GraphBuilder& graph, const std::string& name, const Branch& branch,
                     TensorId result);
 
 /// Copies the embedding into each stream.
 TensorId expand_streams(GraphBuilder& graph, TensorId embedding);
 
-/// Returns the weighted sum of the streams that the head reads.
+/// Combines the residual streams into one by a weighted sum, and returns it as the input of the
+/// output head.
 TensorId collapse_streams(GraphBuilder& graph, TensorId streams);
 
 }  // namespace stepcast

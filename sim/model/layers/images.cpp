@@ -100,8 +100,9 @@ Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& 
   op.wgrad = {call(KernelKind::kConvolutionWgrad, {value_of(input, x), gradient(output.tensor, y),
                                                    graph.gradient_of_weight(weight)})};
   if (layer.bias) {
-    // Adding the bias reads and writes the output, and the bias gradient reads the output's
-    // gradient.
+    // Model the bias kernels as copies with the same memory traffic. Adding the bias reads and
+    // writes the output, like a full copy. The bias gradient only reads the output's gradient, like
+    // a copy of half the size.
     op.weights.push_back(held(".bias", {.columns = layer.channels, .initial = Initial::kZeros}));
     op.forward.push_back(
         graph.streaming(KernelKind::kCopy, y.elements(), 0, {absent(), value(output.tensor, y)}));

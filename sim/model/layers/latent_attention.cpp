@@ -22,9 +22,9 @@ class LatentProjections {
   TensorId add(TensorId input) {
     const std::int64_t still = latent_.head_dim, turning = latent_.rotary_head_dim;
     const std::size_t first = graph_.num_operators();
-    // Add this projection before the queries, so that it follows them in the backward pass. If the
-    // query projection is sharded, its collective overwrites the input's gradient, and the other
-    // contributions must accumulate afterwards.
+    // Add the KV down-projection before the query projection, so that it runs later in the backward
+    // pass. The collective of a sharded query projection overwrites the gradient of `input`, so all
+    // other contributions must be accumulated after it.
     const TensorId down = add_down("attention.latent", Projection::Kind::kKeyValueDown, input,
                                    latent_.key_value_rank + turning);
     const TensorId queries = add_rotary(
@@ -90,8 +90,9 @@ class LatentProjections {
          .projection = Projection::Kind::kKeyValueUp});
   }
 
-  /// Returns the RoPE key that all heads share. Each tensor-parallel rank has only its own heads'
-  /// contribution to the gradient, so that is summed across ranks.
+  /// Extracts from `down` the RoPE part of the key, which all heads share, and returns it. Its
+  /// gradient is summed across tensor-parallel ranks, because each rank computes only the
+  /// contribution of its own heads.
   TensorId add_shared_keys(TensorId down) {
     using enum SlotExchange::When;
     using enum CollectiveKind;
@@ -120,8 +121,8 @@ class LatentProjections {
     return all;
   }
 
-  /// Returns the layout of columns [first, first + side) of each head, with heads `step` columns
-  /// apart.
+  /// Returns a layout that selects `side` columns per head from a tensor with `width` columns. The
+  /// columns of head h start at `first` + h * `step`.
   Layout of_heads(std::int64_t first, std::int64_t side, std::int64_t step,
                   std::int64_t width) const {
     return {.offset = first,
@@ -156,7 +157,7 @@ class LatentProjections {
   GraphBuilder& graph_;
   const LatentAttention& latent_;
   std::int64_t heads_, local_, tokens_;
-  std::int64_t packed_;  ///< columns of queries, keys and values together
+  std::int64_t packed_;  ///< the number of columns in the packed QKV tensor
 };
 
 }  // namespace

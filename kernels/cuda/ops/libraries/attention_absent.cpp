@@ -1,5 +1,5 @@
-// Attention in a build without cuDNN: stepcast's kernels run in live mode, and the profiler lists
-// cuDNN's attention as not timed.
+// Stubs of the cuDNN attention classes for builds without cuDNN. In such builds, live mode falls
+// back to stepcast's own attention kernels, and the profiler reports cuDNN attention as not timed.
 #include "kernels/cuda/ops/libraries/cudnn_version.h"
 #include "kernels/cuda/ops/libraries/framework_attention.h"
 #include "kernels/cuda/ops/libraries/library_attention.h"

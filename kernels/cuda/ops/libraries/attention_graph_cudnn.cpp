@@ -27,8 +27,8 @@ void require_known_mask(const AttentionShape& shape, bool has_documents) {
                 "a sliding window within documents needs as many keys as queries");
 }
 
-/// Builds the graph of one pass. Dimensions are (batch, head, token, element), whatever the order
-/// in memory.
+/// Builds the cuDNN graph of attention's forward or backward pass. Tensor dimensions are always
+/// listed as (batch, head, token, element), regardless of the memory layout.
 class AttentionBuilder {
  public:
   AttentionBuilder(const AttentionShape& shape, const AttentionTensors& tensors)
@@ -108,7 +108,8 @@ class AttentionBuilder {
                      const void* data) {
     return g_.memory(name, {count, 1, 1, 1}, {1, 1, 1, 1}, type, data);
   }
-  /// Returns the ragged offsets of a tensor, or null without documents.
+  /// Returns the graph tensor that holds the start offset of each packed document in `view`
+  /// (cuDNN's ragged offsets), or null if the input has no packed documents.
   Tensor offsets(const HeadsView<const void>& view, bool has_keys) {
     if (!x_.documents) return nullptr;
     Tensor& known = offsets_[{has_keys, view.token}];
@@ -121,7 +122,7 @@ class AttentionBuilder {
                bool has_keys) {
     return g_.memory(name, dims, strides_of(view), x_.type, view.data, offsets(view, has_keys));
   }
-  /// Adds keys or values with their rows and columns exchanged.
+  /// Adds the key or value tensor to the graph as a view with its last two dimensions transposed.
   Tensor transposed_heads(const std::string& name, const Four& dims,
                           const HeadsView<const void>& view) {
     return g_.memory(name, transposed(dims), transposed(strides_of(view)), x_.type, view.data,
@@ -131,7 +132,8 @@ class AttentionBuilder {
     return g_.memory(name, dims, row_major(dims), CUDNN_DATA_FLOAT, data);
   }
 
-  /// Adds a pointwise operation that computes in `type`, with a result as large as `dims`.
+  /// Adds a pointwise operation on `x` and `b` to the graph, and returns its result, which has
+  /// shape `dims` and dtype `type`. `b` is null for a unary operation.
   Tensor apply(const std::string& name, cudnnPointwiseMode_t mode, Tensor x, Tensor b,
                const Four& dims, cudnnDataType_t type = CUDNN_DATA_FLOAT) {
     const Tensor result = g_.between(name, dims, type);
@@ -147,7 +149,8 @@ class AttentionBuilder {
     g_.index(axis, x, result, type);
     return result;
   }
-  /// Returns `x` where `seen` holds, and minus infinity elsewhere.
+  /// Masks attention scores: returns a tensor that equals `x` where `seen` is true, and minus
+  /// infinity elsewhere.
   Tensor where(Tensor seen, Tensor x) {
     const Tensor result = g_.between("masked scores", scores());
     g_.select(x, g_.number("minus infinity", -std::numeric_limits<float>::infinity()), seen,
@@ -155,7 +158,8 @@ class AttentionBuilder {
     return result;
   }
 
-  /// Returns scale * q k', masked beyond the end of each document.
+  /// Returns the attention scores scale * q * k, where `k` is already transposed. With packed
+  /// documents, scores beyond the end of a document are set to minus infinity.
   Tensor scaled_scores(Tensor q, Tensor k, Tensor scale) {
     const Tensor products = g_.between("products", scores());
     g_.matmul(q, k, products, {queries_, keys_, nullptr});
@@ -167,7 +171,8 @@ class AttentionBuilder {
     return where(condition(CUDNN_POINTWISE_LOGICAL_AND, has_query, has_key), scaled);
   }
 
-  /// Applies the causal mask and the sliding window. The last query sees the last key.
+  /// Applies the causal mask and the sliding window to the scores `x`. The mask is bottom-right
+  /// aligned: if the numbers of queries and keys differ, the last query lines up with the last key.
   Tensor band_mask(Tensor x) {
     if (!s_.causal) return x;
     Tensor row = index(2, x);
@@ -190,8 +195,8 @@ class AttentionBuilder {
     return where(condition(CUDNN_POINTWISE_CMP_GT, reach, query), causal);
   }
 
-  /// Returns dout . out for each query. Dropout's factor, here 1, is part of the pattern that cuDNN
-  /// recognizes.
+  /// Returns the dot product of dout and out for each query. The result is multiplied by a dropout
+  /// scale of 1, because the graph pattern that cuDNN recognizes includes this multiplication.
   Tensor dot_products(Tensor dout, Tensor out) {
     const Tensor both =
         apply("dout * out", CUDNN_POINTWISE_MUL, dout, out, of_queries(s_.values()));
@@ -221,7 +226,9 @@ class AttentionBuilder {
   const AttentionShape& s_;
   const AttentionTensors& x_;
   CudnnGraph g_;
-  Tensor queries_ = nullptr, keys_ = nullptr;  ///< lengths of the documents; null without any
+  /// The number of queries and of keys in each packed document. Both are null if the input has no
+  /// packed documents.
+  Tensor queries_ = nullptr, keys_ = nullptr;
   std::map<std::pair<bool, std::int64_t>, Tensor> offsets_;
 };
 

@@ -12,12 +12,16 @@
 
 namespace stepcast::cuda {
 
-/// Packed documents (the THD layout), in device memory. Each sequence of the AttentionShape is then
-/// one document, and the shape's query and key counts are those of the longest document.
+/// Describes documents that are packed back to back (the THD layout), using arrays in device
+/// memory. With packing, AttentionShape::batch is the number of documents, and the shape's query
+/// and key counts are those of the longest document.
 struct PackedDocuments {
-  const void *query_lengths = nullptr, *key_lengths = nullptr;  ///< int32, one per document
-  /// Returns int64 offsets, in elements, of each document and of the end, for a tensor of keys or
-  /// of queries whose tokens are `token_stride` elements apart.
+  /// int32 arrays with the number of queries and the number of keys in each document.
+  const void *query_lengths = nullptr, *key_lengths = nullptr;
+  /// Returns a device array of int64 element offsets: the start of each document, followed by the
+  /// end of the last document. The offsets apply to a tensor whose tokens are `token_stride`
+  /// elements apart. They are computed from the key lengths if `of_keys` is set, and otherwise from
+  /// the query lengths.
   std::function<const void*(bool of_keys, std::int64_t token_stride)> offsets{};
 };
 
@@ -29,19 +33,23 @@ struct AttentionTensors {
   HeadsView<const void> q = {}, k = {}, v = {}, out = {};
   const void* log_sums = nullptr;
   HeadsView<const void> dout = {}, dq = {}, dk = {}, dv = {};  ///< gradients; backward only
-  const void* dq_sums = nullptr;   ///< backward only: cuDNN's fp32 accumulator for dq, size of q
-  const void* row_sums = nullptr;  ///< backward only: fp32 dout . out, size of log_sums
+  const void* dq_sums = nullptr;  ///< backward only: cuDNN's fp32 accumulator for dq, size of q
+  /// Backward pass only: the fp32 dot product of dout and out for each query and head. Has the same
+  /// shape as log_sums.
+  const void* row_sums = nullptr;
   std::optional<PackedDocuments> documents{};
 };
 
 /// Builds the cuDNN graph of attention's forward pass, which computes out and log_sums (the
-/// log-sum-exp) from q, k and v. Its tensors in memory are q, k, v, log_sums and out, in this
-/// order, if there are no documents. Throws Error(kUnsupported) for a mask that cuDNN lacks.
+/// log-sum-exp) from q, k and v. Without packed documents, CudnnGraph::point_to() takes the graph's
+/// pointers in the order q, k, v, log_sums, out. Throws Error(kUnsupported) if cuDNN does not
+/// support the attention mask.
 CudnnGraph attention_forward_graph(const AttentionShape& shape, const AttentionTensors& tensors);
 
-/// Builds the cuDNN graph of attention's backward pass, which overwrites dq, dk and dv. On Hopper,
-/// dq is accumulated in nondeterministic order, so its last bits differ between executions. The
-/// profiler therefore times this graph for frameworks, but live training does not run it.
+/// Builds the cuDNN graph of attention's backward pass, which overwrites dq, dk and dv. Live
+/// training does not use this graph because on Hopper it accumulates dq in nondeterministic order,
+/// so the last bits differ between executions. The profiler uses it to time the kernel that
+/// training frameworks run.
 CudnnGraph attention_backward_graph(const AttentionShape& shape, const AttentionTensors& tensors);
 
 }  // namespace stepcast::cuda

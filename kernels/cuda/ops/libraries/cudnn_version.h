@@ -1,5 +1,5 @@
-// Reports which cuDNN the build has. CMake compiles either the *_cudnn.cpp files of this folder or
-// their *_absent.cpp counterparts.
+// Reports the cuDNN version of this build. CMake compiles the *_cudnn.cpp files of this folder in
+// builds with cuDNN, and the *_absent.cpp stubs otherwise.
 #pragma once
 
 #include <optional>
@@ -11,7 +11,7 @@ namespace stepcast::cuda {
 /// Returns cudnnGetVersion() as text, such as "91900", or nothing in a build without cuDNN.
 std::optional<std::string> cudnn_version();
 
-/// The reason and the fix for kernels that cannot run without cuDNN.
+/// The error message for an operation that needs cuDNN in a build without cuDNN.
 inline constexpr std::string_view kCudnnIsAbsent =
     "this build has no cuDNN; install it as tools/quickstart --kernels advises, and build again";
 

@@ -1,5 +1,6 @@
-// cuDNN's attention in both passes, as frameworks run it. Only the profiler uses it, so the
-// log-sum-exp is internal and is not passed from a forward to a backward pass.
+// Runs the forward and backward passes of cuDNN attention the way training frameworks do, so that
+// the profiler can time them. Since only the timing matters, the backward pass reads a placeholder
+// log-sum-exp instead of the forward pass's result.
 #pragma once
 
 #include <memory>
@@ -15,13 +16,14 @@ struct FrameworkAttentionCall {
   AttentionShape shape;
   Dtype dtype = Dtype::kBf16;  ///< kBf16 or kFp16
   bool backward = false;
-  /// q, k, v and out, then dout, dq, dk and dv in the backward pass; aligned to 16 bytes.
+  /// The operands, in the order q, k, v, out. For the backward pass, they are followed by dout, dq,
+  /// dk and dv. All must be aligned to 16 bytes.
   std::vector<HeadsView<const void>> tensors{};
   /// The numbers of keys and queries of each document in a sequence; empty without a document mask.
   std::vector<std::int64_t> document_keys{}, document_queries{};
 };
 
-/// Caches one execution plan per shape and layout.
+/// Runs cuDNN attention for the profiler, and caches one cuDNN execution plan per shape and layout.
 class FrameworkAttention {
  public:
   explicit FrameworkAttention(DeviceContext& context);

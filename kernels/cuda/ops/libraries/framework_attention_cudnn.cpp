@@ -11,7 +11,7 @@ namespace {
 
 using Numbers = std::vector<std::int64_t>;
 
-/// The names that the graphs give to FrameworkAttentionCall::tensors.
+/// The name of each element of FrameworkAttentionCall::tensors in the cuDNN attention graphs.
 constexpr std::array<std::string_view, 8> kTensorNames = {"q",    "k",  "v",  "out",
                                                           "dout", "dq", "dk", "dv"};
 
@@ -37,8 +37,9 @@ Numbers plan_key(const FrameworkAttentionCall& call) {
   return key;
 }
 
-/// Rejects a backward pass whose key count is not a multiple of 128 on cuDNN 9.15.0 and older.
-/// Those versions then need a padding mask, which the graph has only for packed documents.
+/// Throws Error(kUnsupported) for a backward pass whose key count is not a multiple of 128, if
+/// cuDNN is version 9.15.0 or older. Those versions need a padding mask for such key counts. Calls
+/// with packed documents are accepted, because their graph includes that mask.
 void require_whole_key_tiles(const FrameworkAttentionCall& call) {
   constexpr std::size_t kLastVersionWithoutMask = 91500;
   if (call.backward && call.document_keys.empty() && call.shape.keys % 128 != 0 &&
@@ -48,7 +49,8 @@ void require_whole_key_tiles(const FrameworkAttentionCall& call) {
                     " keys, which is not a multiple of 128, needs cuDNN 9.15.1 or newer");
 }
 
-/// A planned graph with the device arrays that describe its documents.
+/// A cuDNN attention graph with its execution plan. Also owns the device arrays that hold the
+/// lengths and offsets of packed documents.
 class PlannedAttention {
  public:
   explicit PlannedAttention(const FrameworkAttentionCall& call) : shape_(call.shape) {
@@ -61,7 +63,8 @@ class PlannedAttention {
       const std::int64_t tokens = holds_keys(kTensorNames[i]) ? shape_.keys : shape_.queries;
       if (x.documents) views[i]->sequence = tokens * views[i]->token;
     }
-    // Zeros keep the probabilities of the backward pass finite.
+    // No forward pass supplies the log-sum-exp to the backward pass, so initialize it to zero. This
+    // keeps the recomputed probabilities, exp(score - log-sum-exp), finite.
     log_sums_ = DeviceArray(std::vector<float>(static_cast<std::size_t>(rows())));
     x.log_sums = log_sums_.data();
     graph_ =
@@ -85,7 +88,8 @@ class PlannedAttention {
  private:
   std::int64_t rows() const { return shape_.batch * shape_.heads * shape_.queries; }
 
-  /// Makes each document of the batch a sequence of shape_.
+  /// Copies the lengths of the packed documents to the device and returns their description for
+  /// cuDNN. Also changes shape_ so that each document is a separate sequence of the batch.
   PackedDocuments describe_documents(const FrameworkAttentionCall& call) {
     std::array<std::vector<std::int32_t>, 2> lengths;  // [0]: query lengths, [1]: key lengths
     for (std::int64_t sequence = 0; sequence < call.shape.batch; ++sequence)

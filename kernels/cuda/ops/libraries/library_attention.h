@@ -1,6 +1,6 @@
-// Interface to cuDNN's attention, whose forward pass uses features that stepcast's kernel cannot:
-// four-warp matrix instructions and the copy engine of Hopper and later GPUs. It is unavailable
-// in a build without cuDNN and in the emulation (attention_absent.cpp).
+// Interface to cuDNN's attention. Its forward pass uses two features of Hopper and later GPUs that
+// stepcast's kernel does not: warpgroup matrix instructions and the Tensor Memory Accelerator
+// (TMA). Builds without cuDNN and the CUDA emulation use the stubs in attention_absent.cpp instead.
 #pragma once
 
 #include <memory>

@@ -11,9 +11,10 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Returns whether to use cuDNN for `shape`. Before Hopper, its kernels use the same design as
-/// stepcast's. Up to version 9.15, it needs explicit sequence lengths to mask a partial tile of
-/// keys. Sliding windows and a separate value size are excluded because the cache key omits them.
+/// Returns whether to use cuDNN for `shape`. cuDNN is not used before Hopper, where its kernels
+/// have the same design as stepcast's. The key count must be a multiple of 128, because cuDNN up to
+/// 9.15 needs explicit sequence lengths to mask a partial tile of keys. Sliding windows and a
+/// different head size for v are excluded because the key of the graph cache does not include them.
 bool suits(const AttentionShape& shape, const DeviceFacts& device) {
   return device.major >= 9 && shape.queries == shape.keys && shape.keys % 128 == 0 &&
          shape.window == 0 && shape.values() == shape.head_dim;
@@ -48,7 +49,8 @@ std::optional<CudnnGraph> planned(const AttentionShape& shape, const AttentionTe
 
 struct LibraryAttention::State {
   DeviceContext& context;
-  /// The cache is also keyed by the softmax scale, which is a constant in the graph.
+  /// The cached cuDNN graphs, or nullopt where cuDNN has no kernel. The map key includes the
+  /// softmax scale, because the scale is a constant in the graph.
   std::map<std::pair<Key, float>, std::optional<CudnnGraph>> graphs = {};
 };
 

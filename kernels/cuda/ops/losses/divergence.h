@@ -7,7 +7,8 @@
 
 namespace stepcast::cuda {
 
-/// The dense logits (tokens, columns) of both models, and their row maxima over all ranks.
+/// The inputs of the distillation loss: the student's and the teacher's logits, each a contiguous
+/// (tokens, columns) matrix, and each token's maximum logit across all vocabulary shards.
 template <typename T>
 struct DivergenceInputs {
   DivergenceShape shape;
@@ -15,17 +16,20 @@ struct DivergenceInputs {
   DivergenceMaxima maxima;
 };
 
-/// Overwrites `sums` (3, tokens) with the per-token sums over this rank's vocabulary shard.
+/// Overwrites `sums` (3, tokens) with the three per-token sums that the KL divergence needs (see
+/// kernels/cpu/divergence.h), taken over this rank's vocabulary shard.
 template <typename T>
 void divergence_sums(const DivergenceInputs<T>& inputs, float* sums, DeviceContext& context);
 
-/// Overwrites `gradient` with `scale` times the gradient of the student's logits, and with 0 in
-/// padding columns. `sums` is all-reduced. `gradient` may alias the student's logits.
+/// Overwrites `gradient` with `scale` times the gradient of the loss with respect to the student's
+/// logits. Padding columns get 0. `sums` must be the all-reduced output of divergence_sums().
+/// `gradient` may alias the student's logits.
 template <typename T>
 void divergence_gradient(const DivergenceInputs<T>& inputs, const float* sums, float scale,
                          T* gradient, DeviceContext& context);
 
-/// Writes or adds `scale` times the loss of all tokens to *loss, summed in fp64.
+/// Sums the distillation loss over all tokens in fp64 and multiplies it by `scale`. Stores the
+/// result in *loss, or adds it to *loss if `add` is set.
 void divergence_loss(const DivergenceShape& shape, const float* sums, double scale, bool add,
                      float* loss, DeviceContext& context);
 

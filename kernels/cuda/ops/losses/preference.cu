@@ -12,8 +12,8 @@ __device__ double log_probability(const TokenStatistics& model, std::int64_t tok
   return static_cast<double>(model.picked[token]) - log(static_cast<double>(model.sums[token]));
 }
 
-/// Computes the DPO loss. One thread block handles all pairs of chosen and rejected answers in
-/// order, since a microbatch has few of them.
+/// Computes the DPO loss. A single thread block processes the (chosen, rejected) response pairs one
+/// after another, since a microbatch has only a few pairs.
 __global__ void __launch_bounds__(kThreads)
     preference_kernel(PreferenceInputs x, float* weights, bool add, float* loss) {
   const auto log_ratio = [&](std::int64_t token) {

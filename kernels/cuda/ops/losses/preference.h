@@ -5,8 +5,9 @@
 
 namespace stepcast::cuda {
 
-/// The statistics that exp_rows() leaves for each token: its log-probability is picked - log(sums).
-/// Both are (2 * pairs, tokens); row 2i is a chosen answer and row 2i + 1 the rejected one.
+/// The per-token softmax statistics that exp_rows() computes. A token's log-probability is picked -
+/// log(sums). Both arrays have shape (2 * pairs, tokens): row 2i is the chosen response of
+/// preference pair i, and row 2i + 1 is the rejected response.
 struct TokenStatistics {
   const float *sums = nullptr, *picked = nullptr;
 };
@@ -15,11 +16,15 @@ struct PreferenceInputs {
   std::int64_t pairs = 0, tokens = 0;
   double beta = 0, scale = 1;
   TokenStatistics policy;
-  TokenStatistics reference;  ///< null pointers stand for log-probabilities of 0
+  /// The statistics of the reference model. If its pointers are null, the reference
+  /// log-probabilities are taken to be 0.
+  TokenStatistics reference;
 };
 
-/// Writes or adds `scale` times the loss of all pairs to *loss, summed in fp64. Overwrites
-/// `weights` (2 * pairs, tokens) with the factor of each token's cross-entropy gradient.
+/// Sums the DPO loss over all preference pairs in fp64 and multiplies it by inputs.scale. Stores
+/// the result in *loss, or adds it to *loss if `add` is set. Overwrites `weights` (2 * pairs,
+/// tokens) with the factor by which the backward pass must scale each token's cross-entropy
+/// gradient.
 void preference_loss(const PreferenceInputs& inputs, float* weights, bool add, float* loss,
                      DeviceContext& context);
 

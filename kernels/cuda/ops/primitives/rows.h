@@ -40,8 +40,9 @@ __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
     if (col + i >= end) values[i] = hidden;
 }
 
-/// Returns the thread block size at which a matrix row of `cols` elements fits in registers, with
-/// `held` vectors of `width` elements per thread. Returns 0 if that exceeds kMaxRowThreads.
+/// Returns the number of threads, rounded up to whole warps, needed to keep a matrix row of `cols`
+/// elements in registers if each thread holds `held` vectors of `width` elements. Returns 0 if more
+/// than kMaxRowThreads would be needed.
 inline unsigned holding_threads(std::int64_t cols, int width, int held) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t threads = ((packs + held - 1) / held + kWarp - 1) / kWarp * kWarp;
@@ -56,7 +57,7 @@ __device__ __forceinline__ void for_held(std::int64_t cols, Visit visit) {
   if constexpr (kHeld == 0) {
     for_packs<N>(cols, [&](std::int64_t col) { visit(0, col); });
   } else {
-    // Rows kept in registers are short, so int suffices.
+    // A row that fits in registers is short, so 32-bit column indices cannot overflow.
     const int count = static_cast<int>(cols), own = static_cast<int>(threadIdx.x) * N,
               step = static_cast<int>(blockDim.x) * N;
 #pragma unroll

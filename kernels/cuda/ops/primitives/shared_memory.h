@@ -1,4 +1,5 @@
-// Opting in to more than 48 KiB of shared memory for a kernel. Only launch.h includes this file.
+// Lets a CUDA kernel opt in to more than the default 48 KiB of shared memory. Only launch.h
+// includes this file.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -12,13 +13,16 @@
 
 namespace stepcast::cuda {
 
-/// The static and dynamic shared memory that a block may use together without opting in.
+/// CUDA's default limit on the shared memory of a thread block, static plus dynamic. A kernel must
+/// opt in to use more.
 inline constexpr std::size_t kDefaultSharedBytes = std::size_t{48} * 1024;
 
-/// Lets `kernel` be launched on the current device with `dynamic_bytes` of dynamic shared memory.
-/// Throws Error(kUnsupported) if these and the kernel's static shared memory exceed the device's
-/// limit. After a kernel's first launch on a device, the only runtime call is cudaGetDevice(), and
-/// only above the default limit.
+/// Raises the shared memory limit of `kernel` on the current device if that is needed to launch it
+/// with `dynamic_bytes` of dynamic shared memory. Throws Error(kUnsupported) if the kernel's static
+/// plus dynamic shared memory exceeds the device's maximum.
+///
+/// The result is cached per host thread. A repeated call makes no CUDA call if the kernel is within
+/// the default limit, and otherwise calls only cudaGetDevice().
 inline void allow_shared_memory(const void* kernel, std::size_t dynamic_bytes) {
   struct KernelState {
     std::size_t static_bytes = 0;

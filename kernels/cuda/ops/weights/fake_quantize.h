@@ -5,8 +5,8 @@
 
 namespace stepcast::cuda {
 
-/// Rounds each of `count` elements to the nearest multiple of its group's largest magnitude divided
-/// by `levels`. A group has `group` consecutive elements; the last may be shorter. y may be x.
+/// Fake-quantizes `count` elements: y = round(x / scale) * scale. Each group of `group` consecutive
+/// elements has its own scale, max(|x|) / levels; the last group may be shorter. y may alias x.
 template <typename T>
 void fake_quantize(std::int64_t count, std::int64_t group, float levels, const T* x, T* y,
                    DeviceContext& context);

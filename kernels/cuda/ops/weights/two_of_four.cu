@@ -13,7 +13,8 @@ __device__ std::int64_t dense_index(const SparseShape& shape, std::int64_t group
   return (group % per_column * 4 + i) * shape.columns + group / per_column;
 }
 
-/// Each thread prunes one 4 x 4 tile. Of equal magnitudes the first is kept, as on CPUs.
+/// Prunes a matrix to 2:4 sparsity, with one thread per 4 x 4 tile. If two elements have equal
+/// magnitudes, the lower index wins, as in the CPU kernel.
 template <typename T>
 struct PruneTileBody {
   std::int64_t columns;
@@ -47,7 +48,8 @@ struct PruneTileBody {
   }
 };
 
-/// Each thread packs two groups, because their indices share a byte.
+/// Packs a pruned matrix into the 2:4 sparse format. Each thread packs two groups of four elements,
+/// because the position indices of two groups are stored in one byte.
 template <typename T>
 struct PackGroupsBody {
   SparseShape shape;

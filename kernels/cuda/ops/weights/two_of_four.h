@@ -6,19 +6,24 @@
 
 namespace stepcast::cuda {
 
-/// A dense weight matrix whose sides are multiples of 4, and the direction of its groups of four.
+/// The unpacked shape of a 2:4 sparse weight matrix; `rows` and `columns` must be multiples of 4.
+/// Each group of four elements, of which two are kept, lies within a column if `along_columns` is
+/// set, and otherwise within a row.
 struct SparseShape {
   std::int64_t rows = 0, columns = 0;
   bool along_columns = false;
 };
 
-/// Keeps the largest elements of every 4 x 4 tile, at most two in each row and column, and packs
-/// them once with groups along the rows and once with groups along the columns.
+/// Prunes `weight` to 2:4 sparsity in both dimensions: keeps the largest-magnitude elements of
+/// every 4 x 4 tile, at most two in each of its rows and columns. Writes two packed copies of the
+/// result: `along_rows` with groups of four along the rows, and `along_columns` with groups along
+/// the columns.
 template <typename T>
 void prune_two_of_four(std::int64_t rows, std::int64_t columns, const T* weight, T* along_rows,
                        T* along_columns, DeviceContext& context);
 
-/// Overwrites the dense `weight` with the packed elements, and with zeros elsewhere.
+/// Expands the 2:4 sparse matrix `packed` into the dense matrix `weight`, writing zeros at the
+/// pruned positions.
 template <typename T>
 void unpack_two_of_four(const SparseShape& shape, const T* packed, T* weight,
                         DeviceContext& context);

@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// The token overheads of Qwen's chat template: its tool instructions, and the tags around a tool
-/// call, a tool result or reasoning.
+/// The numbers of tokens that Qwen's chat template adds: kToolInstructionTokens for its
+/// instructions on tool use, and kTagTokens for the tags around each tool call, tool result or
+/// reasoning block.
 constexpr std::int64_t kToolInstructionTokens = 76, kTagTokens = 4;
 constexpr std::string_view kRoleKeys = "role from speaker",
                            kContentKeys = "content value text parts",
@@ -33,7 +34,8 @@ std::string json_string(const std::string& text) {
   return json;
 }
 
-/// Adds a call or a list of calls, either of which may be JSON text. Other text is content.
+/// Adds the tool calls in `value` to `turn`. `value` is one call or a list of calls, and may be
+/// encoded as a JSON string. Any other string is appended to the turn's content.
 void add_tool_calls(const JsonValue& value, ChatTurn& turn) {
   const auto calls = structure_in(value);
   if (!calls) return append_line(turn.content, value.as_string().value_or(""));
@@ -50,7 +52,8 @@ void add_tool_calls(const JsonValue& value, ChatTurn& turn) {
 
 void add_content(const JsonValue& content, ChatTurn& turn, Conversation& chat);
 
-/// Adds one typed part of a message. An object without a known type is a tool's result.
+/// Adds one content block of a message (text, image, tool call, reasoning and so on) according to
+/// its "type". An unrecognized object is assumed to be a tool result, and is appended as JSON text.
 void add_content_part(const JsonValue& part, ChatTurn& turn, Conversation& chat) {
   const std::string type = lower_text_of(part, "type");
   const auto text = first_field(part, "text value content thinking");
@@ -75,7 +78,8 @@ void add_content(const JsonValue& content, ChatTurn& turn, Conversation& chat) {
   append_line(turn.content, content.is_string() ? *content.as_string() : one_line_json(content));
 }
 
-/// Appends an object such as {"human": ..., "assistant": ...}.
+/// Appends the turns of an object that holds both a prompt and its response, such as {"human": ...,
+/// "assistant": ...}.
 void append_exchange(const JsonValue& exchange, Conversation& chat, FieldUse& fields) {
   if (!first_field(exchange, kPromptKeys, /*may_be_empty=*/true))
     throw Error(ErrorKind::kInput,
@@ -112,7 +116,7 @@ bool is_list_of_parts(const JsonValue& list) {
 
 std::string message_json(const ChatTurn& turn) {
   std::string json = "{\"role\": \"" + turn.role + "\", \"content\": " + json_string(turn.content);
-  // Templates differ in the name of this key.
+  // Write the reasoning under both keys, because chat templates differ in which key they read.
   if (!turn.reasoning.empty())
     for (const char* key : {", \"reasoning_content\": ", ", \"thinking\": "})
       json += key + json_string(turn.reasoning);
@@ -138,7 +142,7 @@ void append_turns(const JsonValue& value, const std::string& role, Conversation&
     add_content(value, turn, chat);
     return chat.turns.push_back(std::move(turn));
   }
-  // Texts without roles alternate between the user and the assistant.
+  // If list elements have no role, assign them alternately to the user and the assistant.
   std::string next = role;
   for (const JsonValue& element : value.elements()) {
     append_turns(element, next, chat, fields);

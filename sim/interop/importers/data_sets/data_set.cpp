@@ -19,7 +19,7 @@
 namespace stepcast {
 namespace {
 
-/// English prose has about this many bytes in a token of today's vocabularies.
+/// The approximate number of bytes per token for English prose with modern tokenizers.
 constexpr double kBytesPerToken = 4;
 
 class DataSetReader {
@@ -94,7 +94,8 @@ class DataSetReader {
       method += " of " + std::to_string(sample_.records.size()) + " random and longest ones";
   }
 
-  /// Returns the counts of the tokenizer, or why there are none.
+  /// Counts the tokens of `sequences_` with the tokenizer. On failure, throws Error(kInput) if the
+  /// user specified the tokenizer, and otherwise returns the reason in TokenCounts::failure.
   TokenCounts tokenize() {
     const bool is_given = !options_.tokenizer.empty();
     std::filesystem::path file = is_given ? options_.tokenizer : options_.model_folder;
@@ -178,9 +179,11 @@ class DataSetReader {
   RecordSample sample_;
   FieldUse fields_;
   std::vector<SampleText> sequences_;
-  std::vector<WeightedLength> lengths_;  ///< one for each sequence
+  /// The length and sampling weight of each element of sequences_.
+  std::vector<WeightedLength> lengths_;
   std::int64_t conversations_ = 0, max_images_ = 0;
-  /// Total weight of the records, and weighted sum of their image counts.
+  /// weights_ is the sum of the records' sampling weights, and images_ is the weighted sum of their
+  /// image counts.
   double weights_ = 0, images_ = 0;
   bool has_text_ = false, has_pairs_ = false, has_other_media_ = false;
   DataSet data_;

@@ -10,30 +10,39 @@
 namespace stepcast {
 
 struct DataSetOptions {
-  std::string tokenizer = {};     ///< the user's tokenizer.json or its folder; it must be usable
+  /// The path of a tokenizer.json or of its folder. If set, failing to load the tokenizer is an
+  /// error.
+  std::string tokenizer = {};
   std::string model_folder = {};  ///< searched for tokenizer.json if `tokenizer` is empty
-  bool trains_on_pairs = false;   ///< Both answers of a preference pair count, as under DPO.
-  std::string system = {};        ///< the system prompt of conversations that have none
-  /// The number of samples that are drawn from each file. With 0 or no entry, all of them are.
+  /// If true, both the chosen and the rejected response of a preference pair are counted, as in
+  /// DPO.
+  bool trains_on_pairs = false;
+  std::string system = {};  ///< the system prompt to add to conversations that lack one
+  /// For each file, the number of samples that the training run takes from it. An entry that is 0
+  /// or missing means the whole file.
   std::vector<std::int64_t> drawn = {};
 };
 
 struct DataSet {
   std::int64_t samples = 0;
-  /// The length of every sequence in tokens, or quantiles of the lengths that include the maximum.
+  /// Sequence lengths in tokens: either one entry per sequence, or quantiles of the length
+  /// distribution. The maximum length is always included.
   std::vector<std::int64_t> lengths = {};
   /// Whether the file lists only lengths, which may cover just a subset of the data.
   bool is_list_of_lengths = false;
-  /// The mean number of images in a sample, rounded, and at least 1 if there is any. It is not
-  /// known for lengths, token IDs, and data with only video or audio.
+  /// The mean number of images per sample, rounded, and at least 1 if any sample has an image.
+  /// Empty if unknown, which is the case if the file holds only lengths or token IDs, or has video
+  /// or audio but no images.
   std::optional<std::int64_t> images = {};
-  std::string method = {};   ///< a sentence that says how the tokens were counted
-  std::string warning = {};  ///< why the data does not suit the run; may be empty
+  std::string method = {};  ///< a sentence that says how the tokens were counted
+  /// Describes a mismatch between the data and the training objective, if any.
+  std::string warning = {};
 };
 
-/// Reads one file of lengths (lengths_file.h), or JSONL and JSON files of samples (sample_forms.h).
-/// Without a usable tokenizer, the tokens are estimated from the bytes. Throws Error(kIo) if a file
-/// cannot be read, Error(kInput) for a wrong one, and Error(kUnsupported) for Parquet and the like.
+/// Reads either one file that lists sample lengths (lengths_file.h), or JSONL and JSON files of
+/// samples (sample_forms.h). If no tokenizer is available, token counts are estimated from the text
+/// size in bytes. Throws Error(kIo) if a file cannot be read, Error(kInput) if a file is malformed,
+/// and Error(kUnsupported) for binary formats such as Parquet.
 DataSet read_data_set(std::span<const std::string> files, const DataSetOptions& options);
 
 }  // namespace stepcast

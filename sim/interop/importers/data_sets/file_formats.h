@@ -12,10 +12,11 @@ enum class DataFormat : std::uint8_t {
   kRecords,       ///< JSONL of objects, or one JSON list of samples
   kLinesOfLists,  ///< JSONL in which each line is a list of messages or token IDs
   kTextTable,     ///< CSV with a column such as "text" or "instruction"
-  kOther,         ///< perhaps a file of lengths
+  kOther,         ///< any other text file, such as a list of sample lengths
 };
 
-/// Returns the decompressed text of a file of any size. Throws as InputFile does.
+/// Opens `file` as a stream of decompressed text, with no size limit. Throws the same errors as
+/// InputFile.
 ByteStream text_of_data_file(const std::string& file);
 
 /// Detects the format of `file`. Throws as InputFile does, Error(kUnsupported) for Parquet and

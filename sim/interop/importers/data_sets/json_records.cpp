@@ -16,7 +16,7 @@ bool is_base64_url(std::string_view text) {
   return text.starts_with("data:") && text.substr(0, 64).find(";base64,") != std::string_view::npos;
 }
 
-/// Returns whether a string looks like a file in base64.
+/// Returns whether `text` looks like a base64-encoded file, such as an embedded image.
 bool is_base64_file(std::string_view text) {
   constexpr std::size_t kShortestFile = 1024, kChecked = 256;
   if (text.size() < kShortestFile) return false;
@@ -54,7 +54,7 @@ class RecordSplitter {
     }
   }
 
-  /// Returns the number of records.
+  /// Checks that the file is neither truncated nor empty, and returns the number of records.
   std::int64_t finish() const {
     if (!record_.text.empty()) reject(record_.line, "ends inside the record that begins here");
     if (is_in_list_) reject(line_, "ends inside its list, so it may be cut off");
@@ -80,7 +80,8 @@ class RecordSplitter {
            (letter == '[' && (is_in_list_ || has_lines_of_lists_));
   }
 
-  /// Adds the bytes up to the next quote, and returns their number.
+  /// Appends `piece`, up to and including its first quote, to the JSON string being read. An
+  /// unescaped quote ends the string. Returns the number of bytes consumed.
   std::size_t add_to_string(std::string_view piece) {
     std::string& text = record_.text;
     const std::size_t quote = piece.find('"');
@@ -142,8 +143,10 @@ class RecordSplitter {
   JsonRecord record_;
   RecordSampler& sampler_;
   std::map<std::string, bool> text_keys_;
-  std::string last_string_;       ///< the latest string at the record's top level
-  std::size_t string_start_ = 0;  ///< offset in the record's text; 0: not in a string
+  /// The most recent string at the record's top level. When a ':' follows, this is the field's key.
+  std::string last_string_;
+  /// The offset in record_.text at which the current string starts, or 0 outside a string.
+  std::size_t string_start_ = 0;
   std::int64_t records_ = 0;
   int line_ = 1, depth_ = 0;
   bool is_in_list_ = false, is_in_text_field_ = true;

@@ -15,8 +15,9 @@ struct RecordSample {
   std::vector<JsonRecord> records = {};   ///< the sampled records, with embedded files removed
 };
 
-/// Reads files of any size in bounded memory. Throws as data_format_of() does, and Error(kInput)
-/// for text between the records, a file that is cut off, or a file without a record.
+/// Counts the JSON records in `files` and returns a sample of them. Memory use is bounded
+/// regardless of the file sizes. Throws the errors of data_format_of(), and Error(kInput) if a file
+/// has stray text between records, is truncated or has no records.
 RecordSample sample_json_records(std::span<const std::string> files);
 
 }  // namespace stepcast

@@ -19,7 +19,8 @@ int escaped_code_unit(std::string_view text) {
   return std::from_chars(text.data() + 2, end, unit, 16).ptr == end ? unit : -1;
 }
 
-/// Appends the escape with which `text` begins, and returns the number of bytes that it had.
+/// Copies the escape sequence at the start of `text` to `out`, replacing a NUL or an unpaired
+/// surrogate with U+FFFD. Returns the number of bytes consumed.
 std::size_t copy_escape(std::string_view text, std::string& out) {
   const int unit = escaped_code_unit(text);
   const bool is_pair = unit >> 10 == 0xd800 >> 10 &&
@@ -30,7 +31,9 @@ std::size_t copy_escape(std::string_view text, std::string& out) {
   return std::min(size, text.size());
 }
 
-/// Appends the number, constant or punctuation with which `text` begins, and returns its size.
+/// Copies the number, constant or punctuation at the start of `text` to `out`. NaN and Infinity
+/// become null, and a very long integer gets an exponent so that it parses as a double. Returns the
+/// number of bytes consumed.
 std::size_t copy_literal(std::string_view text, std::string& out) {
   constexpr std::size_t kSafeDigits = 18;
   const std::string_view word =
@@ -67,7 +70,7 @@ std::optional<JsonValue> structure_in(const JsonValue& value) {
   try {
     return parse_python_json(text, value.problem("").file);
   } catch (const Error&) {
-    return std::nullopt;  // The text only begins like JSON.
+    return std::nullopt;  // The string starts with '[' or '{' but is not valid JSON.
   }
 }
 

@@ -1,4 +1,5 @@
-// Parses JSON as Python's json module writes it, which is more than the standard allows.
+// Parses the non-standard JSON that Python's json module can write, for example with NaN and
+// Infinity.
 #pragma once
 
 #include <optional>
@@ -9,15 +10,16 @@
 
 namespace stepcast {
 
-/// Parses like parse_json(), but reads NaN and Infinity as null, NUL and half a surrogate pair as
-/// U+FFFD, and an integer beyond 64 bits as a double.
+/// Like parse_json(), but accepts Python's extensions. NaN and Infinity become null, an escaped NUL
+/// or unpaired surrogate becomes U+FFFD, and an integer that may not fit in 64 bits becomes a
+/// double.
 JsonValue parse_python_json(std::string_view text, const std::string& file);
 
-/// Returns `value` if it is a list or an object, the list or object that a string holds as JSON
-/// text, or else nothing.
+/// Returns `value` itself if it is a list or an object. If `value` is a string that contains a JSON
+/// list or object, returns the parsed contents. Otherwise returns nullopt.
 std::optional<JsonValue> structure_in(const JsonValue& value);
 
-/// Returns `value` on one line, as the tojson filter of a chat template prints it.
+/// Serializes `value` as single-line JSON, as the tojson filter of a chat template does.
 std::string one_line_json(const JsonValue& value);
 
 }  // namespace stepcast

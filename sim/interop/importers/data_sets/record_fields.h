@@ -1,4 +1,4 @@
-// Looks up the fields of a data set's records, and keeps track of those that count as text.
+// Looks up fields in dataset records, and tracks which fields are counted in the sample length.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,8 @@
 
 namespace stepcast {
 
-// These lists of keys are in lower case, and in the order of precedence.
+// The field names that datasets use for each part of a sample. Each list is lowercase,
+// space-separated and in order of precedence.
 inline constexpr std::string_view
     kConversationKeys = "messages conversations conversation dialog dialogue chat",
     kPromptKeys = "instruction prompt question query problem human user input context",
@@ -32,19 +33,21 @@ bool may_hold_text(std::string_view key);
 std::optional<JsonValue> first_field(const JsonValue& object, std::string_view keys,
                                      bool may_be_empty = false);
 
-/// The names of the fields that were read from the records, and of those that were not.
+/// Tracks which fields of the dataset's records are counted in the sample length and which are
+/// ignored, so that both can be reported to the user.
 class FieldUse {
  public:
   /// Returns first_field(object, keys), and records that this field contributes to the sample
   /// length.
   std::optional<JsonValue> take(const JsonValue& object, std::string_view keys);
-  /// Notes the fields of `object` that hold text, except for `ignored` ones.
+  /// Records the size of each text field of `object`, except for the fields in the space-separated
+  /// list `ignored`.
   void note_texts(const JsonValue& object, std::string_view ignored);
   /// Marks the fields named in `keys` as not contributing to the sample length.
   void discount(std::string_view keys);
 
-  /// Returns a clause such as "the fields question, answer count, but not id", in which the
-  /// fields with the most text come first, or "" if there are no fields.
+  /// Returns a summary for the user, such as "the fields question, answer count, but not id".
+  /// Fields with more text are listed first. Returns "" if there are no fields.
   std::string text() const;
 
  private:

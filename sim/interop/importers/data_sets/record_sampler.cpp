@@ -3,7 +3,8 @@
 namespace stepcast {
 
 void RecordSampler::Stratum::add(std::uint64_t key, std::int64_t number, const JsonRecord& record) {
-  // Long records are sampled more sparsely, which bounds the time of the tokenizer.
+  // Limit the total size of the kept records to bound the tokenization time. A dataset with long
+  // records therefore gets a smaller sample.
   constexpr std::size_t kMaxBytes = std::size_t{32} << 20;
   if (key >= limit) return;
   kept.emplace(key, Numbered{number, record});

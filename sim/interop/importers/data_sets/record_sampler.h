@@ -1,4 +1,5 @@
-// Draws a stratified sample of a data set's records: the longest ones, and random others.
+// Takes a stratified sample of a dataset: its longest records, plus a uniform random sample of the
+// other records.
 #pragma once
 
 #include <cstdint>
@@ -22,14 +23,15 @@ struct JsonRecord {
 class RecordSampler {
  public:
   void add(const JsonRecord& record);
-  /// Returns all records, or a seeded sample that includes the longest, in the order of add().
+  /// Returns the sampled records in the order in which they were added. A small dataset is returned
+  /// in full. For a larger dataset, the sample is reproducible and includes the longest records.
   std::vector<JsonRecord> take() &&;
 
  private:
   using Numbered = std::pair<std::int64_t, JsonRecord>;
 
-  /// One stratum of the sample. It keeps the records with the smallest sort keys: at most `most`,
-  /// and as few as `least` if their total size exceeds a limit.
+  /// One stratum of the sample. It keeps up to `most` records, preferring the smallest sort keys.
+  /// If their total size exceeds a byte limit, it keeps fewer records, but at least `least`.
   struct Stratum {
     std::size_t least = 0, most = 0;
     std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
@@ -43,8 +45,8 @@ class RecordSampler {
   /// A uniform random sample. If the standard deviation of the lengths is half their mean, 5,000
   /// records estimate the mean with a standard error of about 0.7 %.
   Stratum random_{.least = 16, .most = 5000};
-  /// The longest records are always kept: the longest one determines peak memory, and a few long
-  /// ones can hold most of the tokens.
+  /// The longest records. They are always sampled, because the longest sequence determines peak
+  /// memory, and a few long sequences can hold most of the tokens.
   Stratum longest_{.least = 1, .most = 32};
   std::int64_t total_ = 0;
 };

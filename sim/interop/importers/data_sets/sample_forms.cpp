@@ -15,7 +15,8 @@ constexpr std::string_view kImageKeys = "images image image_url image_path",
   throw Error(ErrorKind::kInput, {value.problem(message)});
 }
 
-/// Returns the number of token IDs in a list, or in a batch of one list as a tokenizer returns it.
+/// Returns the number of token IDs in `list`. Also accepts a batch of size one, [[...]], as
+/// tokenizers return.
 std::int64_t number_of_ids(const JsonValue& list) {
   const std::vector<JsonValue> ids = list.elements();
   if (ids.size() == 1 && ids.front().is_array()) return number_of_ids(ids.front());
@@ -49,8 +50,9 @@ class SampleReader {
   bool has(std::string_view keys) const {
     return first_field(record_, keys, /*may_be_empty=*/true).has_value();
   }
-  /// Returns whether the record is a prompt-answer pair. If it also has a plain text field, an
-  /// empty prompt or a field such as "user" is treated as metadata.
+  /// Returns whether the record should be read as a prompt and a response. A record that also has a
+  /// plain text field is read as plain text if its prompt is empty or has the key "user", which is
+  /// then assumed to be metadata.
   bool has_prompt_and_answer() const {
     if (!has(kPromptKeys) || !has(kAnswerKeys)) return false;
     const auto first = first_field(record_, kPromptKeys);
@@ -108,7 +110,8 @@ class SampleReader {
                                "prompt and completion, chosen and rejected, input_ids, length");
   }
 
-  /// Returns the conversation of the record among `conversation_keys`, or else its prompt.
+  /// Returns the conversation stored under one of `conversation_keys`. If the record has no such
+  /// field, builds the conversation from its prompt field. Any turns in "history" come first.
   Conversation prompt(std::string_view conversation_keys) {
     Conversation chat;
     if (const auto history = fields_.take(record_, "history"))
@@ -117,7 +120,8 @@ class SampleReader {
       append_turns(structure_in(*turns).value_or(*turns), "user", chat, fields_);
     } else if (const auto first = fields_.take(record_, kPromptKeys)) {
       append_turns(*first, "user", chat, fields_);
-      // Alpaca's input and Dolly's context continue the instruction.
+      // Append Alpaca's "input" and Dolly's "context" to the last turn, because these fields
+      // continue the instruction.
       for (const char* key : {"input", "context"})
         if (const auto more = first_field(record_, key);
             more && more->is_string() && more->path() != first->path() && !chat.turns.empty())
@@ -130,7 +134,8 @@ class SampleReader {
     Conversation chat = prompt(kConversationKeys);
     if (!chat.ends_with_answer() || !first_field(record_, kConversationKeys)) append_answer(chat);
     if (const auto rejected = fields_.take(record_, kRejectedKeys)) {
-      // In ms-swift, the rejected answer replaces the last one.
+      // Build the rejected sequence as ms-swift does, by replacing the last assistant turn with the
+      // rejected response.
       Conversation other = chat;
       if (other.ends_with_answer()) other.turns.pop_back();
       sample_.rejected = side_of_pair(std::move(other), rejected);
@@ -138,7 +143,8 @@ class SampleReader {
     sample_.text = finish(std::move(chat));
   }
 
-  /// Appends the record's answer to `chat`. A separate reasoning field counts as its beginning.
+  /// Appends the record's response to `chat`. If the record has a separate reasoning field, its
+  /// text is prepended to the response.
   void append_answer(Conversation& chat) {
     if (const auto answer = fields_.take(record_, kAnswerKeys))
       append_turns(*answer, "assistant", chat, fields_);
@@ -158,8 +164,9 @@ class SampleReader {
     sample_.rejected = side_of_pair(start, fields_.take(record_, kRejectedKeys));
   }
 
-  /// Returns the chosen or rejected sequence of a preference pair: the prompt `chat` and `answer`.
-  /// `answer` may also be a whole conversation, or a text that repeats the prompt.
+  /// Returns the chosen or rejected sequence of a preference pair, which is the prompt `chat`
+  /// followed by the response `answer`. If `answer` already includes the prompt, as a whole
+  /// conversation or as a text prefix, `answer` is used alone.
   SampleText side_of_pair(Conversation chat, const std::optional<JsonValue>& answer) {
     if (!answer) return finish(std::move(chat));
     if (const auto text = answer->as_string();
@@ -196,7 +203,9 @@ class SampleReader {
     add_system_and_tools(chat);
     sample_.images = std::max(sample_.images, chat.images);
     sample_.has_other_media |= chat.has_other_media;
-    if (sample_.images > 0)  // The tokens of an image replace its placeholder.
+    // Remove the "<image>" placeholders, because image tokens replace them and are counted
+    // separately.
+    if (sample_.images > 0)
       for (ChatTurn& turn : chat.turns) erase_all(turn.content, "<image>");
     return printed_conversation(chat);
   }
@@ -207,7 +216,8 @@ class SampleReader {
   TrainingSample sample_;
 };
 
-/// Returns whether `field` has a value for each of several rows: by their index, or as a list.
+/// Returns whether `field` looks like a table column: an object whose keys are row numbers, or a
+/// list with one value per row.
 bool is_table_column(const std::string& key, const JsonValue& field) {
   if (field.is_object())
     return !field.keys().empty() && std::ranges::all_of(field.keys(), [](const std::string& row) {

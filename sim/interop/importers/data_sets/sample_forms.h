@@ -10,19 +10,23 @@
 namespace stepcast {
 
 struct TrainingSample {
-  SampleText text = {};  ///< for a preference pair, the prompt and the chosen answer
-  std::optional<SampleText> rejected = {};  ///< the prompt and the rejected answer
+  /// The training sequence. For a preference pair, this is the prompt and the chosen response.
+  SampleText text = {};
+  /// For a preference pair, the prompt and the rejected response. Empty for other samples.
+  std::optional<SampleText> rejected = {};
   std::int64_t images = 0;
   bool has_other_media = false;
 };
 
-/// Reads plain text, a conversation (messages, ShareGPT), a prompt with its answer (Alpaca,
-/// prompt/completion), a preference pair, or token IDs. A conversation without a system prompt gets
-/// `system`, unless that is empty. Throws Error(kInput) for any other record.
+/// Extracts the training sample from `record`, which may hold plain text, a conversation (messages,
+/// ShareGPT), a prompt and response (Alpaca, prompt/completion), a preference pair, or token IDs. A
+/// non-empty `system` is added to a conversation that has no system prompt. Throws Error(kInput) if
+/// the record has any other format.
 TrainingSample training_sample(const JsonValue& record, const std::string& system,
                                FieldUse& fields);
 
-/// Throws Error(kInput) if `record`, the only one of its file, is a whole table stored by columns.
+/// Throws Error(kInput) if `record` is an entire column-oriented table, as pandas' to_json() writes
+/// by default, instead of one sample. Call this for a file that contains only one record.
 void reject_table_of_columns(const JsonValue& record);
 
 }  // namespace stepcast

@@ -29,7 +29,8 @@ struct TemporaryFileCloser {
 };
 using TemporaryFile = std::unique_ptr<std::FILE, TemporaryFileCloser>;
 
-/// Returns the exit code of the counting program, or -1 if a signal ended it.
+/// Runs the embedded token-counting script with the interpreter `python` and the tokenizer `file`.
+/// Returns its exit code, -1 if a signal killed it, or kPythonIsMissing if it could not be started.
 int run_counting_program(std::string python, std::string file, std::FILE* input,
                          std::FILE* output) {
   posix_spawn_file_actions_t actions;
@@ -57,7 +58,8 @@ std::string line_for_tokenizer(const SampleText& sequence) {
          (sequence.chat.empty() ? "null" : sequence.chat) + "]\n";
 }
 
-/// Returns what the counting program printed, or no counts if that is incomplete.
+/// Parses the output of the token-counting script. Returns an empty result if the output is
+/// incomplete or malformed.
 TokenCounts printed_counts(std::FILE* output, std::size_t sequences) {
   constexpr std::size_t kMaxBytesPerCount = 24, kMaxBytesOfNotes = 512;
   std::string printed(sequences * kMaxBytesPerCount + kMaxBytesOfNotes, '\0');

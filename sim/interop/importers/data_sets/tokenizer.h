@@ -12,15 +12,19 @@ namespace stepcast {
 
 struct TokenCounts {
   std::vector<std::int64_t> counts = {};  ///< the number of tokens in each sequence
-  std::string failure = {};               ///< why there are no counts, as a clause
-  std::int64_t templated = 0;             ///< conversations rendered with the model's chat template
-  std::string template_failure = {};      ///< why the template failed on the others, as a clause
-  /// The features among "tools", "tool_calls" and "reasoning" that the chat template does not use.
+  std::string failure = {};               ///< the reason why tokenization failed; empty on success
+  /// The number of conversations that were rendered with the model's chat template.
+  std::int64_t templated = 0;
+  /// The reason why some conversations could not be rendered with the chat template.
+  std::string template_failure = {};
+  /// The conversation fields ("tools", "tool_calls" or "reasoning") that the chat template omits
+  /// from its output.
   std::vector<std::string> unprinted = {};
 };
 
-/// Tokenizes `sequences` with the tokenizer.json `file`, and with the chat template in its folder
-/// if there is one. The interpreter is that of STEPCAST_PYTHON, or else python3.
+/// Counts the tokens of `sequences` with the tokenizer.json at `file`. Applies the chat template in
+/// the same folder, if there is one. Runs the Python interpreter named by $STEPCAST_PYTHON, or
+/// python3 by default.
 TokenCounts count_tokens(std::span<const SampleText> sequences, const std::string& file);
 
 }  // namespace stepcast

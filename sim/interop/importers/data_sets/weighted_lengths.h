@@ -1,4 +1,5 @@
-// Turns the lengths of a weighted sample into a list in which every entry is equally likely.
+// Converts a weighted sample of sequence lengths into an unweighted list with the same
+// distribution.
 #pragma once
 
 #include <cstdint>
@@ -8,12 +9,13 @@ namespace stepcast {
 
 struct WeightedLength {
   std::int64_t tokens = 0;
-  double weight = 1;  ///< the number of sequences that it represents
+  double weight = 1;  ///< the number of sequences in the dataset that this entry represents
 };
 
-/// Returns the lengths as they are if their weights are equal. Otherwise it returns evenly spaced
-/// quantiles that end with the maximum length. There are enough quantiles that the maximum adds at
-/// most 1 % to the mean. `sample` must not be empty.
+/// Returns an unweighted list of sequence lengths that approximates the distribution of `sample`,
+/// which must not be empty. If all weights are equal, the lengths are returned unchanged. Otherwise
+/// the result is evenly spaced quantiles, with the maximum length as the last entry. There are
+/// enough quantiles that this entry adds at most 1 % to the mean.
 std::vector<std::int64_t> equally_likely_lengths(std::vector<WeightedLength> sample);
 
 }  // namespace stepcast

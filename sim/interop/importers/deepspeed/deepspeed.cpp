@@ -46,7 +46,8 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     run.left_out.push_back(zero_key("overlap_comm") +
                            ": it is off, but the prediction overlaps communication with compute");
   if (!overlaps || plan.zero_stage == 0 || plan.zero_stage == 3) return;
-  // Only stage 1 needs this switch: stage 2 always reduces during the backward pass.
+  // Set overlap_grad_reduce only for ZeRO stage 1, because stage 2 always reduces gradients during
+  // the backward pass.
   plan.overlap_grad_reduce = plan.zero_stage == 1;
   if (is_auto)
     run.assumed.push_back(assumption_note("auto_setting",
@@ -58,8 +59,9 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     config.refuse(key, "= " + config.word(key) + " must be from 1 to 1e12", /*unsupported=*/false);
 }
 
-/// Reads the sizes that decide how much memory DeepSpeed's buffers take, if they are not the usual
-/// ones.
+/// Reads the settings that size ZeRO's buffers: reduce_bucket_size, sub_group_size and
+/// max_live_parameters. A value is stored in `run` only if it differs from what stepcast assumes by
+/// default.
 void read_zero_sizes(Config& config, FrameworkRun& run) {
   const auto read = [&](const char* trait, const std::string& key, double otherwise, double usual) {
     if (config.word(key) == "auto") return;
@@ -93,8 +95,9 @@ void read_zero_sizes(Config& config, FrameworkRun& run) {
           2 * number_of<double>(config.word(zero_key("stage3_max_live_parameters"))).value_or(0)));
 }
 
-/// Returns whether ZeRO-3 gathers weights ahead of their use. Two limits bound how many
-/// (fetch_sub_module in deepspeed/runtime/zero/partitioned_param_coordinator.py).
+/// Returns whether ZeRO-3 prefetches weights. Both prefetch_bucket_size and max_live_parameters
+/// limit the prefetch, so setting either to 0 disables it (see fetch_sub_module in
+/// deepspeed/runtime/zero/partitioned_param_coordinator.py).
 bool prefetches_weights(Config& config) {
   const auto is_zero = [&](const std::string& name) {
     const std::string key = config.first_of(zero_key("stage3_" + name) + " " + zero_key(name));
@@ -127,7 +130,8 @@ void read_zero(Config& config, FrameworkRun& run) {
   if (!prefetches_weights(config)) replicas.prefetch = 0;
 }
 
-/// Reads the global batch, the microbatch and the accumulation steps, of which DeepSpeed needs two.
+/// Reads the global batch size, the microbatch size and the number of gradient accumulation steps.
+/// As in DeepSpeed, any two of these determine the third.
 void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun& run) {
   const std::string micro_key = "train_micro_batch_size_per_gpu", global_key = "train_batch_size";
   const std::string steps_key = "gradient_accumulation_steps";
@@ -136,7 +140,8 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   };
   const std::int64_t global = given(global_key), micro = given(micro_key), steps = given(steps_key);
   run.training.global_batch_size = global;
-  // Without the global batch, an "auto" for one of the others cannot be derived.
+  // If the global batch size is unknown, an "auto" microbatch size or accumulation count cannot be
+  // derived, so count() and size() report it as an error.
   run.microbatches =
       global > 0 && micro > 0 ? std::max<std::int64_t>(steps, 1) : config.count(steps_key, 1);
   run.plan.micro_batch_size = global > 0 ? micro : config.size(micro_key);

@@ -36,7 +36,8 @@ void read_axolotl_adapters(Config& config, FineTune& tune) {
   read_modules_to_save(config, "lora_modules_to_save", tune);
   if (!config.on("lora_target_linear"))
     return read_lora_targets(config, "lora_target_modules", tune);
-  // The listed modules are added to the linear ones of the layers.
+  // With lora_target_linear, axolotl adapts all linear modules of the transformer layers, plus any
+  // modules listed in lora_target_modules.
   adapters.targets = {"all_linear"};
   for (const std::string& module : config.words("lora_target_modules"))
     if (module == "lm_head")
@@ -63,13 +64,15 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
               : config.on("pretraining_sample_concatenation", true))
       lengths.batching = Batching::kConcatenated;
   }
-  // The key batch_size is the product of the microbatch size and the accumulation steps.
+  // Derive the accumulation steps from batch_size, which axolotl defines as the microbatch size
+  // times the accumulation steps.
   if (config.has("batch_size") && !config.has("gradient_accumulation_steps"))
     tune.run.microbatches =
         std::max<std::int64_t>(config.size("batch_size") / tune.run.plan.micro_batch_size, 1);
 }
 
-/// Reads the local data sets, unless the run uses only a part of one.
+/// Collects the dataset paths in `tune.data_files`. If the run uses only a shard or slice of a
+/// dataset, its path is replaced with "" so that the whole file is not counted.
 void read_axolotl_data(Config& config, FineTune& tune) {
   tune.held_out = config.number("val_set_size", 0);
   for (int i = 0; config.has("datasets." + std::to_string(i) + ".path"); ++i) {

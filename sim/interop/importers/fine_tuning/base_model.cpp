@@ -12,12 +12,14 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Sets the base weights that a name such as "Llama-3.1-8B-bnb-4bit" implies.
+/// Infers the quantization format of the base weights from a checkpoint name such as
+/// "Llama-3.1-8B-bnb-4bit".
 void read_quantized_name(Config& config, const std::string& key, const std::string& name,
                          FineTune& tune) {
   const auto [is_quantized, format] = quantization_of_name(name);
   if (!is_quantized) return;
-  // LoftQ and QPiSSA name their checkpoints "4bit", and load them with bitsandbytes.
+  // Accept a bare "4bit" in the name if load_in_4bit is set. LoftQ and QPiSSA checkpoints have such
+  // names, and are loaded with bitsandbytes.
   if (!format && lower_case(name).find("4bit") != std::string::npos && config.on("load_in_4bit"))
     return;
   if (!format)
@@ -37,7 +39,8 @@ void read_quantized_name(Config& config, const std::string& key, const std::stri
           ", as its name suggests");
 }
 
-/// Sets the base weights by the quantization_config of `model`, which `source` names.
+/// Sets the quantization format of the base weights from the quantization_config in `model`.
+/// `source` describes `model` in error messages.
 void read_quantization(const JsonValue& model, const std::string& source, Config& config,
                        const std::string& key, FineTune& tune) {
   const auto checkpoint = quantized_checkpoint(model);
@@ -84,8 +87,8 @@ void use_shipped_model(const std::string& model, FineTune& tune) {
   tune.run.shipped_model = model;
 }
 
-/// Reads the checkpoint `name` from the Hugging Face cache, or else takes the shipped model with
-/// its sizes. Returns false if there is neither.
+/// Loads the model `name` from the local Hugging Face cache. If it is not cached, uses the built-in
+/// model that matches the name. Returns false if neither is available.
 bool read_hub_model(Config& config, const std::string& key, const std::string& name,
                     FineTune& tune) {
   if (const std::string folder = cached_checkpoint(name); !folder.empty()) {
@@ -102,7 +105,8 @@ bool read_hub_model(Config& config, const std::string& key, const std::string& n
   return true;
 }
 
-/// Reads the model of --model. `name` is that of the checkpoint in the file.
+/// Loads the model given with --model. `name` is the checkpoint name in the config file, and is
+/// used only to infer the quantization format.
 void read_given_model(Config& config, const std::string& key, const std::string& name,
                       FineTune& tune) {
   const std::string& given = tune.options.model;

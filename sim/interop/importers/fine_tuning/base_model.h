@@ -5,18 +5,21 @@
 
 namespace stepcast {
 
-/// Returns the file or folder that `path` in the file `named_in` refers to, or "" if there is none.
-/// Frameworks resolve paths from the working directory, which is often the root of the project, so
-/// the search continues in the folder of `named_in` and in those above it.
+/// Resolves `path`, which appears in the config file `named_in`, to an existing file or folder.
+/// Returns "" if none is found. Tries the current directory, then the folder of `named_in` and each
+/// of its parents, because frameworks resolve paths from their working directory, which is often
+/// the project root.
 std::string find_named_path(const std::string& path, const std::string& named_in);
 
-/// Finds a file like find_named_path(). If that fails, tries ever shorter suffixes of `path`, since
-/// its leading folders may belong to another machine or contain a variable.
+/// Like find_named_path(), but if the file is not found, retries after removing the leading folders
+/// of `path` one at a time. Those folders may exist only on another machine, or may contain an
+/// unexpanded variable.
 std::string find_moved_file(const std::string& path, const std::string& named_in);
 
-/// Sets the model of `tune`, and the base weights if the checkpoint is quantized. `name` is the
-/// value of `key`, or a part of it: a local folder, a name on the Hugging Face Hub, or a torchtune
-/// builder. --model takes precedence. If no model is found, `tune.missing` asks for --model.
+/// Finds the model `name` and stores it in `tune`, along with the weight format if the checkpoint
+/// is quantized. `name` is taken from the config's `key`, and may be a local folder, a name on the
+/// Hugging Face Hub, or a torchtune builder. The --model option overrides `name`. If no model is
+/// found, a message that asks for --model is added to `tune.missing`.
 void read_base_model(Config& config, const std::string& key, const std::string& name,
                      FineTune& tune);
 

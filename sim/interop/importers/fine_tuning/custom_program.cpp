@@ -86,7 +86,7 @@ void read_custom_program(Config& config, FineTune& tune) {
   if (config.on("packing", config.has("block_size")))
     tune.lengths.batching = config.choice("packing_strategy", kProgramPackings, "wrapped");
   if (config.on("padding_free")) tune.lengths.batching = Batching::kPaddingFree;
-  // This key is that of Qwen-VL's training program.
+  // data_packing is the packing option of Qwen-VL's training script.
   if (config.on("data_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = config.words("dataset_name");
   tune.held_out = config.number(config.first_of("val_size val_set_size val_ratio test_size"), 0);

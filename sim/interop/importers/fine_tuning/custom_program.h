@@ -1,19 +1,21 @@
-// The arguments of programs that users write around the Trainer or TRL.
+// Reads the arguments of user-written training scripts that are built on the Hugging Face Trainer
+// or TRL.
 #pragma once
 
 #include "sim/interop/importers/fine_tuning/fine_tune.h"
 
 namespace stepcast {
 
-/// Reads the adapters and the quantization by TRL's keys, with the defaults of PEFT.
+/// Reads the LoRA and quantization settings, using TRL's key names and PEFT's default values.
 void read_program_adapters(Config& config, FineTune& tune);
 
-/// Adds TRL's key for each setting that has another usual name, such as use_peft for use_lora.
-/// Records a problem for a value without a meaning in TRL, and for saved adapters without use_peft.
+/// Copies settings that use a common alternative name to TRL's name, for example use_lora to
+/// use_peft. Records a problem if a value has no TRL equivalent, or if the config loads saved
+/// adapters but does not specify use_peft.
 void add_trl_names(Config& config);
 
-/// Returns whether a DPO run with adapters has a key that names its reference model, and reports
-/// that as an assumption.
+/// Returns whether the config of a DPO run with LoRA names a separate reference model. If so, adds
+/// a note that a second model is assumed to be in memory.
 bool names_reference_model(const Config& config, FineTune& tune);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// The state that accumulates while a fine-tuning run's files are imported, and the per-framework
-// readers that fill it.
+// Declares FineTune, which collects the settings of a fine-tuning run while its files are imported,
+// and the per-framework readers that fill it.
 #pragma once
 
 #include <cmath>
@@ -23,44 +23,58 @@ struct FineTune {
   const FrameworkOptions& options;
   const Library& library;
   std::int64_t gpus_per_node = 1;
-  /// Accelerate's and DeepSpeed's files, if the user gave them.
+  /// The Accelerate config (`launcher`) and the DeepSpeed config (`deepspeed`), if the user
+  /// provided them.
   std::optional<Config> launcher = {}, deepspeed = {};
 
   FrameworkRun run = {};
   Adapters adapters = {};
   SequenceLengths lengths = {};
   Objective objective = {};
-  Images images = {};               ///< `count` is 1 if a setting shows that the run uses images
-  bool adapts_only_text = false;    ///< The adapters' targets exclude a vision tower.
+  /// The image settings. A reader sets images.count to 1 if the config implies that the run uses
+  /// images.
+  Images images = {};
+  bool adapts_only_text = false;    ///< true if the LoRA targets exclude the vision tower
   bool uses_flash_package = false;  ///< attention uses the flash-attn package, not SDPA
   WeightOptions smaller_weights = {};
-  /// The tables that classify the configuration keys which the readers do not convert, such as
-  /// harmless ones.
+  /// Tables of the config keys that are recognized but not imported, such as keys that do not
+  /// affect performance. They are used when unread keys are reported.
   std::vector<const KeyTables*> known_keys = {};
-  /// One sentence for each value that the files lack and a command-line option must supply.
+  /// One error for each required value that is not in the files and must be given with a
+  /// command-line option.
   std::vector<Problem> missing = {};
 
   std::string model_folder = {};  ///< the folder from which config.json was read, if any
   /// The data sets that the configuration names. They are read if all are local JSON files.
   std::vector<std::string> data_files = {};
-  double held_out = 0;  ///< samples for evaluation: a fraction of the data set, or a number
-  std::int64_t eval_batch_size = 0;  ///< samples per GPU in an evaluation; 0: the run has none
+  /// The size of the evaluation split: a fraction of the dataset if below 1, and otherwise a number
+  /// of samples.
+  double held_out = 0;
+  /// The evaluation batch size per GPU, or 0 if the run has no evaluation.
+  std::int64_t eval_batch_size = 0;
 
-  std::string quantized_by = {};        ///< the key that quantizes the base weights
-  std::optional<Dtype> precision = {};  ///< empty: the launcher's, or else fp32
-  /// The model is loaded in 16 bits. Only FSDP1 and DeepSpeed then add master weights.
+  /// The config key that selects quantized base weights; empty if not quantized.
+  std::string quantized_by = {};
+  /// The compute precision. If unset, the precision in Accelerate's config applies, or fp32 if
+  /// there is none.
+  std::optional<Dtype> precision = {};
+  /// Whether the model is loaded in a 16-bit dtype. Such a model gets fp32 master weights only with
+  /// FSDP1 or DeepSpeed.
   bool loads_16_bits = false;
-  /// 2 is the Trainer's default; axolotl and Accelerate default to 1.
+  /// The FSDP version, 1 or 2. The Trainer defaults to 2, whereas axolotl and Accelerate default to
+  /// 1.
   std::int64_t fsdp_version = 2;
   Distribution distribution = Distribution::kDdp;
   bool shards_within_nodes = false;
-  bool has_deepspeed_optimizer = false;  ///< DeepSpeed's optimizer replaces the Trainer's
+  /// True if DeepSpeed's optimizer replaces the Trainer's optimizer.
+  bool has_deepspeed_optimizer = false;
   std::int64_t max_steps = 0;            ///< fixed length of the run in steps; 0: not set
   std::int64_t max_steps_per_epoch = 0;  ///< 0: no limit
-  std::int64_t max_samples = 0;          ///< limit on the samples of an epoch; 0: none
+  std::int64_t max_samples = 0;  ///< the maximum number of samples per epoch, or 0 for no limit
 
   bool has_adapters() const { return adapters.rank > 0; }
-  /// Returns the number of GPUs: that of --gpus, of the files, or else of one node.
+  /// Returns the number of GPUs. The --gpus option takes precedence over the imported files. If
+  /// neither gives a number, all GPUs of one node are used.
   std::int64_t num_gpus() const {
     if (options.num_gpus != 0) return options.num_gpus;
     return run.num_gpus != 0 ? run.num_gpus : gpus_per_node;
@@ -75,13 +89,14 @@ struct FineTune {
         assumption_note(code, std::move(sentence), std::move(fields), std::move(option)));
   }
   void leave_out(std::string sentence) { run.left_out.push_back(std::move(sentence)); }
-  /// Rejects the keys of `tables` that change the kind of run, and keeps the tables for the report
-  /// of unread keys.
+  /// Records a problem for each unsupported feature in `tables.rejected` that the config enables.
+  /// Also saves `tables`, which is needed later to report unread keys.
   void classify_keys(Config& config, const KeyTables& tables) {
     config.reject_keys(tables.rejected);
     known_keys.push_back(&tables);
   }
-  /// Sets the format of the base weights, which the key `key` selects.
+  /// Sets the quantization format of the base weights. `key` is the config key that selected the
+  /// format, and is saved for error messages.
   void quantize(BaseWeights format, std::string key) {
     adapters.base_weights = format;
     quantized_by = std::move(key);
@@ -94,11 +109,13 @@ void read_llama_factory(Config& config, FineTune& tune);
 void read_ms_swift(Config& config, FineTune& tune);
 void read_trl(Config& config, FineTune& tune);
 void read_torchtune(Config& config, FineTune& tune);
-/// Reads the arguments of a program that is written around the Trainer, by their usual names.
+/// Reads the arguments of a user-written script built on the Hugging Face Trainer. The arguments
+/// are recognized by their conventional names.
 void read_custom_program(Config& config, FineTune& tune);
 /// Reads PEFT's adapter_config.json, and any arguments of the Trainer that --set has added to it.
 void read_peft(Config& config, FineTune& tune);
-/// Reads a run that only Accelerate's file describes; `config` has the arguments from --set.
+/// Reads a Trainer run that has no training config, only an Accelerate config or a log. `config`
+/// holds the Trainer arguments from --set or from the log.
 void read_bare_trainer(Config& config, FineTune& tune);
 
 }  // namespace stepcast

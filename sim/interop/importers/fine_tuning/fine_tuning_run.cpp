@@ -71,12 +71,14 @@ void finish_numbers(FineTune& tune) {
   if (!tune.precision)
     tune.assume("precision", "the run is in fp32, because no key selects bf16 or fp16",
                 {{"precision", "fp32"}}, "--set");
-  // FlashAttention needs 16 bits, so SDPA runs its memory-efficient kernel.
+  // For an fp32 run, default to SDPA's memory-efficient kernel, because FlashAttention requires a
+  // 16-bit dtype.
   if (size_of(training.precision) == 4 && tune.run.plan.cp == 1 &&
       std::ranges::none_of(tune.run.choices,
                            [](const auto& choice) { return choice.first == "attention"; }))
     tune.run.choices.emplace_back("attention", "efficient");
-  // Under Accelerate, FSDP1 and DeepSpeed keep fp32 master weights however the model was loaded.
+  // Only DDP and FSDP2 train the model in the dtype in which it was loaded. Under Accelerate, FSDP1
+  // and DeepSpeed always add fp32 master weights.
   const bool keeps_dtype = tune.distribution == Distribution::kDdp ||
                            (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 2);
   if (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1 && tune.has_adapters())
@@ -98,13 +100,14 @@ void finish_numbers(FineTune& tune) {
     tune.leave_out("the memory that the chunked loss saves, because lm_head has an adapter");
   }
   if (training.formats.master_weights) training.formats.moments.reset();
-  // DeepSpeed casts the whole model to the run's precision.
+  // The frozen weights do not stay in fp32 with DeepSpeed, because it casts the whole model to the
+  // run's precision.
   if (tune.distribution == Distribution::kDeepspeed) tune.adapters.upcast_frozen = false;
 }
 
-/// Decides whether the adapters apply to MoE experts. Transformers 5 stores a layer's experts as
-/// one tensor, which neither PEFT's all-linear nor bitsandbytes selects. Targets that name MLP
-/// modules explicitly are taken to include the experts.
+/// Decides whether LoRA applies to the MoE experts. With Transformers, it applies only if the
+/// targets explicitly name MLP or expert modules. Transformers 5 stores a layer's experts as one
+/// tensor, which both PEFT's all-linear and bitsandbytes skip.
 void finish_experts(FineTune& tune) {
   const bool names_mlp = std::ranges::any_of(tune.adapters.targets, [](const std::string& target) {
     return is_listed(target, "gate_proj up_proj down_proj gate_up_proj w1 w2 w3 experts.*");
@@ -113,7 +116,8 @@ void finish_experts(FineTune& tune) {
                              !tune.run.stack.starts_with("transformers");
 }
 
-/// Removes ms-swift's suffix "#N" from the names of the data sets, and returns each N, or else 0.
+/// Strips ms-swift's suffix "#N" (use N samples) from the names in `tune.data_files`. Returns N for
+/// each dataset, or 0 for a dataset without the suffix.
 std::vector<std::int64_t> take_sample_counts(FineTune& tune) {
   std::vector<std::int64_t> counts;
   for (std::string& name : tune.data_files) {
@@ -128,7 +132,8 @@ std::vector<std::int64_t> take_sample_counts(FineTune& tune) {
   return counts;
 }
 
-/// Returns the system prompt of samples that have none. ms-swift also takes it from a text file.
+/// Returns the config's default system prompt, which applies to samples that lack their own. As in
+/// ms-swift, a value that ends in ".txt" names a file that contains the prompt.
 std::string system_prompt_of(Config& config, FineTune& tune) {
   constexpr std::size_t kMaxBytes = std::size_t{1} << 20;
   std::string text;
@@ -142,8 +147,8 @@ std::string system_prompt_of(Config& config, FineTune& tune) {
   return file.empty() ? "" : read_text_file(file, kMaxBytes);
 }
 
-/// Returns the data set of --lengths, or else the one that `config` names if that is available
-/// locally.
+/// Reads the dataset given with --lengths. Without that option, reads the datasets named in
+/// `config` if all of them are local JSON files. Returns nullopt if no dataset is read.
 std::optional<DataSet> data_set_of(Config& config, FineTune& tune) {
   const FrameworkOptions& options = tune.options;
   std::vector<std::int64_t> counts = take_sample_counts(tune);
@@ -173,10 +178,12 @@ std::optional<DataSet> data_set_of(Config& config, FineTune& tune) {
   }
 }
 
-/// Chooses the limit on a sample's tokens for a configuration that has none.
+/// Returns the maximum sequence length to use if the config sets none: the length of the longest
+/// sample in `data`, or, without data, a guess based on the mean length `mean`.
 std::int64_t limit_without_key(const std::optional<DataSet>& data, double mean, FineTune& tune) {
   if (data) return std::ranges::max(data->lengths);
-  // With the default spread, three times the mean cuts fewer than 1 % of the samples.
+  // Allow at least three times the mean length. With the default standard deviation of half the
+  // mean, this truncates fewer than 1 % of the samples.
   constexpr std::uint64_t kUsualLimit = 2048;
   auto limit = static_cast<std::int64_t>(
       std::max(kUsualLimit, std::bit_ceil(static_cast<std::uint64_t>(3 * mean))));
@@ -253,7 +260,7 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
   training.lengths = std::make_shared<const SequenceLengths>(lengths);
 }
 
-/// Sets the samples and epochs of the whole run. The lengths must be set.
+/// Sets the run's numbers of samples and epochs. Must be called after finish_lengths().
 void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
   FrameworkRun& run = tune.run;
   const Plan& plan = run.plan;
@@ -295,14 +302,15 @@ void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
         "--lengths or --samples for hours and dollars");
 }
 
-/// Adds a note if evaluation batches are larger than training batches, since their logits can
-/// exceed the peak memory of a training step. The lengths must be set.
+/// Adds a note if evaluation batches are larger than training batches, because the evaluation
+/// logits can then need more memory than a training step. Must be called after finish_lengths().
 void note_evaluation_memory(FineTune& tune) {
   const FrameworkRun& run = tune.run;
   if (tune.eval_batch_size <= run.plan.micro_batch_size || is_chunked(run.training.loss) ||
       run.stack == "unsloth")
     return;
-  // Transformers' loss holds the 16-bit logits, their fp32 copy and its log-softmax.
+  // Transformers' loss keeps the 16-bit logits (2 bytes), an fp32 copy (4 bytes) and the
+  // log-softmax (4 bytes). An fp32 run needs no copy.
   const double bytes_per_logit = size_of(run.training.precision) == 4 ? 8 : 10;
   const std::int64_t sequences =
       tune.eval_batch_size * (tune.objective.kind == ObjectiveKind::kDpo ? 2 : 1);

@@ -15,7 +15,8 @@ namespace stepcast {
 /// The RunFile::format of a Trainer log. The logged arguments are passed in the `replaced`
 /// parameter of the functions below.
 inline constexpr std::string_view kTrainerLogFormat = "trainer-log";
-/// The format of a RunFile whose arguments are those of a user's program around the Trainer.
+/// The RunFile::format for the arguments of a user-written script built on the Hugging Face
+/// Trainer.
 inline constexpr std::string_view kCustomProgramFormat = "custom-program";
 
 /// The size limit for imported configurations and scripts. Logs are exempt.
@@ -34,10 +35,11 @@ struct RunFile {
 /// `replaced`.
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced);
 
-/// Returns the run that `files` describe together: at most one training configuration, one file of
-/// Accelerate and one of DeepSpeed. `replaced` overrides keys of the training configuration, or of
-/// Accelerate's file if that has them. Throws Error(kUnsupported) for settings that stepcast does
-/// not model, Error(kInput) for invalid ones, and Error(kUsage) if an option has to supply a value.
+/// Imports the run that `files` describe together: at most one training config, one Accelerate
+/// config and one DeepSpeed config. Each override in `replaced` applies to the Accelerate config if
+/// that file has the key, and otherwise to the training config. Throws Error(kUnsupported) for
+/// settings that stepcast does not model, Error(kInput) for invalid settings, and Error(kUsage) if
+/// a missing value must be given with a command-line option.
 FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
                                   std::map<std::string, std::string> replaced,
                                   const FrameworkOptions& options, const Library& library);

@@ -5,7 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether a part is frozen by one of the keys `freezing`, or by the opposite key `tuning`.
+/// Returns whether a model component is frozen. Checks the space-separated keys `freezing` (true
+/// means frozen), and then the key `tuning` (true means trained). Returns `otherwise` if none of
+/// the keys is set.
 bool is_part_frozen(Config& config, std::string_view freezing, const char* tuning, bool otherwise) {
   return config.on(config.first_of(freezing), !config.on(tuning, !otherwise));
 }
@@ -14,7 +16,8 @@ bool is_part_frozen(Config& config, std::string_view freezing, const char* tunin
 
 void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
   Images& images = tune.images;
-  // axolotl resizes images to a square or to a pair of sides. The other keys are upper limits.
+  // axolotl's image_size is an exact size, given as the side of a square or as two sides, so it
+  // takes precedence. image_max_pixels and max_pixels are only upper limits.
   const std::vector<std::string> sides = config.words("image_size");
   const std::string limit = config.first_of("image_max_pixels max_pixels");
   images.pixels = config.count(limit, images.pixels);
@@ -24,8 +27,8 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune) {
     if (images.pixels == 0)
       config.refuse("image_size", ": must be a side or two sides in pixels", /*unsupported=*/false);
   }
-  // The tower is also frozen if the LoRA targets select only the language model, as a regular
-  // expression can. A plain list of module names matches the tower too.
+  // Also treat the vision tower as frozen if the LoRA targets select only the language model, for
+  // example with a regular expression. A plain list of module names would match the tower too.
   is_frozen |= config.on("freeze_mm_modules") || tune.adapts_only_text;
   images.freeze_tower =
       is_part_frozen(config, "freeze_vision_tower freeze_vit", "tune_mm_vision", is_frozen);

@@ -1,4 +1,4 @@
-// The images of a run that fine-tunes a vision-language model.
+// Imports the image settings of a run that fine-tunes a vision-language model.
 #pragma once
 
 #include <optional>
@@ -7,16 +7,17 @@
 
 namespace stepcast {
 
-/// Reads the size of an image and the frozen parts of the tower, by the keys of axolotl,
-/// LLaMA-Factory and the usual programs. `is_frozen` is the framework's default for both parts.
+/// Reads the image size, and whether the vision tower and the projector are frozen. Recognizes the
+/// keys of axolotl, LLaMA-Factory and common training scripts. `is_frozen` is the framework's
+/// default for both the tower and the projector.
 void read_image_settings(Config& config, bool is_frozen, FineTune& tune);
 
-/// Sets training.images if the run has images, and returns the tokens that they add to a sample.
-/// `in_data` is the number of images in a sample, if the data set tells it.
+/// Sets training.images if the run uses images, and returns the number of image tokens per sample.
+/// `in_data` is the number of images per sample found in the dataset, if known.
 std::int64_t finish_images(std::optional<std::int64_t> in_data, FineTune& tune);
 
-/// Reports that the run's images are ignored because the model has no vision tower. `sign` names
-/// the evidence that the run uses images.
+/// Reports that the run's images are ignored because the model has no vision tower. The message
+/// begins with `sign`, which names the setting or data that indicated images.
 void leave_out_images(const std::string& sign, FineTune& tune);
 
 }  // namespace stepcast

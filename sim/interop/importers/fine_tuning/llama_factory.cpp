@@ -18,7 +18,8 @@ constexpr ValueRow<ContextExchange> kSequenceParallelModes[] = {
     {"ulysses", ContextExchange::kUlysses},
     {"llama3", ContextExchange::kAllGather}};
 
-/// These switches replace the Trainer's optimizer.
+/// Maps LLaMA-Factory's boolean optimizer keys to the value of the Trainer's `optim` that each
+/// selects.
 constexpr std::pair<const char*, const char*> kOptimizerSwitches[] = {
     {"use_galore", "galore_adamw"},
     {"use_apollo", "apollo_adamw"},
@@ -26,7 +27,7 @@ constexpr std::pair<const char*, const char*> kOptimizerSwitches[] = {
     {"use_muon", "muon"}};
 
 void read_llama_factory_quantization(Config& config, FineTune& tune) {
-  // A checkpoint that is quantized already ignores these keys.
+  // Ignore the quantization keys if the checkpoint is already quantized, as LLaMA-Factory does.
   if (!config.is_used("quantization_bit") || !tune.quantized_by.empty()) return;
   config.require_one_of("quantization_method", "bnb bitsandbytes");
   config.require_one_of("quantization_bit", "4 8");
@@ -36,7 +37,8 @@ void read_llama_factory_quantization(Config& config, FineTune& tune) {
                 "quantization_bit");
 }
 
-/// Reads freeze tuning, which trains the last layers and nothing else.
+/// Reads the settings of `finetuning_type: freeze`, which trains the last few layers and freezes
+/// the rest of the model.
 void read_trained_layers(Config& config, FineTune& tune) {
   config.require_one_of("freeze_trainable_modules", "all");
   config.require_one_of("freeze_extra_modules", "embed_tokens lm_head norm");
@@ -69,7 +71,8 @@ void read_finetuning_type(Config& config, FineTune& tune) {
     assume_saved_rank(config.words("adapter_name_or_path").back(), "lora_rank", tune);
 }
 
-/// Returns the file of each data set by dataset_info.json, or "" for one that is not local.
+/// Looks up each configured dataset in LLaMA-Factory's dataset_info.json and returns its file path.
+/// The path is "" if the dataset is not a local file or sets num_samples.
 std::vector<std::string> registered_data_files(Config& config) {
   const std::string folder = config.word("dataset_dir", "data");
   const std::string path = find_named_path(folder + "/dataset_info.json", config.file());
@@ -85,21 +88,25 @@ std::vector<std::string> registered_data_files(Config& config) {
           file ? std::filesystem::path(path).parent_path() / file->as_string().value_or("") : "");
     }
   } catch (const Error&) {
-    return {};  // Treat the data as not local; the import's notes then ask for --lengths.
+    // If dataset_info.json is unreadable, continue without data. A later note asks the user for
+    // --lengths.
+    return {};
   }
   return files;
 }
 
 void read_llama_factory_data(Config& config, const std::string& stage, FineTune& tune) {
   tune.run.training.seq_len = config.count("cutoff_len", 2048);
-  // Only neat_packing stops attention at the end of a sample. Pairs are never packed.
+  // With `packing`, attention crosses sample boundaries, so model it as concatenation. Only
+  // `neat_packing` masks attention between samples. `packing` has no effect on DPO.
   if (config.on("packing", stage == "pt") && stage != "dpo")
     tune.lengths.batching = Batching::kConcatenated;
   if (config.on("neat_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = registered_data_files(config);
   tune.held_out = config.number("val_size", 0);
   if (!config.has("max_samples")) return;
-  // The limit applies to each data set, before the samples for evaluation are split off.
+  // max_samples applies to each dataset before the evaluation split. So multiply it by the number
+  // of datasets, and then subtract the split.
   const auto limit = static_cast<double>(
       config.size("max_samples") * std::max<std::int64_t>(std::ssize(config.words("dataset")), 1));
   tune.max_samples = std::llround(tune.without_held_out(limit));
@@ -137,18 +144,21 @@ void read_llama_factory(Config& config, FineTune& tune) {
   read_finetuning_type(config, tune);
   read_llama_factory_data(config, stage, tune);
   read_llama_factory_kernels(config, tune);
-  // Without pure_bf16, LLaMA-Factory casts the trained weights to fp32.
+  // The trained weights stay in 16 bits only with pure_bf16. Otherwise LLaMA-Factory casts them to
+  // fp32.
   tune.loads_16_bits = config.on("pure_bf16");
   if (tune.loads_16_bits) tune.precision = Dtype::kBf16;
   for (const auto& [key, name] : kOptimizerSwitches)
     if (config.on(key)) config.add({.name = "optim", .values = {name}, .written_as = key});
   tune.images.pixels = std::int64_t{768} * 768;
   read_trainer_arguments(config, {.freezes_vision_tower = true}, tune);
-  // LLaMA-Factory casts adapters to fp32, except those of an unquantized model under ZeRO-3.
+  // Keep the adapters in bf16 for an unquantized model under ZeRO-3. In other cases LLaMA-Factory
+  // casts them to fp32.
   if (tune.distribution == Distribution::kDeepspeed && tune.run.plan.zero_stage == 3 &&
       tune.has_adapters() && tune.adapters.base_weights == Adapters().base_weights)
     tune.adapters.dtype = StateDtype::kBf16;
-  // Without mixed precision, the frozen base model computes in the checkpoint's dtype.
+  // If a LoRA run enables no mixed precision, the frozen base model computes in the checkpoint's
+  // dtype. Assume that this is bf16.
   if (!tune.precision && tune.has_adapters()) {
     tune.precision = Dtype::kBf16;
     tune.assume("precision",

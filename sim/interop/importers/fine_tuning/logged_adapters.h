@@ -1,12 +1,13 @@
-// Derives a run's adapters from the number of parameters that its log says it trains.
+// Infers a run's LoRA configuration from the number of trainable parameters in its log.
 #pragma once
 
 #include "sim/interop/importers/fine_tuning/fine_tune.h"
 
 namespace stepcast {
 
-/// Sets the rank and the targets of LoRA if adapters on one of the usual sets of modules have
-/// exactly the logged number of parameters, and returns whether they do. The model must be set.
+/// Searches for a LoRA rank and a common set of target modules that give exactly the logged number
+/// of trainable parameters. On success, stores both in `tune` and returns true. `tune.run.model`
+/// must already be set.
 bool infer_logged_adapters(FineTune& tune);
 
 }  // namespace stepcast

@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the parameters that stay unsharded on every rank under ZeRO-3, such as those of the
-/// norms. The Trainer sets DeepSpeed's threshold for them to ten times the hidden size.
+/// Returns the number of parameters that ZeRO-3 keeps unsharded on every rank, such as the norm
+/// weights. These are the tensors with at most 10 * hidden_size elements, the persistence threshold
+/// that the Trainer passes to DeepSpeed.
 std::int64_t persistent_parameters(const Model& model) {
   const ModelParts parts = parts_of(model);
   std::int64_t sum = 0;
@@ -23,7 +24,8 @@ std::int64_t persistent_parameters(const Model& model) {
 }  // namespace
 
 bool shows_zero_3(const LoggedWork& work, const Model& model) {
-  // With all parameters counted, even one token per sample would exceed the logged FLOPs.
+  // A complete count has at least 6 FLOPs per non-embedding parameter and sample, even if each
+  // sample is a single token. A lower count must omit parameters.
   const ParameterCount parameters = count_parameters(model);
   return work.flops > 0 &&
          work.flops <
@@ -33,17 +35,18 @@ bool shows_zero_3(const LoggedWork& work, const Model& model) {
 std::optional<LoggedLength> logged_length(const FineTune& tune) {
   const FrameworkRun& run = tune.run;
   const Plan& plan = run.plan;
-  // The logged counts are ambiguous here: they may include the tokens of rejected answers or of
-  // other ranks.
+  // Infer no length for DPO, or with tensor or context parallelism, because the logged counts may
+  // then include the tokens of rejected responses or of other ranks.
   if (tune.objective.kind == ObjectiveKind::kDpo || plan.tp * plan.cp > 1) return std::nullopt;
   const double samples = static_cast<double>(run.num_gpus) *
                          static_cast<double>(plan.micro_batch_size) *
                          static_cast<double>(run.microbatches);
   const LoggedWork& work = tune.options.logged_work;
   const ParameterCount parameters = count_parameters(run.model);
-  // The Trainer's FLOP count uses only the parameters that a rank sees: a shard under FSDP, and
-  // under ZeRO-3 the persistent ones. Which adapters are persistent depends on a threshold that no
-  // log has.
+  // The Trainer logs FLOPs = 6 * tokens * (parameters visible to one rank). Set `seen` to that
+  // parameter count, or to 0 if it is unknown. With FSDP a rank sees only a shard, and with ZeRO-3
+  // only the persistent (unsharded) parameters. The count is unknown for ZeRO-3 with LoRA, because
+  // whether an adapter is persistent depends on a threshold that is not logged.
   const bool sees_parameters = plan.zero_stage < 3 && tune.distribution != Distribution::kFsdp;
   const bool may_see_half = work.may_halve_4_bit_weights && !tune.quantized_by.empty();
   std::int64_t seen =
@@ -68,8 +71,8 @@ std::int64_t logged_gpus(const FineTune& tune) {
   const double replicas = tune.options.logged_work.samples /
                           static_cast<double>(run.plan.micro_batch_size) /
                           static_cast<double>(run.microbatches);
-  // The inferred number of replicas is only approximately an integer, because an epoch's last batch
-  // may be smaller or dropped.
+  // Accept a replica count within 3 % of an integer, because the last batch of an epoch may be
+  // smaller or dropped.
   constexpr double kTolerance = 0.03, kMaxReplicas = 1 << 16;
   if (replicas > kMaxReplicas || std::abs(replicas - std::round(replicas)) > kTolerance * replicas)
     return 0;

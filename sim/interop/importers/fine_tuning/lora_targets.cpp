@@ -24,7 +24,8 @@ constexpr std::size_t kMaxPatternBytes = 1000, kMaxTargets = 100;
 constexpr std::int64_t kMaxMatchedLayers = 128;
 
 #ifdef __GLIBCXX__
-/// This option avoids backtracking, which takes exponential time for some patterns.
+/// libstdc++'s __polynomial option avoids backtracking, which takes exponential time for some
+/// patterns.
 constexpr auto kPatternSyntax = std::regex::ECMAScript | std::regex_constants::__polynomial;
 #else
 constexpr auto kPatternSyntax = std::regex::ECMAScript;
@@ -40,8 +41,8 @@ std::string last_name(std::string_view module) {
   return std::string(module.substr(module.rfind('.') + 1));
 }
 
-/// Returns whether the model has the linear module `name`, including in its vision tower if it is
-/// usually trained on images.
+/// Returns whether the model has a linear module called `name`. For a model that is normally
+/// trained on images, the vision tower is searched too.
 bool has_module(const Model& model, std::string_view name) {
   Problems problems;
   return has_adapter_target(
@@ -52,7 +53,8 @@ void add_once(std::vector<std::string>& names, std::string name) {
   if (std::ranges::find(names, name) == names.end()) names.push_back(std::move(name));
 }
 
-/// Returns the modules whose paths `matches` accepts, or nothing if they differ between layers.
+/// Returns the short names, such as "q_proj", of the linear modules whose full paths satisfy
+/// `matches`. Returns an empty list if a module matches in only some of the layers.
 template <typename Predicate>
 std::vector<std::string> matched_modules(const Predicate& matches, const Model& model) {
   const auto num_layers = std::clamp<std::int64_t>(model.num_layers, 1, kMaxMatchedLayers);
@@ -104,8 +106,9 @@ void read_target_pattern(Config& config, const std::string& key, FineTune& tune)
   tune.adapts_only_text = !matches_tower;
 }
 
-/// Reads a list in which entries name layers, such as "27.mlp.up_proj". LLaMA-Factory and PEFT
-/// write such lists to select every layer of the language model, but no block of its vision tower.
+/// Reads a list of LoRA targets that contain layer numbers, such as "27.mlp.up_proj". LLaMA-Factory
+/// and PEFT write such lists to select every layer of the language model while excluding the vision
+/// tower.
 void read_target_suffixes(Config& config, const std::string& key, FineTune& tune) {
   const std::vector<std::string> suffixes = config.words(key);
   const auto matches = [&](const std::string& path) {
@@ -124,7 +127,8 @@ void read_target_suffixes(Config& config, const std::string& key, FineTune& tune
                            "are supported, so name the modules alone");
 }
 
-/// Returns stepcast's name for a module of Phi, GPT-NeoX, BLOOM, OPT, ChatGLM or Baichuan.
+/// Translates a module name of Phi, GPT-NeoX, BLOOM, OPT, ChatGLM or Baichuan to stepcast's name,
+/// for example "dense" to "o_proj".
 std::string usual_module_name(const std::string& name, const Model& model) {
   if (model.num_layers == 0 || has_module(model, name)) return name;
   if (is_listed(name, "W_pack Wqkv")) return "qkv_proj";
@@ -133,8 +137,8 @@ std::string usual_module_name(const std::string& name, const Model& model) {
   return is_listed(name, "dense_4h_to_h fc2") ? "down_proj" : name;
 }
 
-/// Removes the targets that are not modules of the model. PEFT ignores them if any other one
-/// matches.
+/// Removes the LoRA targets that the model does not have, provided that at least one target
+/// remains. PEFT ignores unmatched targets under the same condition.
 void drop_absent_targets(const std::string& key, FineTune& tune) {
   std::vector<std::string>& targets = tune.adapters.targets;
   if (tune.run.model.num_layers == 0) return;
@@ -176,8 +180,9 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune) {
       return config.refuse(key, ": has more than " + std::to_string(kMaxTargets) +
                                     " different modules; list those of one layer, such as q_proj");
   }
-  // A list that names q_proj for a Llama-like model may include other families' module names only
-  // for portability, so those are not translated.
+  // Translate the module names of other model families, except if the model is Llama-like and the
+  // list has q_proj. Such a list may contain the other names only so that it also works with other
+  // models.
   const Model& model = tune.run.model;
   const bool is_like_llama = model.gated_mlp && std::ranges::count(targets, "q_proj") > 0;
   tune.adapters.targets.clear();

@@ -1,19 +1,22 @@
-// Converts PEFT's names of modules into the targets of a scenario's adapters.
+// Converts PEFT's module names (target_modules, modules_to_save) into the LoRA settings of a
+// scenario.
 #pragma once
 
 #include "sim/interop/importers/fine_tuning/fine_tune.h"
 
 namespace stepcast {
 
-/// Sets the adapters' targets from `key`: a list of module names, "all-linear", or a regular
-/// expression for their full names. Keeps the targets if the key is absent. The model must be set.
+/// Sets the LoRA target modules from the value of `key`, which is a list of module names,
+/// "all-linear", or a regular expression over full module paths. Leaves the targets unchanged if
+/// the key is absent. `tune.run.model` must already be set.
 void read_lora_targets(Config& config, const std::string& key, FineTune& tune);
 
-/// Sets the modules that are trained in full from `key`, PEFT's modules_to_save.
+/// Reads from `key` the modules that are fully trained in addition to the LoRA adapters (PEFT's
+/// modules_to_save).
 void read_modules_to_save(Config& config, const std::string& key, FineTune& tune);
 
-/// Reports that the adapters saved in `folder` are assumed to have the rank in `tune`, which the
-/// setting `rank_key` changes.
+/// Adds a note that the adapters saved in `folder` are assumed to have the LoRA rank
+/// `tune.adapters.rank`. The note tells the user to set `rank_key` if the rank is different.
 void assume_saved_rank(const std::string& folder, const std::string& rank_key, FineTune& tune);
 
 }  // namespace stepcast

@@ -45,7 +45,8 @@ void read_megatron_adapters(FlagList& flags, FrameworkRun& run) {
                  .dropout = config.number("--lora-dropout", 0),
                  .targets = megatron_targets(config.words(targets_flag))});
   } else if (config.from_log && has_rank && !is_switched_on) {
-    // A log lists the default rank even if the run has no adapters.
+    // A log prints the default LoRA rank even if the run has no adapters, so treat a rank without
+    // target modules as full fine-tuning.
     run.assumed.push_back(assumption_note(
         "no_adapters", "the run has no adapters: " + rank_flag + " has no target modules",
         {{"setting", rank_flag}}));

@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Sets the adapters of `run` if the flags have a LoRA rank and target modules. Rejects every other
-/// use of LoRA, and the flags of other methods, by name.
+/// Sets the LoRA adapters of `run` if the flags give both a LoRA rank and target modules. If the
+/// LoRA flags are incomplete, or select another fine-tuning method, throws an Error that names the
+/// flag.
 void read_megatron_adapters(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

@@ -45,7 +45,8 @@ void read_swift_data(Config& config, FineTune& tune) {
   if (!config.has("val_dataset")) tune.held_out = held_out;
 }
 
-/// Reads the limit on an image's size, which variables of the environment give for Qwen's models.
+/// Reads the maximum image size. For Qwen models, ms-swift takes it from the environment variable
+/// IMAGE_MAX_TOKEN_NUM or MAX_PIXELS.
 void read_swift_image_limit(Config& config, FineTune& tune) {
   const Model& model = tune.run.model;
   const std::string limit = config.first_of("ENV.IMAGE_MAX_TOKEN_NUM ENV.MAX_PIXELS");
@@ -87,7 +88,8 @@ void read_ms_swift(Config& config, FineTune& tune) {
   tune.loads_16_bits = dtype != "float32";
   tune.adapters.upcast_frozen = !tune.loads_16_bits && tune.has_adapters();
 
-  // By default, a step has at least 16 sequences.
+  // Apply ms-swift's default for gradient_accumulation_steps: the smallest value that gives a
+  // global batch of at least 16 sequences.
   const std::int64_t sequences = config.count("per_device_train_batch_size", 1) * tune.num_gpus();
   if (!config.has("gradient_accumulation_steps"))
     config.add({.name = "gradient_accumulation_steps",
@@ -95,7 +97,8 @@ void read_ms_swift(Config& config, FineTune& tune) {
   read_trainer_arguments(
       config, {.micro_batch_size = 1, .checkpoints = true, .freezes_vision_tower = true}, tune);
   Plan& plan = tune.run.plan;
-  // ms-swift's fsdp2.json enables activation checkpointing.
+  // FSDP implies full recomputation here, because ms-swift's built-in fsdp2.json enables activation
+  // checkpointing.
   if (config.has("fsdp")) plan.recompute = Recompute::kFull;
   plan.cp = config.count("sequence_parallel_size", plan.cp);
   if (plan.cp > 1) plan.cp_exchange = ContextExchange::kUlysses;

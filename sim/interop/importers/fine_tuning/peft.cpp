@@ -1,5 +1,5 @@
-// Imports runs whose Trainer arguments are in no file, because only PEFT's adapter_config.json,
-// Accelerate's config or a log is given.
+// Imports runs that have no training config file, only PEFT's adapter_config.json, an Accelerate
+// config or a log.
 #include "sim/interop/importers/fine_tuning/base_model.h"
 #include "sim/interop/importers/fine_tuning/custom_program.h"
 #include "sim/interop/importers/fine_tuning/logged_adapters.h"

@@ -1,4 +1,5 @@
-// The methods of reinforcement learning, which the readers of supervised training reject.
+// Lists the names of reinforcement learning (RL) methods, so that the importers for supervised
+// training can detect and reject RL runs.
 #pragma once
 
 #include <string>
@@ -17,7 +18,8 @@ inline constexpr std::string_view kRlIsNotModeled =
     "a step of GRPO with `stepcast predict --rl --model NAME --topology T --gpus N "
     "--prompts N --samples-per-prompt N --response-length N`";
 
-/// Returns the words of a file's name in lower case. "online_dpo" is one word, without its "_".
+/// Splits a file name into lowercase words. As a special case, "online_dpo" becomes the single word
+/// "onlinedpo".
 std::vector<std::string> words_of_name(std::string_view name);
 
 }  // namespace stepcast

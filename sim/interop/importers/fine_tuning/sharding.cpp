@@ -13,7 +13,8 @@ struct FsdpStrategy {
   bool reshards = true;  ///< frees the gathered weights after the forward pass
   bool within_nodes = false;
 };
-/// FSDP1 names or numbers its strategy; FSDP2 has the boolean reshard_after_forward.
+/// Maps config values to FSDP strategies. FSDP1 selects a strategy by name or number; "true" and
+/// "false" are the values of FSDP2's reshard_after_forward.
 constexpr ValueRow<FsdpStrategy> kFsdpStrategies[] = {
     {"full_shard 1 true", {}},
     {"shard_grad_op 2 false", {.reshards = false}},
@@ -59,8 +60,9 @@ constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
      R"("stage": 2, "offload_optimizer.device": "cpu")"},
 };
 
-/// Reads the keys below "fsdp_config", which may have the prefix "fsdp_". `words` is the value of
-/// the Trainer's argument `fsdp`.
+/// Reads the FSDP settings. `fsdp` holds the keys of the "fsdp_config" section, each with or
+/// without the prefix "fsdp_". `words` holds the value of the Trainer's --fsdp argument, such as
+/// {"full_shard", "offload"}.
 void read_fsdp(Config fsdp, const std::vector<std::string>& words, FineTune& tune) {
   const auto key = [&](const std::string& name) { return fsdp.first_of(name + " fsdp_" + name); };
   std::string named = "full_shard";
@@ -86,7 +88,9 @@ void read_fsdp(Config fsdp, const std::vector<std::string>& words, FineTune& tun
   fsdp.report_unread_keys({&key_tables("fsdp")}, tune.run);
 }
 
-/// Reads DeepSpeed's settings, of which the Trainer fills in those that are "auto".
+/// Reads a DeepSpeed config that is used with the Trainer. Settings with the value "auto" are
+/// skipped, because the Trainer fills them in, except that reduce_bucket_size becomes hidden_size
+/// squared.
 void read_deepspeed_settings(const FlagList& written, FineTune& tune) {
   std::vector<Flag> flags = written.all();
   if (flags.empty())
@@ -117,7 +121,8 @@ FlagList settings_of_file(const std::string& path) {
   return read_settings(read_text_file(path, kMaxShardingBytes), path, {});
 }
 
-/// Returns the keys below "fsdp_config", or those of the file that it names.
+/// Returns the settings of "fsdp_config", which is either a nested section or the path of a
+/// separate file.
 Config fsdp_settings(Config& config, FineTune& tune) {
   if (config.is_used("fsdp_config")) {
     const std::string name = config.word("fsdp_config");
@@ -131,7 +136,8 @@ Config fsdp_settings(Config& config, FineTune& tune) {
   return config.below("fsdp_config.");
 }
 
-/// Reads the DeepSpeed file that `key` names, unless the user gave one with --with.
+/// Reads the DeepSpeed config whose path is the value of `key`. A DeepSpeed config given with
+/// --with takes precedence. If the file is not found, its settings are guessed from its name.
 void read_named_deepspeed_file(Config& config, const std::string& key, FineTune& tune) {
   const std::string name = config.word(key);
   if (tune.deepspeed) return read_deepspeed_settings(*tune.deepspeed, tune);
@@ -160,7 +166,8 @@ void read_named_deepspeed_file(Config& config, const std::string& key, FineTune&
        .related = {"--with"}});
 }
 
-/// Reads the ZeRO settings that Accelerate's file has instead of a DeepSpeed file.
+/// Reads the ZeRO settings from the Accelerate config, which either lists them inline or refers to
+/// a DeepSpeed config.
 void read_launcher_deepspeed(Config& launcher, FineTune& tune) {
   constexpr const char* kFile = "deepspeed_config.deepspeed_config_file";
   if (launcher.is_used(kFile) || tune.deepspeed)
@@ -192,7 +199,8 @@ void read_launcher_parallelism(Config& launcher, FrameworkRun& run) {
   }
 }
 
-/// Reads Accelerate's file. `shards` is false if the Trainer's arguments replace its sharding.
+/// Reads the Accelerate config `launcher`. If `shards` is false, its FSDP and DeepSpeed sections
+/// are ignored, because the Trainer's arguments override them.
 void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune) {
   launcher.reject_keys(key_tables("accelerate").rejected);
   const Distribution type = launcher.choice("distributed_type", kDistributedTypes, "no");
@@ -204,7 +212,8 @@ void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune
       tune.run.switches.empty())
     tune.run.switches.emplace_back("compile", true);
   read_launcher_parallelism(launcher, tune.run);
-  // The Trainer's own number of accumulation steps takes precedence.
+  // Use Accelerate's gradient_accumulation_steps only if the Trainer's arguments do not set that
+  // key.
   constexpr const char* kAccumulation = "deepspeed_config.gradient_accumulation_steps";
   if (launcher.word(kAccumulation) != "auto" && !config.has("gradient_accumulation_steps"))
     tune.run.microbatches = launcher.count(kAccumulation, 1);
@@ -259,7 +268,8 @@ void read_trainer_sharding(Config& config, FineTune& tune) {
     plan.overlap_grad_reduce = true;
     plan.bucket_size = Bytes{bucket_mebibytes << 20};
   } else if (tune.run.microbatches > 1) {
-    // The Trainer runs all microbatches but the last under no_sync().
+    // Defer the gradient reduction to the last microbatch: without sync_each_batch, the Trainer
+    // runs the earlier microbatches under no_sync().
     plan.replicas.defer_grad_sync = !syncs;
   }
 }

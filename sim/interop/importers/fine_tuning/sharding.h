@@ -1,4 +1,5 @@
-// Reads how the Trainer distributes a run: its own arguments, Accelerate's file and DeepSpeed's.
+// Reads the DDP, FSDP and ZeRO settings of a Trainer run from the Trainer's arguments, the
+// Accelerate config and the DeepSpeed config.
 #pragma once
 
 #include "sim/interop/importers/fine_tuning/fine_tune.h"
@@ -9,12 +10,12 @@ struct ZeroOfName {
   int stage = 0;
   bool offloads = false;
 };
-/// Returns the ZeRO settings that the name of a file suggests, as "ds_zero3_offload.json" does.
+/// Guesses the ZeRO stage and offloading from a file name such as "ds_zero3_offload.json".
 std::optional<ZeroOfName> zero_of_name(const std::string& path);
 
-/// Sets the GPUs and the data parallelism of `tune` from its launcher, from the keys `fsdp`,
-/// `fsdp_config` and `deepspeed` of `config`, and from the DeepSpeed file that either names. The
-/// model, the batch and the precision must be set.
+/// Sets the GPU count and the data-parallel strategy of `tune`. Reads the Accelerate config
+/// (`tune.launcher`), the keys `fsdp`, `fsdp_config` and `deepspeed` of `config`, and any DeepSpeed
+/// config that these refer to. The model, batch sizes and precision in `tune` must already be set.
 void read_trainer_sharding(Config& config, FineTune& tune);
 
 }  // namespace stepcast

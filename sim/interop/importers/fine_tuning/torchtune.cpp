@@ -23,8 +23,9 @@ constexpr ValueRow<Dtype> kTorchtuneDtypes[] = {{"bf16", Dtype::kBf16}, {"fp32",
 constexpr ValueRow<std::int64_t> kQatActivationBits[] = {{"*.int8dynactint4weightqatquantizer", 8},
                                                          {"*.int4weightonlyqatquantizer", 0}};
 
-/// Turns the builder "qwen2_5_1_5b_instruct" into "qwen2.5_1.5b_instruct", using the name of its
-/// module, "qwen2_5", to tell the version from the size.
+/// Converts the name of a torchtune model builder to a checkpoint name, for example
+/// "qwen2_5_1_5b_instruct" to "qwen2.5_1.5b_instruct". `family` is the builder's module
+/// ("qwen2_5"), which shows where the version ends and the model size begins.
 std::string checkpoint_of_builder(const std::string& family, std::string builder) {
   const std::size_t size_at = builder.starts_with(family + "_") ? family.size() : 0;
   const auto is_digit = [](char letter) { return letter >= '0' && letter <= '9'; };
@@ -44,7 +45,7 @@ void read_torchtune_model(Config& config, FineTune& tune) {
   if (is_lora) builder.erase(0, builder.find('_') + 1);
   read_base_model(config, key, checkpoint_of_builder(path[path.size() - 2], builder), tune);
   if (!is_lora) return;
-  // torchao's NF4 tensor always quantizes its scales.
+  // Use NF4 with double quantization, because torchao's NF4 tensor always quantizes its scales.
   if (config.on("model.quantize_base", is_qlora)) tune.quantize(BaseWeights::kNf4Double, key);
   Adapters& adapters = tune.adapters;
   adapters.rank = config.count("model.lora_rank", 8);
@@ -106,7 +107,8 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
     tune.assume(kGpuCountCode, "the run has 1 GPU, as the file's name says; --gpus changes that",
                 {{"num_gpus", "1"}}, "--gpus");
   }
-  // Every distributed recipe uses FSDP2.
+  // Every distributed torchtune recipe uses FSDP2, so select ZeRO-3 for any run with several GPUs
+  // or CPU offload.
   const bool offloads = config.on(config.first_of("fsdp_cpu_offload fsdp.cpu_offload"));
   const bool reshards = config.on("fsdp_reshard_after_forward", true);
   if (tune.num_gpus() == 1 && !offloads) return;
@@ -118,7 +120,8 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
 void read_torchtune_numbers(Config& config, FineTune& tune) {
   Training& training = tune.run.training;
   tune.precision = config.choice("dtype", kTorchtuneDtypes, "fp32");
-  // Everything has the model's dtype: FSDP adds no master weights here.
+  // torchtune keeps all weights, including LoRA adapters, in the model's dtype. Its FSDP adds no
+  // fp32 master weights.
   tune.loads_16_bits = tune.precision == Dtype::kBf16;
   if (tune.loads_16_bits) tune.adapters.dtype = StateDtype::kBf16;
   if (config.on("enable_fp8_training")) {
@@ -166,7 +169,8 @@ void read_torchtune(Config& config, FineTune& tune) {
       config.count(config.first_of("tokenizer.max_seq_len dataset.max_seq_len"), 0);
   if (config.on(config.first_of("dataset.packed dataset.0.packed dataloader.packed")))
     tune.lengths.batching = Batching::kPacked;
-  // A split such as "train[:5%]" has only some of the file's samples.
+  // Do not read the data files if the split is a slice such as "train[:5%]", because the run then
+  // uses only some of their samples.
   if (config.word("dataset.split").find('[') == std::string::npos)
     tune.data_files = config.words("dataset.data_files");
   run.epochs = config.number("epochs", 1);

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Whether an attention implementation writes its scores to memory.
+/// Maps each value of attn_implementation to whether it is unfused, that is, whether it writes the
+/// attention scores to memory.
 constexpr ValueRow<bool> kUnfusedAttention[] = {
     {"sdpa flash* flex_attention xformers kernels-community/*", false},
     {"eager", true},
@@ -34,7 +35,7 @@ void read_trainer_precision(Config& config, std::optional<bool> bf16, FineTune& 
     if (fp16) tune.precision = Dtype::kFp16;
     if (config.on("bf16", *bf16 && !fp16)) tune.precision = Dtype::kBf16;
   }
-  // The key tf32 affects only GEMMs in fp32.
+  // The tf32 key affects only fp32 GEMMs, so ignore it if a 16-bit precision is selected.
   const bool tf32 = config.word("tf32") != "auto" && config.on("tf32");
   if (!tune.precision && tf32) tune.precision = Dtype::kTf32;
   if (!config.on("fp8")) return;
@@ -43,8 +44,8 @@ void read_trainer_precision(Config& config, std::optional<bool> bf16, FineTune& 
 }
 
 /// Returns the per-device evaluation batch size, or 0 if the run does not evaluate or the size is
-/// not a literal number. It defaults to the framework's default training batch size, not to the
-/// configured one.
+/// not a literal number. If the config omits the size, the framework's default batch size applies,
+/// regardless of the configured training batch size.
 std::int64_t eval_batch_size(const Config& config, const TrainerDialect& dialect) {
   const auto value = [&](std::string_view keys, const std::string& otherwise) {
     const Flag* const flag = config.peek(keys);
@@ -76,7 +77,8 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
   read_image_settings(config, dialect.freezes_vision_tower, tune);
   if (is_for_transformers_4(config) && !config.peek("fsdp_version")) tune.fsdp_version = 1;
   read_trainer_sharding(config, tune);
-  // Without autocast, the model computes in the dtype in which it is loaded.
+  // If mixed precision is off but the model is loaded in a 16-bit dtype, use that dtype as the
+  // precision. Without autocast, the model computes in the dtype of its weights.
   if (const Flag* const dtype = config.peek("dtype torch_dtype");
       dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits &&
       tune.precision.value_or(Dtype::kTf32) == Dtype::kTf32 && dtype->values[0].ends_with("16"))
@@ -118,7 +120,8 @@ void use_dpo(const DpoSettings& settings, FineTune& tune) {
   if (tune.has_adapters() && !settings.has_own_reference)
     objective.reference = DpoReference::kAdaptersOff;
   if (settings.is_precomputed) objective.reference = DpoReference::kPrecomputed;
-  // DPO trainers compute their loss from the logits, and so bypass a chunked cross entropy.
+  // Replace a chunked cross entropy with the plain loss, because DPO trainers compute their loss
+  // from the full logits. Only Liger's DPO loss is chunked.
   std::optional<Loss>& loss = tune.run.training.loss;
   if (loss != Loss::kFused) loss = Loss::kPlain;
   if (settings.uses_liger_loss) loss = Loss::kChunked;

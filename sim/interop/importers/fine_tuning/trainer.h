@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// The names and defaults in which a framework differs from TrainingArguments.
+/// The key names and default values that differ between frameworks built on the Trainer. The
+/// initializers match Transformers' TrainingArguments.
 struct TrainerDialect {
   std::string_view micro_batch_key = "per_device_train_batch_size";
   std::int64_t micro_batch_size = 8;
@@ -21,33 +22,39 @@ struct TrainerDialect {
   bool freezes_vision_tower = false;
 };
 
-/// Reads the batch, the length of the run, the precision, the optimizer, the kernels and the
-/// sharding, including Accelerate's and DeepSpeed's files. The model and the adapters must be set.
+/// Reads the Trainer arguments that all frameworks share: batch sizes, run length, precision,
+/// optimizer, kernels and sharding. Also reads the Accelerate and DeepSpeed configs. The model and
+/// the LoRA adapters in `tune` must already be set.
 void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineTune& tune);
 
 /// Returns whether `config` has an argument that Transformers 5 has removed.
 bool is_for_transformers_4(const Config& config);
 
-/// Reads load_in_4bit, load_in_8bit and use_bnb_nested_quant, unless the checkpoint is quantized.
+/// Sets the quantization format from load_in_4bit, load_in_8bit and use_bnb_nested_quant. These
+/// keys are ignored if the checkpoint is already quantized.
 void read_bitsandbytes_keys(Config& config, FineTune& tune);
 
 /// Throws Error(kUnsupported) if the value of `key` is a method of reinforcement learning.
 void reject_rl(Config& config, std::string_view key);
 
-/// Selects Liger's kernels for the layers, and the loss that they use.
+/// Configures the run to use Liger Kernel's fused layers, with the loss implementation `loss`.
 void use_liger_kernels(Loss loss, FineTune& tune);
 
 struct DpoSettings {
   double beta = 0.1;
   bool is_precomputed = false;
-  bool has_own_reference = false;  ///< A reference model is loaded even if there are adapters.
+  /// If true, a LoRA run loads a separate reference model instead of reusing the policy with its
+  /// adapters disabled.
+  bool has_own_reference = false;
   bool disables_dropout = true;
-  bool uses_liger_loss = false;  ///< Liger's DPO loss computes the logits in chunks.
+  bool uses_liger_loss = false;  ///< true for Liger's DPO loss, which computes the logits in chunks
 };
-/// Makes the run DPO. The adapters must be set.
+/// Sets the training objective to DPO, and selects the reference model and the loss implementation.
+/// `tune.adapters` must already be set.
 void use_dpo(const DpoSettings& settings, FineTune& tune);
 
-/// The values of DPO's loss type. They all need the same forward passes.
+/// The accepted DPO loss types. They are all modeled in the same way, because they need the same
+/// forward passes.
 inline constexpr std::string_view kDpoLosses =
     "sigmoid sigmoid_norm hinge ipo kto_pair exo_pair nca_pair robust bco_pair sppo_hard aot "
     "aot_pair aot_unpaired apo_zero apo_down discopop";

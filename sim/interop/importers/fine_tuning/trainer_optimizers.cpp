@@ -7,12 +7,13 @@ namespace {
 
 struct ModeledOptimizer {
   std::string_view name;
-  std::string_view difference = {};  ///< how the model differs from the real optimizer, if at all
+  /// How the simulated optimizer differs from the real optimizer; empty if they match.
+  std::string_view difference = {};
 };
 
-/// Maps optimizer names to the modeled optimizers. It covers Transformers' OptimizerNames (as
-/// values and as logs print them), axolotl's CustomSupportedOptimizers and LLaMA-Factory's
-/// Adam-mini.
+/// Maps framework optimizer names to the optimizers that stepcast simulates. Covers Transformers'
+/// OptimizerNames (spelled as in configs and as in logs), axolotl's CustomSupportedOptimizers and
+/// LLaMA-Factory's Adam-mini.
 constexpr ValueRow<ModeledOptimizer> kTrainerOptimizers[] = {
     {"adamw_torch_fused adamw_torch adamw_hf adamw_apex_fused adamw_torch_xla "
      "adamw_torch_npu_fused paged_adamw_32bit paged_adamw",
@@ -74,7 +75,8 @@ void read_trainer_optimizer(Config& config, std::string_view key, FineTune& tune
     tune.leave_out(std::string(key) +
                    ": a paged optimizer can move its state to the host; the "
                    "prediction keeps it on the GPU");
-  // bitsandbytes has fp32 states, whatever the dtype of the weights.
+  // These optimizers come from bitsandbytes, which keeps their moments in fp32 regardless of the
+  // dtype of the weights.
   if (training.optimizer == "adamw" && is_listed(name, "paged_* ademamix"))
     training.formats.moments = StateDtype::kFp32;
   const bool is_cpu_adam = tune.distribution == Distribution::kDeepspeed &&

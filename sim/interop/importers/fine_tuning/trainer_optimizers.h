@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// Sets the optimizer that `key` names, with a note if it is approximated. The adapters and the
-/// sharding must be set.
+/// Sets the run's optimizer from the value of `key`. Adds a note if stepcast approximates it with a
+/// different optimizer. The LoRA adapters and the sharding in `tune` must already be set.
 void read_trainer_optimizer(Config& config, std::string_view key, FineTune& tune);
 
 }  // namespace stepcast

@@ -16,7 +16,9 @@ constexpr ValueRow<Batching> kPackingStrategies[] = {
 constexpr ValueRow<Loss> kSftLosses[] = {{"chunked_nll", Loss::kChunkedNll},
                                          {"nll dft", Loss::kPlain}};
 
-/// Returns the trainer that the file is for. The script decides that, so no key of TRL names it.
+/// Returns "sft" or "dpo", the TRL trainer for which the config was written. TRL has no key for
+/// this, so it is guessed from the other keys and the file name. The user can override the guess
+/// with --set trainer=....
 std::string trl_trainer(Config& config, FineTune& tune) {
   reject_rl(config, "trainer");
   config.require_one_of("trainer", "sft dpo");
@@ -24,15 +26,17 @@ std::string trl_trainer(Config& config, FineTune& tune) {
   const auto has_any = [&](std::string_view keys) { return config.has(config.first_of(keys)); };
   const std::filesystem::path path = config.file();
   const std::string folder = path.parent_path().filename();
-  // The alignment handbook names a folder after each method.
+  // Also use the parent folder's name as a hint, because Hugging Face's alignment handbook keeps
+  // its configs in folders named after the training method.
   const std::string file =
       (is_listed(folder, "dpo orpo kto") ? folder + "/" : "") + path.filename().string();
   std::string trainer = has_any("beta precompute_ref_log_probs max_prompt_length") ||
                                 is_listed(config.word("loss_type", "nll"), kDpoLosses)
                             ? "dpo"
                             : "sft";
-  // ORPO and CPO use a subset of DPO's keys, and a short config may have none of them. So also look
-  // for the method in the names of the file and the output folder.
+  // The keys alone are ambiguous: ORPO and CPO use a subset of DPO's keys, and a short config may
+  // have no method-specific key. So also look for the training method in the file name and in
+  // output_dir.
   if (trainer == "dpo" || !has_any("packing dataset_text_field max_seq_length assistant_only_loss"))
     for (const std::string& word : words_of_name(file + " " + config.word("output_dir"))) {
       if (word == "dpo") trainer = word;
@@ -55,8 +59,9 @@ std::string trl_trainer(Config& config, FineTune& tune) {
 
 void read_trl_adapters(Config& config, FineTune& tune) {
   read_bitsandbytes_keys(config, tune);
-  // Assume LoRA despite a missing use_peft if the config must be for a custom program: TRL's own
-  // scripts neither accept these keys nor train a quantized model without adapters.
+  // TRL's own scripts ignore lora_r without use_peft. Assume LoRA anyway if the model is quantized
+  // or the config has keys that TRL does not accept, because the config must then belong to a
+  // custom script.
   const bool is_implied =
       config.has("lora_r") &&
       (!tune.quantized_by.empty() ||
@@ -94,7 +99,8 @@ void read_trl_dtype(Config& config, FineTune& tune) {
                 {{"bits", "32"}}, "--set");
 }
 
-/// Reports the defaults that the file relies on and that older versions and other scripts lack.
+/// Adds a note that lists the TRL 1.7 defaults assumed for keys that the config omits. Older TRL
+/// versions and custom scripts have different defaults for these keys.
 void assume_recent_defaults(Config& config, bool is_dpo, FineTune& tune) {
   std::string defaults;
   const auto add = [&](std::string_view key, const char* setting) {
@@ -117,8 +123,8 @@ void read_trl(Config& config, FineTune& tune) {
   add_trl_names(config);
   tune.classify_keys(config, key_tables("trl"));
   const bool is_dpo = trl_trainer(config, tune) == "dpo";
-  // These keys were removed by TRL 0.20, so they identify an old config. The defaults below changed
-  // only in later versions.
+  // If the config has a key that no longer exists in TRL 0.20, it was written for an older version.
+  // In that case, use the older defaults for packing, loss, checkpointing and bf16 below.
   const Flag* const old_key = config.peek("max_seq_length evaluation_strategy");
   const bool is_old = old_key != nullptr;
   if (is_old)

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Splits a command as `echo` and `set -x` print it, or as Python prints its list of arguments.
+/// Splits a logged command into arguments. Accepts the output of `echo` or `set -x`, or a printed
+/// Python list such as ['python', 'train.py'].
 std::vector<std::string> echoed_words(std::string_view command) {
   const bool is_list = command.find("', '") != std::string_view::npos;
   std::vector<std::string> words;
@@ -43,7 +44,8 @@ void EchoedCommand::add(const PlainLine& line) {
   const auto is_among = [](std::string_view names) {
     return [names](const std::string& word) { return is_listed(word, names); };
   };
-  // A variable shows that this is the text of a script, which the shell has not expanded.
+  // Ignore a command that contains '$'. It is the source text of a script, in which the shell has
+  // not expanded the variables.
   const auto program = std::ranges::find_if(words, is_among("*.py"));
   if (command.find('$') != std::string::npos ||
       std::none_of(program, words.end(),

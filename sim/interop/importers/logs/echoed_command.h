@@ -11,11 +11,13 @@ namespace stepcast {
 class EchoedCommand {
  public:
   void add(const PlainLine& line);
-  /// Returns the words of the last command with a Python program and --num-layers, or none.
+  /// Returns the last echoed command that has a .py script and --num-layers, split into arguments.
+  /// Empty if the log has no such command.
   const std::vector<std::string>& words() const { return words_; }
 
  private:
-  std::string continued_;  ///< the lines so far that end in a backslash
+  /// The text so far of a multi-line command whose lines end in a backslash.
+  std::string continued_;
   std::vector<std::string> words_;
 };
 

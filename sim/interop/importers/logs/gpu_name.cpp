@@ -24,8 +24,8 @@ std::string word_among(const std::string& name, std::string_view words) {
   return "";
 }
 
-/// Returns whether two GPU names may denote the same board. Variants of one chip, such as SXM and
-/// PCIe, differ in power and memory bandwidth.
+/// Returns false if the two GPU names specify different form factors (SXM, PCIe, NVL) or memory
+/// sizes. Such variants of one chip differ in power and memory bandwidth.
 bool may_be_same_board(const std::string& gpu, const std::string& device) {
   const auto form_of = [](const std::string& name) {
     const std::string word = word_among(name, "pcie nvl sxm* hbm3");
@@ -51,7 +51,8 @@ std::string gpu_named_in(std::string_view line) {
     for (const std::string_view end : {" with ", " (", "  ", " On ", " Off "})
       name = name.substr(0, name.find(end));
     name = name.substr(0, name.find_first_of(".,;|)'\""));
-    // A warning or a sample may mention any GPU. Only these lines describe the machine.
+    // Accept the name only from a short line that looks like a device report. Other lines, such as
+    // warnings or printed training samples, may mention a GPU that the run did not use.
     for (const std::string_view sign : {"capacity", "GPU", "gpu", "evice", " On ", " Off "})
       if (line.find(sign) != std::string_view::npos && line.size() < 400)
         return std::string(name.substr(0, name.find_last_not_of(' ') + 1));

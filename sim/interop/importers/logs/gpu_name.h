@@ -1,4 +1,4 @@
-// The GPU that a log names, and whether it is that of a scenario.
+// Extracts the GPU model from a log, and checks whether it matches the scenario's GPUs.
 #pragma once
 
 #include <string>
@@ -12,8 +12,9 @@ namespace stepcast {
 /// from a framework, Unsloth's banner or nvidia-smi.
 std::string gpu_named_in(std::string_view line);
 
-/// Returns why a run on `gpu`, as the driver names it, did not run on the GPUs of `scenario`.
-/// Returns "" if it did, or if either name is no GPU's.
+/// Returns a description of the mismatch if `gpu`, a GPU name as the driver reports it, differs
+/// from the GPUs of `scenario`. Returns "" if they may match, if `gpu` is empty, or if the
+/// scenario's device name is not a recognizable GPU model.
 std::string other_gpu_text(const std::string& gpu, const Scenario& scenario);
 
 }  // namespace stepcast

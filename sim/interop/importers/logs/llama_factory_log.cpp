@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns the seconds of the line's elapsed time, which may be "2 days, 3:04:05".
+/// Parses the line's "elapsed_time", such as "0:01:25" or "2 days, 3:04:05", into seconds.
 std::optional<double> elapsed_seconds(std::string_view line) {
   const std::string_view rest = text_after(line, "\"elapsed_time\": \"").value_or("");
   if (rest.find('"') == std::string_view::npos) return std::nullopt;
@@ -34,8 +34,9 @@ class LlamaFactoryLogReader final : public LogReader {
     if (!seconds || now.step == 0) return;
     log_.format = LogFormat::kTrainer;
     log_.has_preference_rewards |= line.has("\"rewards/");
-    // Start a new interval if the step does not advance: evaluations and the end of a run log the
-    // same step again, after time that is not training.
+    // Start a new timing interval if the step number does not advance. The same step is logged
+    // again after an evaluation and at the end of the run, and that time must not count as
+    // training.
     const bool is_continued = now.step > last_.step && now.seconds >= last_.seconds;
     if (!is_continued || first_.step == 0) {
       end_interval();
@@ -52,7 +53,8 @@ class LlamaFactoryLogReader final : public LogReader {
 
   TrainingLog finish() override {
     end_interval();
-    // Timing starts at the first line, so no interval includes the start-up.
+    // No initial measurement has to be discarded: timing starts at the first logged step, so no
+    // interval includes the start-up time.
     log_.unusable_reports = 0;
     return std::move(log_);
   }

@@ -40,7 +40,8 @@ constexpr FactRow kFactRows[] = {
     {RunFact::kSeqLen, "sequence length", [](const Scenario& s) { return s.training.seq_len; }},
     {RunFact::kLayers, "number of layers", [](const Scenario& s) { return s.model.num_layers; }},
     {RunFact::kHiddenSize, "hidden size", [](const Scenario& s) { return s.model.hidden_size; }},
-    // Some versions count tied embeddings twice, which adds up to 30 % to a small model.
+    // Allow a 30 % difference in the parameter count. Some framework versions count tied embeddings
+    // twice, which adds up to 30 % for a small model.
     {RunFact::kParameters, "number of parameters", [](const Scenario& s) { return count_parameters(s.model).total; }, 0.3},
 };
 // clang-format on
@@ -50,7 +51,7 @@ double tokens_per_gpu_of(const Scenario& scenario) {
          static_cast<double>(scenario.training.seq_len) / static_cast<double>(scenario.num_gpus);
 }
 
-/// Returns whether the scenario's framework can have written the log.
+/// Returns whether the scenario's framework could have written a log in `format`.
 bool can_write(const Scenario& scenario, LogFormat format) {
   const Framework framework = scenario.software.framework;
   if (format == LogFormat::kUnknown) return false;
@@ -59,7 +60,8 @@ bool can_write(const Scenario& scenario, LogFormat format) {
   return format != LogFormat::kTorchtitan;
 }
 
-/// Returns the settings, besides those of kFactRows, that two descriptions of a run must share.
+/// Returns, as text, the settings that must agree between a log and its scenario in addition to the
+/// values in kFactRows.
 std::vector<std::string> main_settings(const Plan& plan, const Training& training) {
   return {"precision " + std::string(name_of(training.precision)),
           std::string(plan.recompute == Recompute::kFull ? "" : "no ") + "full recomputation",
@@ -97,8 +99,8 @@ void compare_logged_settings(const TrainingLog& log, const Scenario& scenario,
     run = read_megatron_arguments(*log.megatron_arguments, log.file,
                                   {{"vocab-size", std::to_string(scenario.model.vocab_size)}});
   } catch (const Error&) {
-    // Skip the comparison: the user may be importing the script because the logged arguments cannot
-    // be imported.
+    // Skip the comparison if the logged arguments cannot be imported. That may be the very reason
+    // why the user imports the launch script instead of the log.
     return;
   }
   const std::vector<std::string> logged = main_settings(run.plan, run.training);
@@ -109,8 +111,9 @@ void compare_logged_settings(const TrainingLog& log, const Scenario& scenario,
                                       "the run has " + logged[i], configured[i]));
 }
 
-/// Compares the scenario with the settings in torchtitan's log messages, which alone reveal
-/// command-line overrides of its config file.
+/// Compares the scenario with the pipeline schedule, activation checkpointing mode and FP8 setting
+/// in torchtitan's log messages. These messages are the only evidence of command-line overrides of
+/// the config file.
 void compare_titan_messages(const TrainingLog& log, const Scenario& scenario,
                             std::vector<Problem>& problems) {
   const auto logged = [&](const char* key) {
@@ -141,7 +144,8 @@ void compare_trained_parameters(const TrainingLog& log, const Scenario& scenario
   if (log.trainable_parameters == 0) return;
   const auto logged = static_cast<double>(log.trainable_parameters);
   const auto trained = static_cast<double>(trainable_parameters(scenario.model, scenario.training));
-  // Under FSDP the Trainer may count one rank's shard.
+  // Accept a logged count as small as one rank's shard, because under FSDP the Trainer may count
+  // only the local parameters.
   const double shards = scenario.plan.zero_stage == 3 ? static_cast<double>(scenario.num_gpus) : 1;
   if (logged <= 1.5 * trained && logged * shards >= trained / 1.5) return;
   problems.push_back(log_mismatch(
@@ -150,8 +154,10 @@ void compare_trained_parameters(const TrainingLog& log, const Scenario& scenario
     problems.back().message += ", so it seems to use LoRA (for TRL: --set use_peft=true)";
 }
 
-/// Checks the tokens per GPU and step, from which torchtitan's step time is derived. If the log
-/// does not state them, they are inferred from its throughput and timestamps.
+/// Checks that the log and the scenario agree on the tokens per GPU and step, which are needed to
+/// convert torchtitan's throughput into a step time. The log's value is estimated from its
+/// throughput and timestamps. The check is skipped if the log states the GPU count, sequence length
+/// and batch size, which are compared directly.
 void compare_tokens_per_gpu(const TrainingLog& log, const Scenario& scenario,
                             std::vector<Problem>& problems) {
   if (log.stated(RunFact::kGpus) > 0 && log.stated(RunFact::kSeqLen) > 0 &&
@@ -230,7 +236,8 @@ void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasure
   if (has_allocated) figures.reserved_memory = memory.reserved;
   std::string note = "the peak memory is " + to_text(figures.peak_memory) +
                      (has_allocated ? " allocated" : " reserved");
-  // The logging rank matters only with a pipeline, whose stages differ in memory.
+  // Record which rank logged the memory only if pp > 1, because the memory use then differs between
+  // pipeline stages.
   if (scenario.plan.pp > 1) {
     const bool is_global =
         !memory.is_rank_local || scenario.num_gpus <= scenario.topology.node.gpus;

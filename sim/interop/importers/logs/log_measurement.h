@@ -1,4 +1,5 @@
-// Turns a log into the `measured` figures of the scenario that describes its run.
+// Extracts the measured step time and peak memory from a training log, for the `measured` section
+// of the run's scenario.
 #pragma once
 
 #include <string>
@@ -14,8 +15,9 @@ namespace stepcast {
 std::vector<Problem> contradictions(const TrainingLog& log, const Scenario& scenario);
 
 struct LogMeasurement {
-  Published figures = {};        ///< `figures.source` is empty if the log has no measurement
-  std::vector<Note> notes = {};  ///< what was measured, or why not; one sentence each
+  Published figures = {};  ///< `figures.source` is empty if the log has no measurement
+  /// Sentences that describe each measurement, or explain why it is missing.
+  std::vector<Note> notes = {};
 };
 
 /// Returns the median step time after the warm-up, and the peak memory. `scenario` must not

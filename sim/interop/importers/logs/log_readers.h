@@ -1,4 +1,5 @@
-// The readers of each framework's log lines. All of them see every line of a log.
+// Declares a log parser for each training framework. Every line of a log is passed to all of the
+// parsers.
 #pragma once
 
 #include <memory>
@@ -15,20 +16,24 @@ class LogReader {
   virtual void add(const PlainLine& line) = 0;
   /// Returns whether any line so far was recognized as this framework's output.
   virtual bool has_begun() const = 0;
-  /// Returns the last run. Its format is kUnknown if the log is not of this framework.
+  /// Returns the data parsed for the last training run in the log. The result's format is kUnknown
+  /// if this framework did not write the log.
   virtual TrainingLog finish() = 0;
 };
 
-/// Also reads the logs of Megatron-DeepSpeed and Megatron Bridge. `file` names the log in errors.
+/// Returns a reader for the logs of Megatron-LM, Megatron-DeepSpeed and Megatron Bridge. `file` is
+/// the log's name in error messages.
 std::unique_ptr<LogReader> megatron_log_reader(const std::string& file);
 std::unique_ptr<LogReader> torchtitan_log_reader();
 std::unique_ptr<LogReader> trainer_log_reader();
-/// Reads the Trainer's trainer_state.json, and the summary that Weights & Biases keeps of it.
+/// Returns a reader for the Trainer's trainer_state.json, and for the Weights & Biases summary of a
+/// Trainer run.
 std::unique_ptr<LogReader> trainer_state_reader();
 /// Reads LLaMA-Factory's trainer_log.jsonl.
 std::unique_ptr<LogReader> llama_factory_log_reader();
 
-/// Returns `amount` units of `unit` bytes, or zero without an amount.
+/// Converts a logged size to bytes by multiplying `amount` by `unit`. Returns 0 if `amount` is
+/// empty.
 Bytes logged_size(std::optional<double> amount, double unit);
 
 }  // namespace stepcast

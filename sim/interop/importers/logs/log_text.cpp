@@ -102,12 +102,13 @@ std::int64_t count_after(std::string_view text, std::string_view label, std::str
 }
 
 std::string_view launcher_labels(std::string_view line) {
-  // A label is a word with a digit that ends in a colon: "3:", "[rank0]:", "node-2:".
+  // A label is a word that contains a digit and ends in a colon: "3:", "[rank0]:", "node-2:".
   std::size_t length = 0;
   while (true) {
     const std::size_t begin = line.find_first_not_of(' ', length);
     if (begin == std::string_view::npos) return line.substr(0, length);
-    // A bracket inside a word begins another process's label, which has interrupted the line.
+    // Also stop at a '[' inside a word. It starts the label of another process whose output
+    // interrupted this line.
     const std::size_t end = line.find_first_of(" :\"'=[", begin + (line[begin] == '[' ? 1 : 0));
     if (end == std::string_view::npos || line[end] != ':' ||
         line.substr(begin, end - begin).find_first_of(kDecimalDigits) == std::string_view::npos)

@@ -1,4 +1,5 @@
-// Streams a training log as plain lines, and finds the figures in them.
+// Splits a training log into lines without terminal escape codes, and extracts numbers from the
+// lines.
 #pragma once
 
 #include <cstdint>
@@ -13,16 +14,18 @@ namespace stepcast {
 
 /// A line of a log, or one update of a progress bar, without terminal codes.
 struct PlainLine {
-  /// The line's text. It ends in a space, unless the file was truncated within this line.
+  /// The line's text, with its line terminator replaced by a space. The space is missing if the
+  /// file ends in the middle of this line.
   std::string_view text;
-  std::int64_t number = 0;     ///< line number, from 1; only line feeds start a new line
-  bool is_nested_bar = false;  ///< a nested progress bar, after which the cursor moves up
+  std::int64_t number = 0;  ///< the 1-based line number; a carriage return does not increment it
+  /// True if the line ended with a cursor-up code, as a nested progress bar does.
+  bool is_nested_bar = false;
 
   bool has(std::string_view part) const { return text.find(part) != std::string_view::npos; }
 };
 
-/// Calls `take` with each nonempty line of `text`. Only the first MiB of a line is kept. After each
-/// block it calls `goes_on` with the bytes so far, and stops if that returns false.
+/// Calls `take` with each nonempty line of `text`, truncated to 1 MiB. After each block of input,
+/// calls `goes_on` with the total number of bytes read, and stops if `goes_on` returns false.
 void for_each_log_line(ByteStream text, const std::function<void(const PlainLine&)>& take,
                        const std::function<bool(std::uint64_t bytes)>& goes_on);
 
@@ -31,14 +34,14 @@ std::optional<std::string_view> text_after(std::string_view text, std::string_vi
 
 inline constexpr double kMaxLoggedNumber = 1e15, kMaxFlops = 1e30;
 
-/// Removes a number such as "12.5", "1e-3" or "4,376" from the start of `text`, after any spaces,
-/// quotes, colons and equals signs, and returns it. Returns nothing for a number that is negative,
-/// above `most`, or at the very end of `text`, where it may be incomplete.
+/// Parses a number such as "12.5", "1e-3" or "4,376" at the start of `text`, and advances `text`
+/// past it. Leading spaces, quotes, colons and equals signs are skipped. Returns nullopt if the
+/// number is negative, exceeds `most`, or reaches the end of `text` and so may be truncated.
 std::optional<double> take_number(std::string_view& text, double most = kMaxLoggedNumber);
 
-/// Returns the number that follows the first `label` in `text`, as take_number() reads it, if
-/// `ending` follows the number. A line can be cut or interrupted anywhere, so only what follows a
-/// number shows that it has all its digits.
+/// Returns the number after the first `label` in `text`, parsed by take_number(). Returns nullopt
+/// unless `ending` directly follows the number. This check ensures that no digits are missing,
+/// because a log line can be truncated or interrupted anywhere.
 std::optional<double> number_after(std::string_view text, std::string_view label,
                                    std::string_view ending);
 /// Returns the result of number_after() as an integer, or 0 if there is none.
@@ -50,7 +53,8 @@ std::string_view launcher_labels(std::string_view line);
 /// Returns `line` without its launcher_labels() and without leading or trailing spaces.
 std::string_view bare_line(std::string_view line);
 
-/// Returns whether `line` has only digits, like the rest of a number that ended an earlier line.
+/// Returns whether `line` contains only a number or a fragment of a number. Such a line may
+/// continue a number that was cut off in an earlier line.
 bool is_rest_of_number(std::string_view line);
 
 }  // namespace stepcast

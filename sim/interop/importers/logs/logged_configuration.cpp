@@ -17,7 +17,8 @@ void reject_damage(const TrainingLog& log, std::optional<Problem> damage) {
   throw Error(ErrorKind::kInput, {std::move(*damage)});
 }
 
-/// Adds the settings stated by log messages, unless `settings` already determines the same option.
+/// Adds to `settings` the options that were inferred from log messages, such as the precision and
+/// the ZeRO stage. Existing entries of `settings` take precedence.
 void add_announced(const TrainingLog& log, std::map<std::string, std::string>& settings) {
   const bool has_precision = settings.contains("bf16") || settings.contains("fp16");
   const bool offloads = log.trainer_settings.contains(kLoggedOffloadKey);
@@ -79,7 +80,8 @@ bool overrides_configuration(const TrainingLog& log,
   }
   return std::ranges::any_of(settings, [&](const auto& setting) {
     const auto found = logged.find(setting.first);
-    // torchtitan logs all its settings, and the Trainer only some.
+    // A setting that is absent from the log counts as a change only if the log has torchtitan's
+    // complete configuration. The Trainer logs only some of its settings.
     if (found == logged.end()) return !log.torchtitan_config.empty() && !log.is_config_inferred;
     return lower_case(found->second) != lower_case(setting.second);
   });
@@ -98,7 +100,8 @@ void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> 
   }
   options.logged_samples = log.samples;
   options.logged_work = log.work;
-  // A program may enable activation checkpointing in its code, as PEFT does for a quantized model.
+  // Enable activation checkpointing if the log shows it, even if no argument requests it. A script
+  // can enable it in code, as PEFT does for a quantized model.
   if (log.shows_checkpointing && has_file({kCustomProgramFormat, "trl", "peft", kTrainerLogFormat}))
     settings.emplace("gradient_checkpointing", "true");
   const bool has_arguments = std::ranges::any_of(files, [](const RunFile& file) {

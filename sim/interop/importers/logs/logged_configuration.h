@@ -1,4 +1,4 @@
-// The configuration of a run, as far as its log has it.
+// Recovers the configuration of a training run from its log.
 #pragma once
 
 #include <map>
@@ -11,13 +11,15 @@
 
 namespace stepcast {
 
-/// Returns the import format that reads the configuration in `log`. `has_model` tells whether the
-/// user names the model or a file that does. Throws Error(kUsage), with the command to run instead,
-/// if the log lacks the configuration, and Error(kInput) if that is cut off or broken.
+/// Returns the name of the import format, such as "megatron-lm", for the configuration in `log`.
+/// `has_model` is true if the user specified the model, directly or through a file. If the log has
+/// no configuration, throws an Error(kUsage) that suggests another command. Throws Error(kInput) if
+/// the logged configuration is truncated or corrupted.
 std::string_view format_of_configuration(const TrainingLog& log, bool has_model);
 
-/// Returns whether the options describe another run than the configuration in `log` does, instead
-/// of completing it. `settings` are those of --set.
+/// Returns whether `options` or the --set values in `settings` change the configuration recorded in
+/// `log`, so that they describe a different run. Returns false if they only supply values that the
+/// log lacks.
 bool overrides_configuration(const TrainingLog& log,
                              const std::map<std::string, std::string>& settings,
                              const FrameworkOptions& options);

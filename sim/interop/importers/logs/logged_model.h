@@ -7,9 +7,11 @@
 namespace stepcast {
 
 struct LoggedModel {
-  std::string config = {};  ///< as a Hugging Face config.json; empty: not logged
-  std::string name = {};    ///< checkpoint name or torchtitan flavor; empty: not logged
-  /// The parameters that torchtitan counts, and those that the Trainer trains; 0: not logged.
+  /// The model as the text of a Hugging Face config.json; empty if not logged.
+  std::string config = {};
+  std::string name = {};  ///< checkpoint name or torchtitan flavor; empty: not logged
+  /// `parameters` is the total parameter count that torchtitan logs, and `trainable_parameters` is
+  /// the trainable count that the Trainer logs. Each is 0 if not logged.
   std::int64_t parameters = 0, trainable_parameters = 0;
   bool is_wrapped_by_fsdp = false;  ///< whether torchtitan logged that it applied FSDP
 };

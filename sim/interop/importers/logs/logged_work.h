@@ -1,9 +1,11 @@
-// The work of a step as a log counts it, from which the lengths of the samples follow.
+// The FLOP, token and sample counts from a training log, which are used to infer the mean sample
+// length.
 #pragma once
 
 namespace stepcast {
 
-/// The Trainer's counts for a mean step on all GPUs. Each is 0 if it is not logged.
+/// The Trainer's logged counts, averaged per step and summed over all GPUs. A field is 0 if it was
+/// not logged.
 struct LoggedWork {
   double flops = 0;  ///< from total_flos: 6 x padded tokens x non-embedding parameters
   double padded_tokens = 0, real_tokens = 0;

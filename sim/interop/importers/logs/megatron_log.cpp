@@ -1,9 +1,11 @@
-// Reads the lines of training_log() and report_memory() in Megatron-LM's training.py and utils.py:
+// Parses the output of training_log() and report_memory() in Megatron-LM's training.py and
+// utils.py:
 //
 //    iteration   20/ 1000 | consumed samples: 80 | elapsed time per iteration (ms): 1572.7 | ...
 //   [Rank 0] (after 20 iterations) memory (MB) | allocated: 9554.8 | max allocated: 12003.6 | ...
 //
-// Some logs of Megatron Bridge have only its lines "Step Time : 0.80s GPU utilization: ...".
+// Some Megatron Bridge logs have no iteration lines. Their step times are read from the lines "Step
+// Time : 0.80s GPU utilization: ..." instead.
 #include <algorithm>
 #include <utility>
 
@@ -26,8 +28,8 @@ constexpr std::pair<std::string_view, RunFact> kFactsOfArguments[] = {
     {"--hidden-size", RunFact::kHiddenSize},
 };
 
-/// Returns the number of the last "iteration 20/ 1000" in `text`, or 0. An earlier one belongs to
-/// a line that was cut off.
+/// Returns N from the last "iteration N/ TOTAL" in `text`, or 0 if there is no match. Earlier
+/// matches are ignored, because they are left over from truncated lines.
 std::int64_t iteration_in(std::string_view text) {
   std::int64_t iteration = 0;
   while (const auto rest = text_after(text, "iteration ")) {
@@ -37,8 +39,9 @@ std::int64_t iteration_in(std::string_view text) {
   return iteration;
 }
 
-/// Returns the size after `label`, unless it may have lost digits. The last size of a line has no
-/// separator after it, but a decimal point.
+/// Returns the memory size that follows `label`, or nullopt if the number may be truncated. A
+/// number is accepted if " |" follows it or if it has a decimal point. The second test is needed
+/// for the last field of a line, which has no separator.
 std::optional<double> logged_memory(std::string_view line, std::string_view label) {
   const std::string_view field = text_after(line, label).value_or("");
   std::string_view rest = field;
@@ -59,7 +62,8 @@ class MegatronLogReader final : public LogReader {
     if (line.has("iteration")) {
       if (line.has("elapsed time per iteration (")) read_iteration(line);
       if (line.has(" memory (")) read_memory(line.text);
-      // Releases before 2023 do not stop their timer during validation and checkpointing.
+      // Mark this interval as containing a pause, because Megatron-LM releases before 2023 include
+      // validation and checkpointing in the iteration time.
       if (line.has("validation loss at iteration") || line.has("saving checkpoint at iteration"))
         log_.steps.note_pause();
     } else if (const auto seconds = number_after(line.text, "Step Time :", "s GPU")) {
@@ -68,7 +72,8 @@ class MegatronLogReader final : public LogReader {
       log_ = {.format = LogFormat::kMegatron};
       log_.state(RunFact::kGpus, gpus, line.number);
     } else if (line.has(" num_layers ...") || line.text.starts_with("num_layers ...")) {
-      // Every argument table has this row, so it marks the start of a new run.
+      // Megatron-LM prints the num_layers row in its argument table at every start-up. So a new run
+      // begins here; discard the data of earlier runs.
       log_ = {.format = LogFormat::kMegatron};
     }
   }
@@ -97,7 +102,7 @@ class MegatronLogReader final : public LogReader {
   void read_iteration(const PlainLine& line) {
     const std::size_t at = line.text.rfind("elapsed time per iteration (");
     const std::string_view fields = line.text.substr(at);
-    // BigScience's fork logs seconds.
+    // Accept both units: Megatron-LM logs milliseconds, and BigScience's fork logs seconds.
     const auto seconds = number_after(fields, "iteration (s)", " |");
     const auto milliseconds = number_after(fields, "iteration (ms)", " |");
     const LoggedStep report{.step = iteration_in(line.text.substr(0, at)),
@@ -109,12 +114,16 @@ class MegatronLogReader final : public LogReader {
       log_.memory = {};
     }
     log_.format = LogFormat::kMegatron;
-    // Since core 0.16 the first iteration has a line, but also counts in the next line's mean.
+    // Discard the initial reports that include the slow first iteration. Since Megatron Core 0.16
+    // there are two: iteration 1 gets its own line, and is also included in the next line's
+    // average.
     if (log_.steps.empty()) log_.unusable_reports = report.step == 1 ? 2 : 1;
     if (!log_.steps.empty() && report.step <= log_.steps.last().step) return;
-    // An iteration whose gradients overflowed has no optimizer step.
+    // Treat an interval with skipped iterations like a pause. Its time is not representative,
+    // because an iteration whose gradients overflow has no optimizer step.
     if (count_after(fields, "number of skipped iterations", " |") > 0) log_.steps.note_pause();
-    // A line that was cut off before its batch size may belong to a ramp-up.
+    // Ignore a line that was truncated before its batch size, because it may come from the batch
+    // size ramp-up.
     if (report.batch == 0 && !log_.steps.empty() && log_.steps.last().batch != 0) return;
     log_.steps.add(report);
     log_.state(RunFact::kGlobalBatch, report.batch, line.number);
@@ -140,7 +149,8 @@ class MegatronLogReader final : public LogReader {
         .allocated = size("| max allocated", "| mem-max-allocated-gigabytes"),
         .reserved = size(text_after(report, "| max cached") ? "| max cached" : "| max reserved",
                          "| mem-max-reserved-gigabytes"),
-        // Old releases print no rank, and report only from rank 0.
+        // The rank defaults to 0, which is correct for old releases: they print no rank and report
+        // only from rank 0.
         .rank = count_after(report, "[Rank", "]"),
         .is_of_first_step = count_after(report, "after ", " iteration") == 1};
     if (memory.allocated > Bytes(0) && std::pair(memory.allocated, memory.reserved) >=

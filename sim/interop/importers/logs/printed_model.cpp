@@ -10,7 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the name of the checkpoint in the path of its config.json, also in the Hub's cache.
+/// Extracts the checkpoint name from the path of a config.json. Handles both ordinary folders and
+/// Hugging Face cache paths ("models--ORG--NAME").
 std::string checkpoint_of_config(std::string_view path) {
   std::vector<std::string> parts = split_at(path, "/\\ ");
   for (const std::string& part : parts)
@@ -27,7 +28,7 @@ std::string with_finite_numbers(std::string_view row) {
   return std::string(row);
 }
 
-/// Returns whether `row` is a line of indented JSON, and no other output.
+/// Returns whether `row` looks like a line of pretty-printed JSON rather than unrelated log output.
 bool is_row_of_json(std::string_view row) {
   if (row.starts_with('"')) return true;
   if (row.ends_with(',')) row.remove_suffix(1);
@@ -57,7 +58,8 @@ void PrintedModel::add(const PlainLine& line) {
 
 void PrintedModel::begin_object(const PlainLine& line, bool is_titan) {
   const std::string_view labels = launcher_labels(line.text);
-  if (labels_ && *labels_ != labels) return;  // Another rank is printing it too.
+  // Ignore this printout while another rank's copy is being collected.
+  if (labels_ && *labels_ != labels) return;
   labels_ = labels;
   object_ = "{";
   depth_ = 1;

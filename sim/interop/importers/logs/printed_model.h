@@ -1,5 +1,5 @@
-// Finds the sizes of the model in a log. Transformers prints its config.json after "Model config",
-// and torchtitan the arguments of its flavor after "Building".
+// Extracts the model's dimensions from a log. Transformers prints the config.json after "Model
+// config", and torchtitan prints the model arguments after "Building".
 #pragma once
 
 #include <optional>
@@ -13,8 +13,8 @@ namespace stepcast {
 class PrintedModel {
  public:
   void add(const PlainLine& line);
-  /// Returns the last model that was printed before the last start of training. Corrupted printouts
-  /// are ignored.
+  /// Returns the last model that was printed before training last started. If no model precedes the
+  /// start of training, returns the last model in the log. Corrupted printouts are ignored.
   LoggedModel finish() const { return trained_.config.empty() ? latest_ : trained_; }
 
  private:
@@ -23,10 +23,12 @@ class PrintedModel {
   void end_object();
 
   LoggedModel latest_, trained_;
-  std::string name_;                   ///< name of the model that is printed next
-  std::string titan_name_;             ///< torchtitan's model name, without the flavor
-  std::string object_;                 ///< the model's JSON text collected so far
-  std::optional<std::string> labels_;  ///< the printing rank's line prefix, while it prints
+  std::string name_;        ///< name of the model that is printed next
+  std::string titan_name_;  ///< torchtitan's model name, without the flavor
+  std::string object_;      ///< the model's JSON text collected so far
+  /// The line prefix, such as "[rank0]:", of the rank whose JSON is being collected. Unset when no
+  /// JSON is being collected.
+  std::optional<std::string> labels_;
   int depth_ = 0;
   bool is_titan_ = false;
 };

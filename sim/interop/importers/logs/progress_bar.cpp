@@ -16,12 +16,14 @@ constexpr std::int64_t kMaxLostDrawings = 4;
 bool describes_training(std::string_view before_percent) {
   before_percent.remove_prefix(launcher_labels(before_percent).size());
   const std::vector<std::string> words = split_at(before_percent, " ");
-  // The last word is the percentage. Loggers put time stamps and tags in brackets before it.
+  // The last word is the percentage, so the word before it is the bar's label if it ends in ':'.
+  // Accept a bar with no label or a training label. A word that ends in "]:" is a logger's
+  // timestamp or tag, not a label.
   return words.size() < 2 || is_one_of(words[words.size() - 2], {"Train:", "Training:"}) ||
          !words[words.size() - 2].ends_with(':') || words[words.size() - 2].ends_with("]:");
 }
 
-/// Returns the seconds of "1:02:03" or "02:03".
+/// Converts a duration such as "1:02:03" or "02:03" to seconds.
 std::optional<double> clock_seconds(std::string_view text) {
   double seconds = 0;
   for (const std::string& part : split_at(text, ":")) {
@@ -69,12 +71,14 @@ void ProgressBar::add(const BarDrawing& drawing) {
 
 void ProgressBar::Count::add(const BarDrawing& drawing) {
   if (drawing.step <= last.step) return;
-  // tqdm's rate is a ratio of two exponential moving averages, of steps and of seconds. A slow step
-  // would distort the next ten rates, so this solves for the seconds since the last update.
+  // Undo tqdm's smoothing to recover the seconds since the previous update. The displayed speed is
+  // the ratio of two exponential moving averages, of steps and of seconds, so one slow step would
+  // otherwise distort the next ten values.
   constexpr double kSmoothing = 0.3, kMinInterval = 0.1;  // tqdm's defaults
   const auto count = static_cast<double>(drawing.step - last.step);
-  // If the bar has been updated after every step, a gap means that the log lost updates, which tqdm
-  // still included in its averages.
+  // If the bar has so far been updated after every step, a jump in the step number means that the
+  // log lost updates. tqdm still included those updates in its averages, so apply the smoothing
+  // once for each step.
   const bool has_lost_drawings = (last.step > 0 || drawing.step <= kMaxLostDrawings) &&
                                  smoothed_steps < 1.001 && drawing.seconds_per_step > kMinInterval;
   const double updates = has_lost_drawings ? count : 1;
@@ -84,7 +88,8 @@ void ProgressBar::Count::add(const BarDrawing& drawing) {
   smoothed_steps = (1 - kept) * count / updates + kept * smoothed_steps;
   const double seconds =
       updates * (smoothed_steps * drawing.seconds_per_step - kept * seconds_before) / (1 - kept);
-  // Clamp to the bar's elapsed time, in case updates are missing or the bar uses other smoothing.
+  // Keep the result within one second of the change in the bar's elapsed time, in case updates are
+  // missing or the bar uses a different smoothing factor.
   const double by_clock = drawing.elapsed - last.elapsed;
   steps.add(
       {.step = drawing.step, .value = std::clamp(seconds, by_clock - 1, by_clock + 1) / count});

@@ -13,7 +13,7 @@ namespace stepcast {
 
 struct BarDrawing {
   std::int64_t step = 0, total = 0;
-  double elapsed = 0;           ///< in whole seconds
+  double elapsed = 0;           ///< the time since the bar started, in whole seconds
   double seconds_per_step = 0;  ///< tqdm's moving average; 0 before the first step
 };
 
@@ -21,8 +21,9 @@ struct BarDrawing {
 /// as something other than training, such as "Loading checkpoint shards:".
 std::optional<BarDrawing> parse_bar(std::string_view line);
 
-/// Collects the updates of one progress bar, and starts over when its step counter restarts. Other
-/// nodes may write duplicates of the updates, delayed by any number of steps.
+/// Collects the updates of one progress bar, and starts over when its step counter restarts.
+/// Duplicate updates are ignored; other nodes may write them to the same log any number of steps
+/// late.
 class ProgressBar {
  public:
   void add(const BarDrawing& drawing);

@@ -11,13 +11,14 @@ constexpr std::string_view kRlMetrics[] = {
     "reward",       "reward_std",     "completion_length", "completions/mean_length",
     "objective/kl", "ppo/mean_scores"};
 
-/// Text that only the programs of RL print.
+/// Strings that only RL training programs print.
 constexpr std::string_view kRlMessages[] = {
     "GRPOConfig(",       "PPOConfig(",     "RLOOConfig(",
     "OnlineDPOConfig(",  "actor/pg_loss",  "timing_s/gen",
     "actor_rollout_ref", "Num ppo epochs", "Num optimization epochs per batch"};
 
-/// Returns whether `line` has the key `metric`, or "train/" and that key, with a number.
+/// Returns whether `line` has a dictionary entry with a numeric value whose key is `metric`, with
+/// or without a prefix such as "train/".
 bool has_metric(std::string_view line, std::string_view metric) {
   for (std::size_t at = line.find(metric, 1); at != std::string_view::npos;
        at = line.find(metric, at + 1)) {
@@ -35,7 +36,8 @@ bool has_metric(std::string_view line, std::string_view metric) {
 std::string rl_sign_in(std::string_view line, bool is_json) {
   for (const std::string_view message : kRlMessages)
     if (text_after(line, message)) return std::string(message.substr(0, message.find('(')));
-  // A program may also print samples of its data, which can have a reward.
+  // Look for metrics only in JSON files and in the Trainer's metric dictionaries. Other lines may
+  // be printed data samples, which can have a "reward" field even in supervised training.
   if (is_json || text_after(line, "'epoch': ") || text_after(line, "{'loss': "))
     for (const std::string_view metric : kRlMetrics)
       if (has_metric(line, metric)) return "the metric " + std::string(metric);

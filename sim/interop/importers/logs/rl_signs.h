@@ -1,5 +1,5 @@
-// Recognizes the records of reinforcement learning, whose steps include generation and so must not
-// count as supervised training.
+// Recognizes logs of reinforcement learning (RL) runs. An RL step includes text generation, so it
+// must not be treated as a step of supervised training.
 #pragma once
 
 #include <string>
@@ -7,16 +7,16 @@
 
 namespace stepcast {
 
-/// Arguments that only the RL trainers of TRL and ms-swift have, as for is_listed().
+/// A space-separated list of the arguments that only the RL trainers of TRL and ms-swift have.
 inline constexpr std::string_view kRlArguments =
     "num_generations num_ppo_epochs rloo_k missing_eos_penalty reward_model_path";
 
-/// Returns the metric or argument in a line of a log that only RL has, or "". `is_json` tells that
-/// the whole file is JSON, such as trainer_state.json.
+/// Returns the name of an RL-specific metric or argument that occurs in the log line `line`, or ""
+/// if there is none. Set `is_json` if the whole log is a JSON file, such as trainer_state.json.
 std::string rl_sign_in(std::string_view line, bool is_json);
 
-/// Returns the error message, to be appended to a file name, for a run that `sign` identifies as
-/// RL.
+/// Returns the error message that rejects an RL run. `sign` is the metric or argument that
+/// identified the run as RL. The caller puts the file name before the message.
 std::string rl_run_message(const std::string& sign);
 
 }  // namespace stepcast

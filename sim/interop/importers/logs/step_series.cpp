@@ -15,11 +15,11 @@ bool StepSeries::restarts_at(const LoggedStep& report) const {
   const auto same = std::ranges::lower_bound(intervals_, report.step, {},
                                              [](const Interval& at) { return at.report.step; });
   const bool is_first = same == intervals_.begin();
-  // The original report of this step may have been corrupted or thinned out. Without it, only a
-  // step before all known ones indicates a restart.
+  // No report is stored for this step: its line was corrupted, or add() dropped it to bound memory.
+  // The times cannot be compared, so assume a restart only if the step precedes all stored steps.
   if (same == intervals_.end() || same->report.step != report.step) return is_first;
-  // Ranks synchronize in every step, so their times agree closely, except in the first report: they
-  // start at different times.
+  // Ranks synchronize in every step, so their step times agree closely. The first report needs a
+  // larger tolerance, because the ranks start at different times.
   const double tolerance = is_first ? 0.5 : 0.02;
   return std::abs(report.value / same->report.value - 1) > tolerance;
 }

@@ -7,17 +7,19 @@
 
 namespace stepcast {
 
-/// What one line of a log reports about the steps since the previous such line.
+/// A report: one log line's timing of the training steps since the previous report.
 struct LoggedStep {
-  std::int64_t step = 0;   ///< the number of the last of these steps
-  double value = 0;        ///< their mean time, or a figure proportional to it
+  std::int64_t step = 0;   ///< the step number of the last step that the report covers
+  double value = 0;        ///< the mean step time, or a quantity proportional to it
   std::int64_t batch = 0;  ///< the global batch size of the last step; 0: not logged
 };
 
 struct StepStatistics {
   double median = 0, p10 = 0, p90 = 0;
   std::int64_t steps = 0;
-  bool has_pauses = false;  ///< every interval had a pause, so the figures include pauses
+  /// Whether the statistics include pauses, such as checkpoint saves. They do only if every usable
+  /// report included a pause.
+  bool has_pauses = false;
 };
 
 class StepSeries {
@@ -29,7 +31,8 @@ class StepSeries {
   /// Adds a report, unless it repeats an earlier step. A series keeps at most 2^18 reports, evenly
   /// spaced over the run.
   void add(const LoggedStep& report);
-  /// Records that the next report includes something other than training steps.
+  /// Records that the time in the next report includes a pause in training, such as a checkpoint
+  /// save.
   void note_pause() { has_pause_ = true; }
 
   bool empty() const { return recent_.empty(); }

@@ -21,7 +21,8 @@ constexpr std::pair<std::string_view, RunFact> kFactsOfMesh[] = {
     {"tp", RunFact::kTensorParallel},
 };
 
-/// The dimensions of the mesh, and the settings of their degrees.
+/// Maps each dimension of the device mesh to the NAME in torchtitan's setting
+/// parallelism.NAME_degree.
 constexpr std::pair<std::string_view, const char*> kDegreesOfMesh[] = {
     {"dp_replicate", "data_parallel_replicate"},
     {"pp", "pipeline_parallel"},
@@ -48,8 +49,9 @@ std::optional<double> time_of_day(std::string_view line) {
   return time;
 }
 
-/// Returns the number of the last field with `label` in `line`, if the name of another field
-/// follows. A number without one may have lost digits, since "mfu:" is the last field.
+/// Returns the number after the last occurrence of `label` in `line`. Returns nothing unless
+/// another field name follows the number. A complete line ends with the "mfu:" field, so a number
+/// that no field follows may be truncated.
 std::optional<double> metric_in(std::string_view line, std::string_view label) {
   const std::size_t at = line.rfind(label);
   if (at == std::string_view::npos) return std::nullopt;
@@ -96,7 +98,8 @@ std::string lines_before(const PlainLine& line) {
   return feeds;
 }
 
-/// Returns whether `text` begins as the lines of json.dumps() do, unlike "warnings.warn(".
+/// Returns whether `text` starts like a line of indented json.dumps() output. This excludes
+/// interleaved output such as "warnings.warn(".
 bool is_json_line(std::string_view text) {
   return text.find_first_of("\"[]{}-0123456789") == 0 ||
          is_listed(text, "true true, false false, null null, Infinity* NaN*");
@@ -157,7 +160,8 @@ class TorchtitanLogReader final : public LogReader {
   }
 
   void read_settings_of_message(const PlainLine& line) {
-    // Other programs log similar messages, and a delayed rank may log them after the first step.
+    // Ignore the message if the log is not yet known to be torchtitan's, since other programs print
+    // similar messages. Also ignore it after the first step, when it may be a delayed rank's copy.
     if (!log_.steps.empty() || !(has_begun() || line.has("[titan]"))) return;
     for (auto& [key, value] : settings_of_titan_message(line.text))
       log_.torchtitan_settings[key] = std::move(value);
@@ -172,7 +176,8 @@ class TorchtitanLogReader final : public LogReader {
   }
 
   void read_step(const PlainLine& line) {
-    // Validation restarts the timer, so the next line's time stamp does not match its throughput.
+    // Treat validation as a pause. It restarts torchtitan's timer, so the throughput in the next
+    // line does not match the time between the time stamps.
     if (line.has("validate step:")) return note_pause();
     const auto step = static_cast<std::int64_t>(metric_in(line.text, "step:").value_or(0));
     const auto rate = metric_in(line.text, line.has("wps:") ? "wps:" : "tps:");
@@ -200,7 +205,8 @@ class TorchtitanLogReader final : public LogReader {
     log_.steps.add(report);
   }
 
-  /// Reads "['dp_shard', 'tp'], [4, 2]" or "parallelism: pp=1, dp_replicate=1, dp_shard=4, ...".
+  /// Reads the parallelism degrees from the description of the device mesh, which is either
+  /// "['dp_shard', 'tp'], [4, 2]" or "parallelism: pp=1, dp_replicate=1, dp_shard=4, ...".
   void read_mesh(std::string_view text, std::int64_t line) {
     const bool is_whole =
         text.find(", ep=") != std::string_view::npos || std::ranges::count(text, ']') == 2;
@@ -238,7 +244,8 @@ class TorchtitanLogReader final : public LogReader {
     log_.state(RunFact::kSeqLen, length, line.number);
     log_.state(RunFact::kGlobalBatch, count_after(line.text, "global batch size", ","),
                line.number);
-    // Since 2026: "8192 tokens per DP rank, 65536 tokens per train step".
+    // Since 2026 torchtitan logs the batch size in tokens, so convert it to sequences. The message
+    // is "8192 tokens per DP rank, 65536 tokens per train step".
     if (length > 0)
       log_.state(RunFact::kGlobalBatch, count_after(line.text, "per DP rank,", " tokens") / length,
                  line.number);
@@ -262,14 +269,16 @@ class TorchtitanLogReader final : public LogReader {
 
   void begin_config(std::string_view text, const PlainLine& line) {
     const std::string_view labels = launcher_labels(line.text);
-    if (config_labels_ && *config_labels_ != labels) return;  // Another rank is printing it too.
+    // Ignore this copy of the configuration if another rank's copy is already being read.
+    if (config_labels_ && *config_labels_ != labels) return;
     header().broken_configuration.reset();
     config_ = lines_before(line) + std::string(text);
     config_line_ = line.number;
     config_labels_ = labels;
   }
 
-  /// Returns whether `line` belongs to the indented JSON that one rank is printing.
+  /// Appends `line` to `config_` and returns true if the line continues the JSON configuration that
+  /// is being read. Returns false for any other output.
   bool read_config_line(const PlainLine& line) {
     const std::string_view labels = launcher_labels(line.text);
     const bool is_own = labels == *config_labels_;
@@ -294,7 +303,9 @@ class TorchtitanLogReader final : public LogReader {
   std::optional<double> last_time_;
   std::string config_;
   std::int64_t config_line_ = 0;
-  std::optional<std::string> config_labels_;  ///< set while the configuration is being printed
+  /// The launcher's line prefix, such as "[rank0]:", of the rank whose configuration is being read.
+  /// Unset outside the configuration.
+  std::optional<std::string> config_labels_;
 };
 
 }  // namespace

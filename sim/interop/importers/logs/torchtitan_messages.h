@@ -1,5 +1,5 @@
-// The settings that torchtitan's messages state while it builds a run. They reflect overrides on
-// the command line, and stand in for a configuration that the log lacks.
+// Extracts settings from torchtitan's start-up messages. These settings include command-line
+// overrides, and are used to reconstruct the configuration if the log does not print it.
 #pragma once
 
 #include <map>
@@ -14,11 +14,12 @@ inline constexpr const char* kTitanScheduleKey = "parallelism.pipeline_parallel_
 inline constexpr const char* kTitanRecomputeKey = "activation_checkpoint.mode";
 inline constexpr const char* kTitanFloat8Key = "float8.enable_float8_linear";
 
-/// Returns the settings that `line` states, by their keys in the configuration.
+/// Returns the settings that the log line `line` reports, as a map from torchtitan configuration
+/// key to value.
 std::map<std::string, std::string> settings_of_titan_message(std::string_view line);
 
-/// Returns the configuration, as JSON, that the messages in `log` amount to. Returns "" unless they
-/// have the model, the mesh and the batch.
+/// Reconstructs a torchtitan configuration, as JSON, from the start-up messages in `log`. Returns
+/// "" if the messages lack the model, the device mesh or the batch size.
 std::string inferred_titan_config(const TrainingLog& log);
 
 }  // namespace stepcast

@@ -15,8 +15,9 @@
 namespace stepcast {
 namespace {
 
-/// torchtitan's model arguments, keyed by both "name" and "owner.name"; the first occurrence wins.
-/// True is stored as 1, and a list as its length.
+/// The numeric values of torchtitan's model arguments. A value read from JSON is stored under both
+/// "name" and "owner.name", where owner is the key of the enclosing object. If a key repeats, its
+/// first value is kept. True is stored as 1, and a list as its length.
 using TitanSizes = std::map<std::string, double>;
 
 /// The keys of a config.json, and torchtitan's names for them.
@@ -104,7 +105,8 @@ std::string titan_config_of(const TitanSizes& sizes) {
 }
 
 /// Returns `arguments` as a config.json whose model_type defaults to `name`. The settings of Kimi
-/// Delta Attention move into the nested object in which Kimi Linear's config.json has them.
+/// Delta Attention are moved into the nested object "linear_attn_config", as in Kimi Linear's
+/// config.json.
 std::string with_model_type(const JsonValue& arguments, const std::string& name) {
   constexpr std::string_view kNestedKeys = "kda_* full_attn_layers";
   JsonWriter json;
@@ -136,7 +138,8 @@ std::string with_model_type(const JsonValue& arguments, const std::string& name)
 
 std::optional<PrintedFlavor> titan_flavor_in(std::string_view line) {
   const std::string_view rest = text_after(line, "- Building ").value_or("");
-  // Release 0.2.2 has no space before "with", and later versions print no arguments.
+  // Treat "with " as optional and do not require a space before it. torchtitan 0.2.2 omits that
+  // space, and later versions print no arguments.
   const std::size_t with = std::min(rest.find("with "), rest.size());
   const std::vector<std::string> words =
       split_at(rest.substr(0, std::min<std::size_t>(with, 200)), " ");

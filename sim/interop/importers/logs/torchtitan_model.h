@@ -1,4 +1,4 @@
-// Converts the arguments that torchtitan prints of its model into a Hugging Face config.json.
+// Converts the model arguments in a torchtitan log into a Hugging Face config.json.
 #pragma once
 
 #include <optional>
@@ -11,16 +11,17 @@ namespace stepcast {
 
 struct PrintedFlavor {
   std::string name, flavor;
-  std::string_view arguments;  ///< the rest of the line
+  std::string_view arguments;  ///< the model arguments: the rest of the line after "with "
 };
 
-/// Reads "Building llama3 8B with TransformerModelArgs(...". Returns nothing for another line.
+/// Parses the model name, flavor and arguments from a line such as "Building llama3 8B with
+/// TransformerModelArgs(...". Returns nothing for any other line.
 std::optional<PrintedFlavor> titan_flavor_in(std::string_view line);
 
 // These two functions convert torchtitan's model arguments, as a Python repr() or as JSON, into the
-// text of a config.json. They return "" unless the arguments have the sizes of a decoder. They know
-// the arguments of Llama, Qwen3 and DeepSeek-V3, so the caller has to check the number of
-// parameters.
+// text of a config.json. They return "" if the arguments lack the dimensions of a decoder. Only the
+// arguments of Llama, Qwen3 and DeepSeek-V3 are recognized. Other models may be converted
+// incorrectly, so the caller must verify the parameter count of the result.
 std::string titan_config_of_repr(std::string_view arguments);
 /// If the arguments already use the key names of Transformers, `name` is taken as their model_type.
 std::string titan_config_of_json(const JsonValue& arguments, const std::string& name);

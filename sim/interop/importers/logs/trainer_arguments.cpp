@@ -25,8 +25,9 @@ constexpr std::string_view kStepArguments[] = {"per_device_train_batch_size",
 
 constexpr std::string_view kNameLetters = "abcdefghijklmnopqrstuvwxyz0123456789_";
 
-/// Returns what follows "name=" in `text`. Other output may precede the name directly, but an
-/// underscore makes it the end of another argument's name.
+/// Returns the text that follows "name=" in `text`. Interleaved output may directly precede the
+/// name, so no word boundary is required. A match after an underscore is skipped, because it is the
+/// end of a longer argument name.
 std::optional<std::string_view> text_after_argument(std::string_view text, std::string_view name) {
   const std::string label = std::string(name) + "=";
   for (std::size_t at = text.find(label); at != std::string_view::npos;
@@ -35,8 +36,8 @@ std::optional<std::string_view> text_after_argument(std::string_view text, std::
   return std::nullopt;
 }
 
-/// Returns whether the start of one of `lines` and the end of `rest` together spell `name`, as they
-/// do if other output has landed inside it.
+/// Returns whether a prefix of one of `lines`, followed by a suffix of `rest`, equals `name`. This
+/// detects an argument name that interleaved output has split in two.
 bool spells(const std::vector<std::string>& lines, std::string_view rest, std::string_view name) {
   const auto end = std::mismatch(name.rbegin(), name.rend(), rest.rbegin(), rest.rend()).first;
   const std::string_view start = name.substr(0, static_cast<std::size_t>(name.rend() - end));
@@ -44,7 +45,7 @@ bool spells(const std::vector<std::string>& lines, std::string_view rest, std::s
                              [&](const std::string& line) { return line.starts_with(start); });
 }
 
-/// Returns the value at the start of `text`, or nothing if its end is missing.
+/// Returns the argument value at the start of `text`, or nothing if the value is truncated.
 std::optional<std::string> argument_value(std::string_view text) {
   if (text.starts_with('{')) return std::string(text.substr(0, text.find(' ')));
   const bool is_list = text.starts_with('[');
@@ -53,7 +54,8 @@ std::optional<std::string> argument_value(std::string_view text) {
   text = text.substr(0, end);
   if (const auto option = text_after(text, "OptimizerNames.")) return lower_case(*option);
   if (!is_list) return std::string(text);
-  // The list is "[<FSDPOption.FULL_SHARD: 'full_shard'>, ..." or "['full_shard', ...".
+  // Join the quoted names in the list with spaces. The list looks like "[<FSDPOption.FULL_SHARD:
+  // 'full_shard'>, ..." or "['full_shard', ...".
   std::string names;
   for (const std::string& part : split_at(text, "'"))
     if (part.find_first_of("[<>,") == std::string::npos) names += (names.empty() ? "" : " ") + part;
@@ -63,8 +65,9 @@ std::optional<std::string> argument_value(std::string_view text) {
 }  // namespace
 
 bool begins_trainer_arguments(const PlainLine& line) {
-  // Scripts print "Training/evaluation parameters SFTConfig(", or the arguments on their own.
-  // A list with another first line is known by its first row, since the rows are sorted.
+  // The list usually starts with "Training/evaluation parameters SFTConfig(" or just
+  // "TrainingArguments(". With any other heading, it is recognized by the row "_n_gpu=", which
+  // comes first because the rows are sorted.
   if (line.has("_n_gpu=") && bare_line(line.text).starts_with("_n_gpu=")) return true;
   if (!line.has("Training")) return false;
   if (line.text.starts_with("TrainingArguments(")) return true;
@@ -80,8 +83,8 @@ void TrainerArguments::add(const PlainLine& line) {
   const std::string_view text = bare_line(line.text);
   const std::string_view name = text.substr(0, text.find('='));
   if (!is_in_list_) {
-    // Still accept a missing row: the ")" that seemed to end the list may have been printed by
-    // another process.
+    // The list seems to have ended, but another process may have printed the ")". So keep accepting
+    // rows for arguments that have no value yet.
     if (first_line_ != 0 && text.ends_with(',') && !values_.contains(std::string(name)) &&
         std::ranges::count(kStepArguments, name) > 0)
       read_rows(text, number);
@@ -105,7 +108,8 @@ void TrainerArguments::add(const PlainLine& line) {
   }
 }
 
-/// Returns whether `text` has the whole row of an argument that affects a step.
+/// Stores the value of each of kStepArguments that occurs in `text`, and records truncated values
+/// in `broken_`. Returns whether a complete value was found.
 bool TrainerArguments::read_rows(std::string_view text, int line) {
   bool has_row = false;
   for (const std::string_view name : kStepArguments) {

@@ -17,21 +17,25 @@
 
 namespace stepcast {
 
-/// Returns whether `line` opens the list.
+/// Returns whether `line` is the first line of the Trainer's argument list.
 bool begins_trainer_arguments(const PlainLine& line);
 
-/// Finds the arguments that affect a step among the output of other processes. Every rank may
-/// print the list, and one intact copy of a row is enough.
+/// Extracts the Trainer arguments that affect a training step from a printed argument list, which
+/// may be interleaved with other processes' output. Every rank may print the list, and one intact
+/// copy of each "name=value" row is enough.
 class TrainerArguments {
  public:
-  /// Reads the lines of a run from the one that opens the list to the start of training.
+  /// Reads the next log line. Call it for every line from the start of the argument list until
+  /// training starts.
   void add(const PlainLine& line);
   /// Records that training has started, so the list is over even if its end was not recognized.
   void close() { is_closed_ = true; }
 
-  /// Returns the arguments that are set, as `--set` takes them.
+  /// Returns the arguments that have a value, as the key-value pairs that the `--set` option
+  /// accepts.
   std::map<std::string, std::string> values() const;
-  /// Returns why values() may lack an argument: the list is cut off, or a row is broken.
+  /// Returns a problem if values() may be incomplete, because the list is truncated or a row is
+  /// corrupted.
   std::optional<Problem> damage() const;
 
  private:

@@ -1,6 +1,6 @@
-// Reads the output of the Hugging Face Trainer, which TRL, axolotl and LLaMA-Factory use too. Its
-// only step times are those of its progress bar, and the total time at the end. The programs that
-// stepcast exports also print the time of each step.
+// Reads the output of the Hugging Face Trainer, which TRL, axolotl and LLaMA-Factory use too. The
+// Trainer does not log step times, so they are derived from its progress bar or from the total
+// runtime at the end. Training scripts exported by stepcast also print the time of each step.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// With skip_memory_metrics=False, these add up to the allocated peak of training.
+/// The memory metrics that the Trainer logs with skip_memory_metrics=False. Their sum is the peak
+/// allocated GPU memory during training.
 constexpr std::array<std::string_view, 4> kMemoryTerms = {
     "before_init_mem_gpu", "init_mem_gpu_alloc_delta", "train_mem_gpu_alloc_delta",
     "train_mem_gpu_peaked_delta"};
@@ -37,7 +38,8 @@ constexpr std::array<std::string_view, 7> kHeaderLabels = {"Num examples",
                                                            "Total optimization steps",
                                                            "Number of trainable parameters"};
 
-/// Returns the number of `key` in a printed dictionary, unless it may have lost digits.
+/// Returns the numeric value of `key` in a printed Python dictionary. Returns nothing if no
+/// delimiter follows the number, since it may then be truncated.
 std::optional<double> dictionary_number(std::string_view line, const std::string& key) {
   for (const char* ending : {",", "}", "'"})
     if (const auto number = number_after(line, key + "'", ending)) return number;
@@ -64,11 +66,12 @@ struct TrainerRun {
   std::int64_t header_line = 0;  ///< line number of "Running training"; 0: not seen yet
   std::map<std::int64_t, ProgressBar> bars = {};  ///< progress bars, keyed by their total steps
   std::int64_t latest_bar = 0, latest_step = 0;
-  /// Key of the bar that was updated last before a training loss.
+  /// The key in `bars` of the bar that was updated last before a training loss was logged. It
+  /// identifies the training bar if the total number of steps is not logged.
   std::int64_t bar_with_losses = 0;
   std::array<std::optional<double>, kMemoryTerms.size()> memory_terms = {};
   double runtime = 0, steps_per_second = 0;
-  double flops = 0;               ///< total_flos, of all steps
+  double flops = 0;               ///< the Trainer's total_flos: the FLOPs of the whole run
   double adapted_parameters = 0;  ///< trainable parameters, as printed by PEFT or LLaMA-Factory
   bool has_trained = false, is_resumed = false, has_final_dictionary = false;
 
@@ -80,7 +83,8 @@ class TrainerLogReader final : public LogReader {
   void add(const PlainLine& line) override {
     if (const auto drawing = parse_bar(line.text); drawing && !line.is_nested_bar)
       read_bar(*drawing);
-    // A new run may begin on the line where the previous one was cut off.
+    // Read the metrics before checking for the start of a run, because a new run may begin on the
+    // line where the previous run was cut off.
     if (line.has("{'") || line.has("train_") || line.has("_mem_gpu")) read_metrics(line);
     if (const auto count = number_after(line.text, "trainable params:", " ||"))
       run_.adapted_parameters = *count;
@@ -125,7 +129,8 @@ class TrainerLogReader final : public LogReader {
     if (const auto bar = training_bar(); bar != run_.bars.end() && log.steps.empty())
       log.steps = std::move(bar->second.steps());
     // The logged steps per second have only three decimals, so slow runs use the runtime instead.
-    // For a resumed run, the rate wrongly includes the steps before the checkpoint.
+    // Resumed runs are skipped, because the Trainer wrongly counts the steps before the checkpoint
+    // in their throughput.
     if (!run_.is_resumed && run_.steps_per_second >= 0.1)
       log.whole_run_seconds_per_step = 1 / run_.steps_per_second;
     else if (!run_.is_resumed && run_.steps_per_second > 0 && run_.total_steps() > 0)
@@ -156,7 +161,8 @@ class TrainerLogReader final : public LogReader {
     run_.bars[drawing.total].add(drawing);
     run_.latest_bar = drawing.total;
     run_.latest_step = drawing.step;
-    // If training starts again, the totals so far are those of an earlier run.
+    // A training bar at step 0 means that training is starting again, so discard the throughput of
+    // the earlier run.
     if (drawing.total == run_.total_steps() && drawing.step == 0) run_.steps_per_second = 0;
     run_.has_trained |= drawing.total == run_.total_steps() && drawing.step > 0;
   }
@@ -170,7 +176,7 @@ class TrainerLogReader final : public LogReader {
                                     [](const auto& bar) { return bar.second.elapsed(); });
   }
 
-  /// Reads the lines after "Running training". Each ends with its number.
+  /// Reads one of the "label = number" lines that the Trainer prints after "Running training".
   void read_header(const PlainLine& line) {
     // Discard the previous header number if this line ends in digits, since interleaved output may
     // have split that number. The Trainer's own lines, with " = " or "batch size", are exempt.
@@ -180,7 +186,8 @@ class TrainerLogReader final : public LogReader {
       run_.header[*run_.last_header_line].value = 0;
     for (std::size_t i = 0; i < kHeaderLabels.size(); ++i) {
       const std::optional<std::string_view> rest = text_after(line.text, kHeaderLabels[i]);
-      // An evaluation prints the number of its examples too.
+      // Evaluations print "Num examples" too, so accept that label only as the first header line
+      // after "Running training".
       if (!rest || (i == kExamples && (run_.header_line == 0 || run_.last_header_line))) continue;
       if (const std::int64_t count = count_at_end_of_line(*rest))
         run_.header[i] = {count, line.number};
@@ -198,7 +205,8 @@ class TrainerLogReader final : public LogReader {
     const auto epochs = static_cast<double>(run_.header[kEpochs].value);
     if (batch == 0 || samples == 0 || epochs == 0 || steps == 0) return;
     log.samples = run_.header[kExamples].value;
-    // The logged epochs are rounded up, and max_steps may end the last one early.
+    // The logged number of epochs is rounded up. If max_steps ends the last epoch early, compute
+    // the fractional number of epochs from the steps instead.
     log.epochs = steps < std::floor(samples / batch) * epochs ? steps * batch / samples : epochs;
   }
 
@@ -223,7 +231,8 @@ class TrainerLogReader final : public LogReader {
     }
   }
 
-  /// Reads a dictionary of metrics, or a line of their table.
+  /// Reads metrics from a printed Python dictionary, or from a line of the Trainer's final metrics
+  /// table.
   void read_metrics(const PlainLine& line) {
     if (line.has("{'loss': ") || line.has("{'train_runtime': ")) {
       is_trainer_ = run_.has_trained = true;
@@ -262,7 +271,8 @@ class TrainerLogReader final : public LogReader {
     memory.reserved = std::max(memory.reserved, gibibytes("memory/device_reserved (GiB)"));
   }
 
-  /// Reads the counts of tokens in a dictionary. They belong to the step that the bar shows.
+  /// Computes the mean tokens per step from the cumulative token counts in a metrics dictionary.
+  /// The number of steps so far is taken from the progress bar.
   void read_tokens(const PlainLine& line) {
     if (run_.is_resumed || run_.latest_step == 0 || !line.has("{'loss': ")) return;
     const auto steps = static_cast<double>(run_.latest_step);

@@ -34,7 +34,8 @@ void add_settings_of_trainer_message(std::string_view line,
                                      std::map<std::string, std::string>& settings) {
   for (const auto& [text, key, value] : kTrainerMessages)
     if (text_after(line, text)) settings[key] = value;
-  // DeepSpeed's Adam for CPUs runs only with offload, and is built before the stage is announced.
+  // DeepSpeedCPUAdam implies optimizer offload. It is logged before the ZeRO stage is known, so the
+  // offload is recorded under a separate key.
   if (text_after(line, "Basic Optimizer = DeepSpeedCPUAdam")) settings[kLoggedOffloadKey] = "true";
   if (text_after(line, "Found linear modules: ")) settings["lora_target_modules"] = "all-linear";
 }

@@ -1,5 +1,6 @@
-// The settings that the messages of Transformers, DeepSpeed and LLaMA-Factory state before training
-// starts. They stand in for the Trainer's arguments, which most programs do not print.
+// Extracts settings from the messages that Transformers, DeepSpeed and LLaMA-Factory log before
+// training starts. They substitute for the Trainer's argument list, which most programs do not
+// print.
 #pragma once
 
 #include <map>
@@ -12,7 +13,8 @@ namespace stepcast {
 /// to the CPU.
 inline constexpr const char* kLoggedOffloadKey = "offload_optimizer";
 
-/// Adds the settings that `line` states to `settings`, as `--set` takes them.
+/// Adds the settings that the log line `line` reports to `settings`, as the key-value pairs that
+/// the `--set` option accepts.
 void add_settings_of_trainer_message(std::string_view line,
                                      std::map<std::string, std::string>& settings);
 

@@ -1,5 +1,6 @@
-// Reads trainer_state.json, and the totals of it in train_results.json and wandb-summary.json.
-// They are read by lines, since Python writes NaN, which is not JSON.
+// Reads the Hugging Face Trainer's trainer_state.json, and the run totals in train_results.json and
+// wandb-summary.json. The files are scanned line by line instead of being parsed, because Python
+// writes NaN, which is not valid JSON.
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -22,14 +23,15 @@ constexpr std::string_view kTotalKeys =
 /// One entry of log_history.
 struct HistoryEntry {
   double step = 0;
-  std::optional<double> loss = {};  ///< the mean since the previous entry with a loss
+  std::optional<double> loss = {};  ///< the mean loss since the previous entry with a loss
   double evaluation_seconds = 0;
-  double tokens = 0;  ///< TRL's count since the start, without padding
+  double tokens = 0;  ///< TRL's num_tokens: the cumulative number of tokens, without padding
 };
 
-/// Returns the step from which the run was last resumed, or 0. `train_loss` sums only the losses
-/// since then, but is divided by all `steps`, so the step follows from a comparison with the losses
-/// in `history`.
+/// Returns the step at which the run was last resumed, or 0 if it was not resumed. The Trainer
+/// computes `train_loss` as the sum of the losses since the resumption, divided by the total number
+/// of `steps`. So this function adds up the losses in `history` backward until the sum reaches
+/// train_loss * steps.
 double resumed_step(const std::vector<HistoryEntry>& history, double train_loss, double steps) {
   std::vector<HistoryEntry> losses = {{.loss = 0}};
   std::ranges::copy_if(history, std::back_inserter(losses), [&](const HistoryEntry& entry) {
@@ -42,7 +44,8 @@ double resumed_step(const std::vector<HistoryEntry>& history, double train_loss,
     const double loss = losses[i].loss.value_or(0), count = losses[i].step - losses[i - 1].step;
     if (loss * count > rest) {
       const double step = std::round(losses[i].step - rest / loss);
-      // Rounded losses, and the steps after the last entry, explain a small difference.
+      // Treat a step in the first 3 % of the run as "not resumed". A difference that small can come
+      // from rounded losses and from the steps after the last history entry.
       return step > 0.03 * steps ? std::min(step, steps - 1) : 0;
     }
     rest -= loss * count;
@@ -77,13 +80,14 @@ class TrainerStateReader final : public LogReader {
     log.total_steps = std::llround(value("max_steps"));
     const Number micro_batch = numbers_["train_batch_size"];
     log.state(RunFact::kMicroBatch, std::llround(micro_batch.value), micro_batch.line);
-    // train_results.json has only the rate of the steps, with three decimals.
+    // train_results.json has no step count, so derive it from the steps per second. That value has
+    // only three decimals, so it is not used for very slow runs.
     if (value("global_step") == 0 && value("train_steps_per_second") >= 0.05)
       numbers_["global_step"].value =
           std::round(value("train_steps_per_second") * value("train_runtime"));
     if (value("global_step") == 0) return log;
     state_work(log);
-    // Only the state at the end of a run has the totals.
+    // The step time and the batch size need train_runtime, which only the final state of a run has.
     if (value("train_runtime") == 0) return log;
     state_step_time(log);
     state_batch(log);
@@ -129,7 +133,8 @@ class TrainerStateReader final : public LogReader {
     log.work.samples =
         value("train_samples_per_second") * value("train_runtime") / value("global_step");
     log.work.may_halve_4_bit_weights = has_state_ && value("train_batch_size") == 0;
-    // TRL counts from zero again when a run is resumed.
+    // TRL's token count restarts from zero when a run is resumed, so use only the entries since the
+    // count last decreased.
     HistoryEntry first, last;
     for (const HistoryEntry& entry : history_) {
       if (entry.tokens == 0) continue;
@@ -161,7 +166,8 @@ class TrainerStateReader final : public LogReader {
     log.epochs = epochs;
     log.samples = std::llround(std::min(rate * runtime / epochs, 1e15));
     // Infer the microbatches per step, but only if the error bound leaves one possible integer. The
-    // rate is rounded to three decimals, and the last batch of an epoch may be smaller.
+    // error has two sources: the samples per second are rounded to three decimals, and the last
+    // batch of an epoch may be smaller.
     const double microbatches = rate * runtime / steps / micro_batch;
     const bool has_whole_epochs = std::abs(epochs - value("num_train_epochs")) <= epochs / steps;
     const double error = microbatches * (0.0005 / rate + (has_whole_epochs ? epochs / steps : 0));
@@ -174,7 +180,7 @@ class TrainerStateReader final : public LogReader {
   std::map<std::string, Number> numbers_;
   std::vector<HistoryEntry> history_;
   HistoryEntry entry_;
-  std::size_t trained_entries_ = 0;  ///< the entries before the last train_runtime
+  std::size_t trained_entries_ = 0;  ///< the size of `history_` when train_runtime was last read
   bool is_json_ = false, has_history_ = false, has_state_ = false, has_rewards_ = false;
 };
 

@@ -22,7 +22,8 @@ TrainingLog read_training_log(const std::string& file,
                               const std::function<void(double)>& progress) {
   const InputFile input(file, std::numeric_limits<std::uint64_t>::max());
   constexpr std::uint64_t kSearchedBytes = std::uint64_t{256} << 20;
-  // The Trainer comes last, because any framework's log may have progress bars.
+  // The first reader that recognizes the log is used. The Trainer's reader comes last because it
+  // accepts any log with progress bars, which every framework may print.
   const std::array readers = {megatron_log_reader(file), torchtitan_log_reader(),
                               trainer_state_reader(), llama_factory_log_reader(),
                               trainer_log_reader()};
@@ -32,7 +33,7 @@ TrainingLog read_training_log(const std::string& file,
   for_each_log_line(
       utf8_stream(input.contents()),
       [&](const PlainLine& line) {
-        // Scripts and configurations quote their logs in comments.
+        // Skip comment lines, because scripts and configuration files may quote log output in them.
         if (line.text.starts_with('#')) return;
         for (const auto& reader : readers) reader->add(line);
         model.add(line);

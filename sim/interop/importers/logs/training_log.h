@@ -22,10 +22,10 @@ enum class LogFormat : std::uint8_t {
   kMegatron,
   kTorchtitan,
   kTrainer,
-  kProgressBar,  ///< only the bars of tqdm, as in the standard error of the Trainer
+  kProgressBar,  ///< only tqdm progress bars, as in the Trainer's stderr
 };
 
-/// A property of a run that both its log and its scenario have.
+/// A numeric property of a run that can be compared between its log and its scenario.
 enum class RunFact : std::uint8_t {
   kGpus,
   kDataParallel,
@@ -51,8 +51,8 @@ struct LoggedMemory {
   Bytes allocated{0}, reserved{0};
   std::int64_t rank = -1;      ///< -1: unknown
   bool is_rank_local = false;  ///< whether `rank` is a node-local rank
-  /// Whether the peak was logged after the first step. The optimizer allocates its state only at
-  /// the end of that step.
+  /// Whether the peak covers only the first training step. Such a peak may be too low, because the
+  /// optimizer allocates its state only at the end of that step.
   bool is_of_first_step = false;
 };
 
@@ -62,20 +62,21 @@ struct TrainingLog {
   std::map<RunFact, LoggedFact> facts = {};
   std::string gpu = {};  ///< the GPU's name as the driver reports it; empty: not logged
 
-  /// Seconds per step. For torchtitan, seconds per token and GPU.
+  /// The logged step times in seconds. For torchtitan, the values are seconds per token on one GPU.
   StepSeries steps = {};
   /// The number of initial reports whose times include the run's start-up and must be discarded.
   std::size_t unusable_reports = 1;
-  /// For torchtitan, the tokens per step and GPU that its throughput and time stamps imply.
+  /// For torchtitan, the tokens per step and GPU, computed from the logged throughput and time
+  /// stamps.
   StepSeries tokens_per_gpu = {};
-  /// The Trainer's running time divided by its steps, with the warm-up and the checkpoints; 0: not
-  /// logged.
+  /// The Trainer's total runtime divided by its number of steps, including warm-up and checkpoint
+  /// saves; 0 if not logged.
   double whole_run_seconds_per_step = 0;
   /// The duration of the last evaluation if `whole_run_seconds_per_step` still includes the time of
   /// all evaluations; otherwise 0.
   double included_evaluation_seconds = 0;
-  /// The step from which the run was resumed, as its losses show; 0: it was not, or that is
-  /// unknown.
+  /// The step at which the run was resumed, inferred from its losses. It is 0 if the run is not
+  /// known to have been resumed.
   std::int64_t resumed_at = 0;
   LoggedWork work = {};
   bool tracks_cpu_memory = false;  ///< The Trainer ran with skip_memory_metrics=False.
@@ -86,29 +87,34 @@ struct TrainingLog {
   LoggedModel model = {};
   std::string rl_sign = {};            ///< the evidence that the run is RL; empty if there is none
   std::string torchtitan_config = {};  ///< the logged configuration as JSON, or empty
-  /// The settings that torchtitan's messages state, by their keys in its configuration.
+  /// The settings found in torchtitan's start-up messages, as a map from configuration key to
+  /// value.
   std::map<std::string, std::string> torchtitan_settings = {};
   /// Whether `torchtitan_config` was built from `torchtitan_settings` because the log has no
   /// configuration.
   bool is_config_inferred = false;
-  /// The Trainer's arguments that affect a step, as `--set` takes them.
+  /// The Trainer arguments that affect a training step, as the key-value pairs that the `--set`
+  /// option accepts.
   std::map<std::string, std::string> trainer_arguments = {};
   std::map<std::string, std::string> trainer_settings = {};  ///< settings stated by log messages
   bool has_stray_arguments = false;       ///< argument rows appear outside any recognized list
   std::int64_t trainable_parameters = 0;  ///< as the Trainer logs them; 0: not logged
-  /// The number of samples in the Trainer's data set, and the length of the run. Each is 0 if it is
-  /// unknown. Only trainer_state.json gives `total_steps`.
+  /// The number of samples in the Trainer's data set, and the length of the run in steps and
+  /// epochs. Each is 0 if unknown. Only trainer_state.json provides `total_steps`.
   std::int64_t samples = 0, total_steps = 0;
   double epochs = 0, epochs_per_step = 0;
   /// Whether a log message shows that activation checkpointing is on, regardless of the arguments.
   bool shows_checkpointing = false;
-  bool has_preference_rewards = false;  ///< The Trainer's state has the metrics of DPO.
-  /// Why `torchtitan_config` or `trainer_arguments` cannot be trusted. The problem has no file.
+  bool has_preference_rewards = false;  ///< whether trainer_state.json has DPO reward metrics
+  /// Set if the text of `torchtitan_config` or `trainer_arguments` is truncated or corrupted in the
+  /// log. The problem's `file` is left empty.
   std::optional<Problem> broken_configuration = {};
-  /// Why the Trainer's batch sizes, which give the number of GPUs, are not among `facts`.
+  /// Set if the Trainer's batch size lines are truncated or corrupted. `facts` then lacks the batch
+  /// sizes, and the number of GPUs cannot be derived from them.
   std::optional<Problem> broken_batch_sizes = {};
 
-  /// Records a fact that `line` states, unless `value` is 0.
+  /// Records the value of `fact` and the number of the log line that reports it. Does nothing if
+  /// `value` is 0.
   void state(RunFact fact, std::int64_t value, std::int64_t line) {
     if (value > 0) facts[fact] = {value, line};
   }
@@ -118,13 +124,13 @@ struct TrainingLog {
   }
 };
 
-/// Reads a log of any length in bounded memory. Calls `progress` with the share of the file that is
-/// read. The format is kUnknown if no framework's lines are among the first 256 MiB. Throws as
-/// InputFile does.
+/// Reads a log of any length in bounded memory. Calls `progress` with the fraction of the file read
+/// so far. The result's format is kUnknown if no framework is recognized in the first 256 MiB.
+/// Throws the same errors as InputFile.
 TrainingLog read_training_log(const std::string& file,
                               const std::function<void(double)>& progress = {});
 
-/// Throws Error(kUnsupported) if `log` is that of a run of reinforcement learning.
+/// Throws Error(kUnsupported) if `log` comes from a reinforcement learning run.
 void reject_rl_log(const TrainingLog& log);
 
 /// Returns `log` with its missing facts filled in from `other`, another record of the same run.

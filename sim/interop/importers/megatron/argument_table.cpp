@@ -16,8 +16,9 @@ struct LoggedArgument {
   std::string_view name, value;
 };
 
-/// Returns where the dots of a row begin. Another process may have written dots before the row,
-/// whose name follows two spaces.
+/// Returns the position of the dot leader in a table row of the form "  name ..... value", or npos.
+/// Interleaved output before the row may contain dots too, so this prefers dots that follow a name
+/// indented by two spaces.
 std::size_t dots_of_row(std::string_view line) {
   const std::size_t first = line.find(" ...");
   for (std::size_t at = first; at != std::string_view::npos && at > 0;
@@ -30,7 +31,8 @@ std::size_t dots_of_row(std::string_view line) {
   return first;
 }
 
-/// Parses "  tensor_model_parallel_size ...................... 8", after any prefix of a logger.
+/// Parses a table row such as "  tensor_model_parallel_size ...................... 8", ignoring any
+/// logger prefix.
 std::optional<LoggedArgument> logged_argument(std::string_view line) {
   const std::size_t dots = dots_of_row(line);
   if (dots == std::string_view::npos) return std::nullopt;
@@ -38,7 +40,7 @@ std::optional<LoggedArgument> logged_argument(std::string_view line) {
   if (end == std::string_view::npos || line[end] != ' ') return std::nullopt;
   std::string_view name = line.substr(0, dots), value = line.substr(end + 1);
   name.remove_prefix(name.rfind(' ') + 1);
-  // Another process may have written before the line's end.
+  // Strip any output that another process appended to the value before the line ended.
   value = value.substr(0, value.find(" ..."));
   value = value.substr(0, value.find("...."));
   if (value.find_first_of("0123456789") == 0) value = value.substr(0, value.find('['));
@@ -49,21 +51,24 @@ std::optional<LoggedArgument> logged_argument(std::string_view line) {
   return LoggedArgument{name, value};
 }
 
-/// Returns whether `line` has a row with its indentation, whatever precedes that.
+/// Returns whether `line` contains a complete table row, including its two-space indentation. Other
+/// output may precede the row.
 bool has_whole_row(std::string_view line) {
   const auto row = logged_argument(line);
   return row && line.substr(0, dots_of_row(line) - row->name.size()).ends_with("  ");
 }
 
-/// Returns whether `line` begins as a row does: with two spaces and a name, after any labels.
+/// Returns whether `line`, after any launcher prefix such as "[rank0]:", starts like a table row:
+/// with two spaces and a lowercase name.
 bool is_indented_like_row(std::string_view line) {
   line.remove_prefix(launcher_labels(line).size());
   const std::size_t name = line.find_first_not_of(' ');
   return (name == 2 || name == 3) && std::islower(static_cast<unsigned char>(line[name])) != 0;
 }
 
-/// Returns whether other output has landed in the name of a row, or in the word False or None. Any
-/// other garbled value is rejected by the flag's reader.
+/// Returns whether interleaved output has corrupted the name of `row`, or a value of False or None.
+/// Other corrupted values need no check here, because they are rejected when the flag's value is
+/// parsed.
 bool has_output_inside(std::string_view line, const LoggedArgument& row) {
   const auto [name, value] = row;
   if (value.find(' ') != std::string_view::npos)
@@ -99,9 +104,11 @@ std::string_view srun_label(std::string_view line) {
   return line.substr(0, has_label ? end + 2 : 0);
 }
 
-/// Returns whether `piece` is the rest of the row that `held` begins.
+/// Returns whether `piece` continues the table row that starts in `held`, the buffered previous
+/// line. srun can split a row across lines.
 bool continues_row(std::string_view held, std::string_view piece) {
-  // srun also breaks the label that torchrun puts before a row.
+  // srun can also split a line inside torchrun's prefix, such as "[default0]:". If `held` has no
+  // more than that prefix, the row is still to come.
   if (held.starts_with('[') && held.find(' ') == std::string_view::npos) return true;
   if (has_whole_row(piece)) return false;
   const auto begun = logged_argument(held);
@@ -129,7 +136,8 @@ std::string flag_name_of(std::string_view argument) {
   return "--" + name;
 }
 
-/// Returns the flag that gives the argument its value, or nothing if the argument is off.
+/// Converts a logged argument into the equivalent command-line flag. Returns nothing if no flag is
+/// needed because the value is False, None or empty.
 std::optional<Flag> flag_of_argument(const LoggedArgument& argument, int line) {
   auto [name, value] = argument;
   for (const auto& [negated, flag] : kNegatedArguments)
@@ -147,8 +155,9 @@ std::optional<Flag> flag_of_argument(const LoggedArgument& argument, int line) {
   return flag;
 }
 
-/// Parses " > padded vocab (size: 50257) with 47 dummy tokens (new size: 50304)". Most releases
-/// build the tokenizer after they print the table.
+/// Converts the line " > padded vocab (size: 50257) with 47 dummy tokens (new size: 50304)" into a
+/// flag for the vocabulary size. The argument table usually lacks that size, because most releases
+/// print the table before they build the tokenizer.
 std::optional<Flag> vocabulary_flag(std::string_view line, int number) {
   constexpr std::string_view kBefore = "> padded vocab (size: ";
   const std::size_t begin = line.find(kBefore);
@@ -199,13 +208,15 @@ void ArgumentTableReader::add_whole_line(std::string_view line, int number) {
     return;
   }
   if (auto size = vocabulary_flag(line, number); size && place_ != Place::kInTable) {
-    // Flags of the table come later, so they override this one.
+    // Insert the flag at the front. Later flags take precedence, so a vocabulary size in the table
+    // overrides it.
     std::vector<Flag>& flags = names_.empty() && last_ ? last_->flags : current_.flags;
     if (flags.empty() || flags.front().name != size->name)
       flags.insert(flags.begin(), std::move(*size));
     return;
   }
-  // DeepSpeed prints its own settings in the same form after the table.
+  // Ignore rows after the table's footer, because DeepSpeed prints its own settings there in the
+  // same format.
   if (place_ == Place::kAfterFooter) return;
   const bool is_reading = place_ == Place::kInTable || !names_.empty();
   if (is_reading && is_rest_of_row(line)) {
@@ -271,7 +282,8 @@ void ArgumentTableReader::end_table(bool last_row_may_be_cut) {
       has_world_size && world_size->values == std::vector{std::to_string(announced_gpus_)};
   const bool ends_in_world_size = last_row_.name == "world_size" && !is_confirmed;
   const bool is_contradicted = ends_in_world_size && announced_gpus_ != 0;
-  // A table without a heading was pasted, and may lack any row.
+  // Require the world_size row only if the table has a heading. A table without a heading is a
+  // pasted excerpt, which may omit any row.
   const bool lacks_end = place_ == Place::kInTable && (!names_.contains("world_size") ||
                                                        (ends_in_world_size && last_row_may_be_cut));
   if (place_ == Place::kAfterFooter) {

@@ -17,8 +17,8 @@ struct ArgumentTable {
   std::vector<Flag> flags = {};
   int first_line = 0;
   int earlier_tables = 0;  ///< number of earlier tables in the log; each restart prints one
-  /// Why the flags cannot be trusted: the table is cut off, or a row that matters is broken. The
-  /// flag of that row is left out.
+  /// Set if `flags` may be incomplete, because the table is truncated or the row of a relevant
+  /// argument is corrupted. The flag of a corrupted row is omitted.
   std::optional<Problem> damage = {};
 };
 
@@ -28,11 +28,12 @@ class ArgumentTableReader {
   /// `file` names the log in errors.
   explicit ArgumentTableReader(std::string file) : file_(std::move(file)) {}
 
-  /// Reads the next line, or a part of line `number` that carriage returns delimit. Throws
-  /// Error(kInput) for a table of more than 200,000 arguments.
+  /// Reads the next log line, whose line number is `number`. A line with carriage returns may be
+  /// passed in several segments with the same number. Throws Error(kInput) if a table has more than
+  /// 200,000 arguments.
   void add_line(std::string_view line, int number);
-  /// Returns the last table that has the number of layers, if there is one. `ends_inside_line`
-  /// tells that the last line had no line feed.
+  /// Returns the last argument table that specifies the number of layers, if any. Set
+  /// `ends_inside_line` if the log's last line has no line feed and so may be truncated.
   std::optional<ArgumentTable> finish(bool ends_inside_line) &&;
 
  private:
@@ -50,8 +51,9 @@ class ArgumentTableReader {
   std::string file_;
   int line_ = 0;
   Place place_ = Place::kNoHeading;
-  /// The task number that `srun --label` has put before the table's heading, if any. srun also
-  /// breaks lines, so a line of that task is held until the next one shows that it is complete.
+  /// `label_` is the task prefix that `srun --label` put before the table's heading, if any. srun
+  /// can also split lines, so that task's latest line is buffered in `held_` until the next line
+  /// shows that it is complete.
   std::string label_, held_;
   int held_number_ = 0;
   /// The most recent table row, and any signs in the following lines that it or the next row was
@@ -60,7 +62,7 @@ class ArgumentTableReader {
     std::string name = {}, value = {};
     int line = 0;
     bool next_has_begun = false;  ///< a later line was indented like a row, but did not parse
-    int stray_line = 0;           ///< the first line that looks like the rest of a row
+    int stray_line = 0;           ///< number of the first line that looks like a row fragment
   } last_row_;
   std::int64_t announced_gpus_ = 0;
   ArgumentTable current_;

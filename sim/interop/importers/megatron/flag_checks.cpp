@@ -20,7 +20,8 @@ struct FlagClass {
   std::string_view what = {};
 };
 
-/// Finds the most specific entry of a flag in the lists of keys/megatron_lm.json.
+/// Looks up a flag in the lists of keys/megatron_lm.json. The most specific entry wins:
+/// "name=value", then "name", then the longest "prefix-*".
 class FlagIndex {
  public:
   void add(const std::vector<KeyRow>& rows, FlagEffect effect) {
@@ -76,7 +77,8 @@ struct FlagFamily {
   std::string_view flags, what;
 };
 
-/// Words in the name of a program or of a layer specification (--spec) that tell the kind of run.
+/// Words in the name of a program or of a layer specification (--spec) that identify an unsupported
+/// kind of run, each with a description for the error message.
 constexpr FlagFamily kForeignNames[] = {
     {"generat* inference eval* server convert* hf2* export quantize preprocess* estimator "
      "search plan gen inf info calculat*",
@@ -92,7 +94,8 @@ constexpr FlagFamily kForeignNames[] = {
     {"dpo", "preference training"},
 };
 
-/// The last components of the layer specifications of ordinary transformers.
+/// The --spec modules that describe a standard transformer layer, given by the last component of
+/// their dotted names.
 constexpr std::string_view kOrdinarySpecs =
     "local gpt_layer_specs bert_layer_specs llama*_spec qwen3_spec deepseek_spec phi35_moe_spec "
     "bailing_spec minicpm_spec glm45_moe_spec";
@@ -117,7 +120,8 @@ void refuse_foreign_name(FlagList& flags, const Flag& flag) {
 /// Classifies a flag, taking into account that its value may disable it.
 FlagClass class_in(const FlagList& flags, const Flag& flag) {
   const FlagClass listed = class_of_flag(flag);
-  // For an unknown flag in a script, a value that looks like "off" may still have an effect.
+  // A value such as 0 or None normally disables a flag. Do not assume this for an unknown flag in a
+  // script, where such a value may still have an effect.
   const bool is_off =
       has_off_value(flag) && (flags.from_log || listed.effect != FlagEffect::kUnknown);
   return is_off || (flags.from_log && is_always_logged(flag)) ? FlagClass{FlagEffect::kHarmless}

@@ -5,8 +5,9 @@
 
 namespace stepcast {
 
-/// Appends to `flags` Megatron-LM's own flag for each synonym among them. The new flag overrides
-/// one in the file, and errors about it name the synonym.
+/// For each flag in `flags` that comes from a fork or an older release, appends the equivalent flag
+/// of current Megatron-LM. The appended flag overrides a flag of the same name in the input file.
+/// Error messages show the original spelling.
 void translate_synonyms(FlagList& flags);
 
 }  // namespace stepcast

@@ -12,15 +12,15 @@ bool is_turned_off(const FlagList& flags, const char* variable) {
   return found != flags.environment.end() && found->second == "0";
 }
 
-/// Returns the value of --transformer-impl, or "". The flag is not queried, so that it is still
-/// reported as left out.
+/// Returns the value of --transformer-impl, or "". It uses peek(), which does not mark the flag as
+/// read, so that report_unread_flags() can still report the flag as not modeled.
 std::string transformer_impl(const FlagList& flags) {
   const Flag* const flag = flags.peek("--transformer-impl");
   return flag == nullptr || flag->values.empty() ? "" : flag->values.front();
 }
 
-/// Returns whether the run uses unfused attention. Without Transformer Engine, attention is fused
-/// only on request.
+/// Returns whether the run uses unfused attention. Without Transformer Engine, Megatron-LM fuses
+/// attention only if a flag such as --use-flash-attn is given.
 bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"})) return true;
   if (run.plan.cp > 1) return false;
@@ -50,8 +50,8 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   return legacy != nullptr;
 }
 
-/// Returns whether the run calls FlashAttention, where the stack would let Transformer Engine
-/// choose the kernel.
+/// Returns whether the run explicitly selects FlashAttention, instead of letting Transformer Engine
+/// choose the attention kernel.
 bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
   if (flags.word("--attention-backend") == "flash" || is_turned_off(flags, "NVTE_FUSED_ATTN"))
     return true;
@@ -64,8 +64,8 @@ bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
 }  // namespace
 
 void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
-  // Among the stacks that this importer selects, only this one defaults to unfused attention with
-  // dropout.
+  // Among the stacks that this importer selects, only megatron-deepspeed defaults to unfused
+  // attention with dropout. The code below records only the differences from the stack's defaults.
   const bool is_unfused_stack = run.stack == "megatron-deepspeed";
   if (is_unfused_stack || has_unfused_attention(flags, run)) {
     if (!is_unfused_stack) run.choices.emplace_back("attention", "unfused");

@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// Adds the attention kernel and its dropout to the stack's options. `run` must have its precision
-/// and its plan.
+/// Records the attention kernel, and whether attention dropout is used, in the stack options of
+/// `run`. The precision and the plan of `run` must already be set.
 void read_megatron_attention(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

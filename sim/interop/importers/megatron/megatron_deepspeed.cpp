@@ -11,8 +11,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the settings of the --deepspeed-config file, or nothing if it is unavailable or not
-/// JSON, as when a script writes unknown values into it.
+/// Returns the settings in the --deepspeed-config file, or nothing if the file is unavailable or is
+/// not valid JSON. The JSON can be invalid if a launch script generates it from variables with
+/// unknown values.
 std::optional<Config> deepspeed_file(FlagList& flags) {
   const auto file = flags.config_files.find(flags.word("--deepspeed-config"));
   if (file == flags.config_files.end() || file->second.find('{') == std::string::npos)
@@ -24,7 +25,8 @@ std::optional<Config> deepspeed_file(FlagList& flags) {
   }
 }
 
-/// Applies the file's batch settings where the flags leave something open.
+/// Derives the global batch size and the number of GPUs from the batch settings of the DeepSpeed
+/// configuration, if the Megatron flags did not specify them.
 void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
   const auto setting = [&](const char* key) -> std::int64_t {
     return std::max(number_of<std::int32_t>(config.word(key)).value_or(0), 0);
@@ -33,7 +35,8 @@ void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
   const std::int64_t micro = setting("train_micro_batch_size_per_gpu");
   const std::int64_t steps = setting("gradient_accumulation_steps");
   const Plan& plan = run.plan;
-  // DeepSpeed accumulates as its file says, and the flag decides the size of a microbatch.
+  // The number of gradient accumulation steps comes from the DeepSpeed configuration, but the
+  // microbatch size comes from --micro-batch-size.
   if (run.training.global_batch_size == 0) {
     if (steps > 0)
       run.microbatches = steps;
@@ -50,7 +53,8 @@ void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
 }
 
 void apply_deepspeed_file(Config& config, FrameworkRun& run) {
-  // Megatron-DeepSpeed passes its own optimizer to DeepSpeed.
+  // Keep the optimizer that the flags selected. Megatron-DeepSpeed passes its own optimizer to
+  // DeepSpeed, so the one in the DeepSpeed configuration is not used.
   const std::string optimizer = run.training.optimizer;
   read_deepspeed_engine(config, run);
   run.training.optimizer = optimizer;
@@ -72,7 +76,8 @@ void apply_deepspeed_file(Config& config, FrameworkRun& run) {
   apply_deepspeed_batches(config, run);
 }
 
-/// Raises an error if only a file that cannot be read has the ZeRO stage.
+/// Throws if --deepspeed-config is given without --zero-stage. It is called when that file cannot
+/// be read, in which case the ZeRO stage is unknown.
 void require_zero_stage(FlagList& flags) {
   if (!flags.has("--deepspeed-config") || flags.has("--zero-stage")) return;
   flags.refuse("--deepspeed-config",

@@ -6,10 +6,10 @@
 
 namespace stepcast {
 
-/// Applies the file that --deepspeed-config names to a run whose flags have been read. DeepSpeed
-/// takes the ZeRO stage and offload from that file, whatever the flags say. If the file is not
-/// available, the flags are used instead, and `run` records that. Throws if a file is named that is
-/// not available, and no flag gives the stage.
+/// Applies the --deepspeed-config file to `run`, whose flags must already have been read. As in
+/// DeepSpeed, the file's ZeRO stage and offload settings override the flags. If the file is
+/// unavailable, the flags are used instead and the assumption is recorded in `run`. Throws if the
+/// named file is unavailable and --zero-stage is not given.
 void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

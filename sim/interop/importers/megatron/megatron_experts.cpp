@@ -11,13 +11,13 @@
 namespace stepcast {
 namespace {
 
-/// The value that turns a flag for dense layers off in MindSpeed.
+/// In the MindSpeed fork, this value disables --moe-layer-freq and --first-k-dense-replace.
 constexpr std::string_view kMindSpeedOff = "-1";
 
 constexpr std::int64_t kMaxListedLayers = 100'000;
 
-/// Parses a pattern such as "([0]*3+[1]*58)" into one MoE flag per layer. Returns an empty vector
-/// if `text` is not such a pattern.
+/// Parses a pattern such as "([0]*3+[1]*58)" into one element per layer, which is true for an MoE
+/// layer. Returns an empty vector if `text` is not such a pattern.
 std::vector<bool> listed_layers(std::string_view text) {
   std::vector<bool> layers;
   std::vector<bool> part;
@@ -55,7 +55,8 @@ bool fit_moe_interval(const std::vector<bool>& moe_layers, Experts& experts) {
   return true;
 }
 
-/// Lists the layers of `model` one by one, and makes those without experts dense.
+/// Expands the repeating pattern in `model.layer_runs` to cover all layers explicitly. Layer i
+/// becomes an MoE layer if moe_layers[i] is true, and a dense layer otherwise.
 void list_moe_layers(const std::vector<bool>& moe_layers, Model& model) {
   std::vector<LayerRun> period = std::exchange(model.layer_runs, {});
   if (period.empty())
@@ -94,7 +95,8 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
           "the last of every " + std::to_string(every) + " layers has experts, not the first",
           {{"period", std::to_string(every)}}));
     }
-    // The incomplete period at the end has an MoE layer too.
+    // `every` does not divide the number of layers, and the incomplete last group also starts with
+    // an MoE layer. List the layers explicitly so that this layer is counted.
     for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
       moe_layers.push_back(layer % every == 0);
   }
@@ -105,7 +107,8 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   if (!fit_moe_interval(moe_layers, model.experts)) list_moe_layers(moe_layers, model);
 }
 
-/// Returns the router's top-k. Megatron-LM's SwitchMLP had no flag for it before 2024.
+/// Returns the router's top-k. Without --moe-router-topk it is 2, or 1 if other flags indicate a
+/// release before 2024, whose SwitchMLP had no such flag.
 std::int64_t experts_per_token(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--moe-router-topk") || flags.from_settings)
     return flags.whole("--moe-router-topk", 2);
@@ -184,10 +187,10 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
                  /*unsupported=*/false);
   if (count == 0) return;
   const std::int64_t width = flags.whole("--moe-ffn-hidden-size", model.ffn_hidden_size);
-  // --n-shared-experts, like the flag for leading dense layers, belongs to the MindSpeed fork.
+  // --n-shared-experts, like --first-k-dense-replace below, is a flag of the MindSpeed fork.
   const std::int64_t shared_width = flags.whole("--moe-shared-expert-intermediate-size",
                                                 flags.whole("--n-shared-experts", 0) * width);
-  // One expert is a dense MLP. It is the default of Megatron-DeepSpeed.
+  // Import a single expert as a dense MLP. Megatron-DeepSpeed defaults to --num-experts 1.
   if (count == 1) {
     model.ffn_hidden_size = width + shared_width;
     for (LayerRun& layers : model.layer_runs) layers.ffn_hidden_size = model.ffn_hidden_size;
@@ -221,7 +224,8 @@ void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run) {
                             .value_head_dim = flags.whole("--v-head-dim", 128)};
   model.num_kv_heads = model.num_heads;
   model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
-  // Latent attention rotates its own part of the heads, whatever --position-embedding-type says.
+  // MLA always applies RoPE to dedicated dimensions of each head, regardless of
+  // --position-embedding-type.
   if (model.position_embedding == PositionEmbedding::kLearned)
     run.left_out.emplace_back("--position-embedding-type: the table of learned positions");
   model.position_embedding = PositionEmbedding::kRotary;

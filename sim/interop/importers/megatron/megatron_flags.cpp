@@ -32,8 +32,8 @@ void read_gpus(FlagList& flags, FrameworkRun& run) {
   run.num_gpus = flags.whole("--world-size", run.gpu_problems.empty() ? per_node * nodes : 0);
 }
 
-/// Rejects switches whose value is false or refers to an unknown setting. The readers treat any
-/// switch that is present as enabled, so they would misread these.
+/// Rejects boolean flags whose value is false or an unresolved "${...}" reference. The importer
+/// treats any boolean flag that is present as enabled, so it would misread these flags.
 void refuse_switches_that_may_be_off(FlagList& flags) {
   std::vector<std::string> unused = flags.never_asked();
   std::ranges::sort(unused);
@@ -55,8 +55,9 @@ void refuse_switches_that_may_be_off(FlagList& flags) {
   flags.raise_problems();
 }
 
-/// Raises the problems of `flags`. A fork may allow what Megatron-LM does not, so an error about
-/// layers also names the unknown flags that are about layers or stages.
+/// Throws if any problems were recorded in `flags`. If a problem concerns layers or the pipeline,
+/// the error also lists the unknown flags whose names mention layers or stages. They may belong to
+/// a fork that allows a layout which Megatron-LM rejects.
 void raise_with_unknown_plan_flags(FlagList& flags) {
   try {
     flags.raise_problems();

@@ -35,8 +35,8 @@ inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
 FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables = {});
 
-/// Imports a Megatron-LM training job from a table of arguments of the log `file`. Throws as
-/// read_megatron_run() does.
+/// Imports a Megatron-LM training job from `table`, the argument table printed in the log `file`.
+/// Throws the same errors as read_megatron_run().
 FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
                                      const std::map<std::string, std::string>& variables);
 

@@ -19,7 +19,8 @@ void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
   const bool bf16 = flags.has("--bf16");
   NumberFormats& formats = run.training.formats;
   if (bf16 && (reduces_in_bf16 || (aware && main_gradients))) formats.gradients = StateDtype::kBf16;
-  // Only --bf16 implies --accumulate-allreduce-grads-in-fp32.
+  // With --fp16, gradients stay in FP16 unless --accumulate-allreduce-grads-in-fp32 is given.
+  // Megatron-LM enables that flag implicitly only for --bf16.
   if (flags.has("--fp16") && !bf16 && !flags.from_settings && !flags.has("--deepspeed") &&
       !flags.has("--accumulate-allreduce-grads-in-fp32"))
     run.choices.emplace_back("gradients", "as_weights");

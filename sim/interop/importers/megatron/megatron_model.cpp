@@ -16,10 +16,10 @@ namespace {
 struct Vocabulary {
   std::string_view tokenizer;
   std::int64_t size;
-  std::string_view file_flag;  ///< names the file that decides the true size
-  std::string_view words;      ///< patterns of the words in the usual names of that file
+  std::string_view file_flag;  ///< the flag that gives the path of the vocabulary file
+  std::string_view words;      ///< words expected in the standard file's name (`*` allowed)
 };
-/// The vocabularies with which tokenizers were published.
+/// The standard vocabulary size of each known tokenizer type.
 constexpr std::array kVocabularies = {
     Vocabulary{"GPT2BPETokenizer", 50257, "--vocab-file", "gpt* bpe encoder"},
     Vocabulary{"Llama2Tokenizer", 32000, "--tokenizer-model", "llama llama2 meta hf"},
@@ -27,11 +27,12 @@ constexpr std::array kVocabularies = {
     Vocabulary{"BertWordPieceLowerCase", 30522, "--vocab-file", "bert base large uncased"},
 };
 
-/// Codes of languages in the names of vocabularies.
+/// Language codes. In a file name, such a code indicates a nonstandard vocabulary.
 constexpr std::string_view kLanguages = "ar cn de es fi fr ja jp ko kr pt ru sv th vi zh";
 
-/// Returns whether the file `path`, or the tokenizer's folder that it is in, is named after another
-/// vocabulary than `usual`, as in "bert-base-chinese-vocab.txt" and "nordic_tokenizer/vocab.json".
+/// Returns whether the file name in `path`, or the name of its tokenizer directory, suggests a
+/// vocabulary other than `usual`. Examples are "bert-base-chinese-vocab.txt" and
+/// "nordic_tokenizer/vocab.json".
 bool names_other_vocabulary(std::string path, const Vocabulary& usual) {
   for (char& letter : path)
     letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
@@ -63,7 +64,7 @@ std::string tokenizer_of(FlagList& flags) {
 void read_vocabulary(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   const std::string tokenizer = tokenizer_of(flags);
-  // -1 is the default of Pai-Megatron-Patch.
+  // Treat --vocab-size -1, the default in Pai-Megatron-Patch, as not specified.
   const std::int64_t said = flags.word("--vocab-size") == "-1" ? 0 : flags.whole("--vocab-size", 0);
   // NullTokenizer adds an end-of-document token, except in releases with a flag for its ID.
   const bool names_eod = flags.has("--null-tokenizer-eod-id");
@@ -72,8 +73,9 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", 0));
   model.vocab_size = padded > 0 ? padded : said + more;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
-  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. A flag with line 0 comes
-  // from --set.
+  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary file, so record the
+  // assumption that the file has that size. No note is needed if the user gave the size with --set
+  // (line 0).
   if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
       said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
     run.assumed.push_back(
@@ -119,15 +121,17 @@ void read_positions(FlagList& flags, FrameworkRun& run) {
                  "= " + kind + " is not modeled; known: learned_absolute, rope, yarn, alibi, none");
 }
 
-/// Returns the width of the MLP without --ffn-hidden-size.
+/// Returns the MLP width that applies if --ffn-hidden-size is not given.
 std::int64_t default_mlp_width(FlagList& flags, const Model& model) {
   const std::int64_t whole = 4 * model.hidden_size, gated = whole * 2 / 3;
   const std::int64_t multiple = flags.whole("--multiple-of", 0);
   const std::string text = flags.word("--hidden-dim-multiplier", "1");
   if (!model.gated_mlp) return whole;
-  // Megatron-LM takes two thirds for a gated MLP, in steps of 64.
+  // For a gated MLP, Megatron-LM uses two thirds of 4 * hidden_size, rounded down to a multiple of
+  // 64.
   if (multiple == 0) return gated / 64 * 64;
-  // FlagScale scales that and rounds it up, as Llama's code does.
+  // FlagScale multiplies the gated width by --hidden-dim-multiplier and rounds it up to a multiple
+  // of --multiple-of, as Llama's code does.
   const double factor = number_of<double>(text).value_or(0);
   if (!std::isfinite(factor) || factor <= 0 || factor > 100) {
     flags.refuse("--hidden-dim-multiplier", "= " + text + " must be above 0 and at most 100",
@@ -173,7 +177,8 @@ void read_norms(FlagList& flags, FrameworkRun& run) {
 
 /// Returns the number of tokens that a token attends to, itself included, or 0 without a window.
 std::int64_t window_of(FlagList& flags) {
-  // --window-size LEFT,RIGHT does not count the query token itself. A log adds brackets.
+  // The window has LEFT + 1 tokens, because --window-size LEFT,RIGHT does not count the query token
+  // itself. Skip the bracket that a log prints before the pair.
   const std::string text = flags.word("--window-size");
   const std::size_t begin = text.find_first_not_of("([");
   if (begin == std::string::npos) return flags.whole("--sliding-window", 0);
@@ -200,8 +205,8 @@ void read_window(FlagList& flags, FrameworkRun& run) {
   if (period > 1) model.layer_runs.push_back(full);
 }
 
-/// Detects BERT and reads its heads. No flag selects BERT, so it is inferred from the program's
-/// name or, without one, from other flags.
+/// Detects a BERT model and configures its masked-LM and next-sentence heads. No flag selects BERT,
+/// so it is inferred from the program's name or, if that is unknown, from BERT-specific flags.
 void read_bert_heads(FlagList& flags, FrameworkRun& run) {
   if (flags.has(kProgramFlag)) {
     if (!runs_bert_program(flags)) return;
@@ -247,7 +252,7 @@ void read_megatron_model(FlagList& flags, FrameworkRun& run) {
   model.tied_embeddings = !flags.has("--untie-embeddings-and-output-weights");
   model.linear_bias = !flags.has("--disable-bias-linear");
   model.qkv_bias = flags.has("--add-qkv-bias") || model.linear_bias;
-  // MindSpeed has flags for two more biases.
+  // These two bias flags come from the MindSpeed fork.
   model.attention_output_bias = flags.has("--add-dense-bias") && !model.linear_bias;
   model.logits_bias = flags.has("--add-output-layer-bias");
 }

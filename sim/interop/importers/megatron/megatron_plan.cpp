@@ -51,7 +51,8 @@ std::string without_mtp_layers(const std::string& layout, FrameworkRun& run) {
   return kept;
 }
 
-/// Returns the layout that MindSpeed's --num-layer-list, such as "3,4,4,3", stands for.
+/// Converts MindSpeed's --num-layer-list into Megatron-LM's pipeline layout syntax. For example,
+/// "3,4,4,3" becomes "Et*3|t*4|t*4|t*3L".
 std::string layout_of_layer_list(const std::string& list) {
   std::string layout;
   for (const std::string& layers : split_at(list, ","))
@@ -73,7 +74,8 @@ void read_layout_flags(FlagList& flags, FrameworkRun& run, StagePlan& stages) {
   }
 }
 
-/// Reads the schedules that MindSpeed and Megatron-DeepSpeed add to 1F1B.
+/// Reads --schedules-method, which selects a pipeline schedule that only a fork (MindSpeed or
+/// Megatron-DeepSpeed) offers.
 void read_schedule_flag(FlagList& flags, Plan& plan) {
   const std::string name = flags.word("--schedules-method");
   if (name.empty() || plan.pp == 1) return;
@@ -86,7 +88,7 @@ void read_schedule_flag(FlagList& flags, Plan& plan) {
   flags.refuse("--schedules-method", "= " + name + " is not supported; known: dualpipev");
 }
 
-/// Reads which layers the stages have, and the order in which microbatches pass through them.
+/// Reads the assignment of layers to pipeline stages, and the pipeline schedule.
 void read_stages(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   StagePlan stages;
@@ -117,7 +119,8 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   plan.says_recompute = true;
   const Flag* const modules = flags.find("--recompute-modules");
-  // Releases before 2022, and their forks, call recomputation checkpointing.
+  // Also accept the --checkpoint-* and --activations-checkpoint-* flags, which releases before 2022
+  // and their forks use instead of --recompute-*.
   const std::string old_method = flags.word("--activations-checkpoint-method",
                                             flags.has("--checkpoint-activations") ? "uniform" : "");
   const std::int64_t old_layers =
@@ -126,7 +129,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   const std::int64_t layers = flags.whole("--recompute-num-layers", old_layers);
   const char* const implied = old_method.empty() ? "" : "full";
   std::string granularity = flags.word("--recompute-granularity", implied);
-  // Megatron-LM lets this switch override the granularity.
+  // As in Megatron-LM, --recompute-activations overrides --recompute-granularity.
   if (flags.has("--recompute-activations")) granularity = "selective";
   const bool moe_layers = flags.has("--moe-layer-recompute") && flags.whole("--num-experts", 0) > 1;
   if (moe_layers && granularity != "full") granularity = "selective";
@@ -137,7 +140,8 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
     for (const std::string& module : modules->values) text += (text.empty() ? "" : "+") + module;
     if (text == "core_attn") text = "selective";
   }
-  // Megatron-LM appends this module to the others, whose default is the attention core.
+  // As in Megatron-LM, --moe-layer-recompute appends "moe" to --recompute-modules, which defaults
+  // to "core_attn".
   if (moe_layers && granularity != "full" && (text + "+").find("moe+") == std::string::npos)
     text = (text == "selective" ? "core_attn" : text) + "+moe";
   if (granularity == "full" && (method == "block" || layers > 1))
@@ -184,11 +188,11 @@ void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
             std::ranges::count(flag.values, "transformer_engine") > 0);
   });
   run.stack = flash ? "megatron-deepspeed-2024" : "megatron-deepspeed";
-  // A log prints the default as 1.0.
+  // Logs print the default of --zero-stage as "1.0", which would not parse as an integer.
   plan.zero_stage = flags.word("--zero-stage") == "1.0" ? 1 : flags.whole("--zero-stage", 0);
   if (plan.pp > 1 && flags.word("--pp-partition-method").find("embed") != std::string::npos)
     plan.stage_balance = StageBalance::kEndsMinusOne;
-  // The flag may have a number for each MoE layer.
+  // --num-experts may have one value per MoE layer. Reject the run unless all values are 1.
   if (const Flag* const experts = flags.find("--num-experts");
       experts && std::ranges::count(experts->values, "1") != std::ssize(experts->values))
     flags.refuse(
@@ -196,7 +200,7 @@ void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
         ": DeepSpeed MoE settings cannot be imported; add the experts to the scenario's model");
 }
 
-/// Reads PyTorch's FSDP, as Megatron-LM and NeMo turn it on.
+/// Reads the flags with which Megatron-LM and NeMo enable and configure PyTorch FSDP.
 void read_torch_fsdp(FlagList& flags, FrameworkRun& run) {
   if (!flags.has("--use-torch-fsdp2") && !flags.has("--fsdp")) return;
   Plan& plan = run.plan;
@@ -208,7 +212,8 @@ void read_torch_fsdp(FlagList& flags, FrameworkRun& run) {
     flags.refuse("--fsdp-sharding-strategy", "= " + strategy + "; known: full, grad");
 }
 
-/// Reads Megatron's own FSDP, and the number of groups that each shard one copy of the state.
+/// Reads the Megatron FSDP flags and the number of distributed optimizer instances. Each instance
+/// is a group of ranks that shards one full copy of the optimizer state.
 void read_megatron_fsdp(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   constexpr const char* kStrategy = "--data-parallel-sharding-strategy";
@@ -224,20 +229,23 @@ void read_megatron_fsdp(FlagList& flags, FrameworkRun& run) {
   if (plan.zero_stage > 0) run.shard_groups = groups;
 }
 
-/// Returns --ddp-bucket-size, which large models set above the limit of FlagList::whole().
+/// Returns --ddp-bucket-size. It is parsed as a 64-bit integer here, because large models set it
+/// above the maximum that FlagList::whole() accepts.
 std::int64_t bucket_elements_of(FlagList& flags) {
   const auto elements = number_of<std::int64_t>(flags.word("--ddp-bucket-size"));
   return elements && *elements > 0 ? *elements : flags.whole("--ddp-bucket-size", 0);
 }
 
-/// Overrides the stack's padding of the vocabulary, if the run's padding gives another size.
+/// Overrides the stack's vocab_divisor if the run's flags pad the vocabulary to a different size
+/// than the default divisor does.
 void read_vocabulary_padding(FlagList& flags, FrameworkRun& run) {
   const std::int64_t usual = Traits().vocab_divisor;
-  // Use the default if the value could not be evaluated, since it changes the vocabulary only
-  // slightly.
+  // Fall back to the default divisor if the flag's value is not a known number. That is safe
+  // because padding changes the vocabulary size only slightly.
   std::int64_t divisor =
       number_of<std::int32_t>(flags.word("--make-vocab-size-divisible-by")).value_or(usual);
-  // These flags give the final size. --no-pad-vocab-size only leaves the padding to the model.
+  // These flags give the final vocabulary size, so add no padding. --no-pad-vocab-size is not
+  // checked, because it only defers the padding to the model.
   if (!flags.from_log && (flags.has("--padded-vocab-size") || flags.has("--pad-vocab-size-to")))
     divisor = 1;
   const auto padded = [&](std::int64_t by) {
@@ -260,7 +268,8 @@ void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
   read_deepspeed_flags(flags, run);
   read_torch_fsdp(flags, run);
   read_megatron_fsdp(flags, run);
-  // Sharded gradients are always reduced during the backward pass.
+  // Ignore --overlap-grad-reduce with ZeRO stages 2 and 3, which always reduce gradients during the
+  // backward pass.
   plan.overlap_grad_reduce = flags.has("--overlap-grad-reduce") && plan.zero_stage < 2;
   plan.replicas.overlap_param_gather =
       flags.has("--overlap-param-gather") && (plan.zero_stage == 1 || plan.zero_stage == 2);

@@ -62,8 +62,8 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
   const std::string name = unknown_program(flags);
   if (name.empty()) return;
   const Model& model = run.model;
-  // pretrain_gpt.py ignores --kv-lora-rank without --multi-latent-attention, but another program
-  // may not.
+  // --kv-lora-rank without --multi-latent-attention is ambiguous, so reject it. pretrain_gpt.py
+  // would ignore the flag, but a custom program may build MLA from it.
   if (!model.latent_attention.is_used() && flags.has("--kv-lora-rank"))
     flags.refuse("--kv-lora-rank",
                  "is set without --multi-latent-attention; if " + name +
@@ -79,7 +79,8 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
                             "position-embedding-type=rope --set disable-bias-linear=true --set "
                             "untie-embeddings-and-output-weights=true",
                         /*unsupported=*/false, {"--set"});
-  // Flags that spell out Llama's layers suggest that the program takes its layers from them.
+  // If the flags fully describe Llama-style layers, assume that the program builds its model from
+  // the flags, and do not report the program as unknown.
   const bool describes_layers = model.gated_mlp && model.norm == Norm::kRmsNorm &&
                                 model.position_embedding != PositionEmbedding::kLearned;
   if (names_another_model(name) && !describes_layers)

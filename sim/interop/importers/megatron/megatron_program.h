@@ -1,5 +1,6 @@
-// Checks the Python program of a Megatron-LM run. A fork's own program may build layers that its
-// flags do not describe, and other programs have a --num-layers too.
+// Checks the name of the Python program that a Megatron-LM run launches. A fork's program may build
+// layers that its flags do not describe, and an unrelated program may be mistaken for Megatron-LM
+// because it also takes --num-layers.
 #pragma once
 
 #include "sim/interop/importers/framework_run.h"
@@ -7,18 +8,21 @@
 
 namespace stepcast {
 
-/// Returns whether a word of the file or module `name` is among `words`, a list as for is_listed().
+/// Splits the file or module name `name` at "_", "-" and ".", and returns whether any component
+/// matches `words`, a space-separated list in which `*` is a wildcard.
 bool has_word_among(const std::string& name, std::string_view words);
 
-/// Returns whether the program is named after BERT.
+/// Returns whether the program's file name contains "bert", ignoring case.
 bool runs_bert_program(FlagList& flags);
 
-/// Records a problem if an unknown program lacks the sizes that Megatron-LM requires. `flags` must
-/// have all flags of the command.
+/// Records an error in `flags` if the program is unrecognized and lacks --hidden-size or
+/// --num-attention-heads, which Megatron-LM requires. `flags` must hold the complete command line.
 void refuse_program_without_sizes(FlagList& flags);
 
-/// Compares an unknown program with `run.model`, which the flags describe. Depending on its name,
-/// this adds an assumption or an unknown setting to `run`, or records a problem.
+/// If the program is not one of Megatron-LM's own, checks that its name is consistent with
+/// `run.model`, the model that the flags describe. A clear mismatch is recorded as an error in
+/// `flags`, and a possible mismatch is added to `run.unknown`. `run.assumed` notes the assumption
+/// that the program builds that model.
 void check_megatron_program(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

@@ -22,7 +22,8 @@ constexpr std::string_view kCoreFlags =
 bool needs_megatron_core(const FlagList& flags) { return flags.peek(kCoreFlags) != nullptr; }
 
 const Flag* legacy_release_flag(const FlagList& flags) {
-  // A log also lists the arguments that a newer release keeps only to reject them.
+  // In a log, rely only on --DDP-impl. Newer releases still define other legacy arguments in order
+  // to reject them, so those arguments appear in their logs too.
   if (flags.from_log) return flags.peek("--DDP-impl");
   return needs_megatron_core(flags) ? nullptr : flags.peek(kLegacyFlags);
 }

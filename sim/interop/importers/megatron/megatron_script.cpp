@@ -13,13 +13,14 @@
 namespace stepcast {
 namespace {
 
-/// Flags whose value is a path or a name, which may be unknown without stopping the evaluation of
-/// the command.
+/// Flags whose value is a path or a name. The import continues even if such a value cannot be
+/// evaluated, for example because it uses an undefined shell variable.
 constexpr std::string_view kFlagsWithNames =
     "--*-path --*-paths --*-dir --*-file --*-prefix --save --load --pretrained-checkpoint "
     "--tokenizer-model --deepspeed-config --wandb-project --wandb-exp-name --wandb-entity";
 
-/// Patterns of harmless flags that need a value.
+/// Name patterns of flags that take a value. If such a flag does not affect the prediction, its
+/// value need not be known.
 constexpr std::string_view kFlagsWithValues =
     "--*-interval --*-iters --*-samples --*-tokens --*-steps --*-mins --*-fraction --*-style "
     "--*-name --*-id --*-type --*-format --*-backend --*-level --*-size --*-eps --*-epsilon "
@@ -29,12 +30,15 @@ constexpr std::string_view kFlagsWithValues =
     "--lr-warmup-init --seed --split --weight-decay --clip-grad --loss-scale --hysteresis "
     "--rank --dist-url --train-data --valid-data --dataset --make-vocab-size-divisible-by";
 
-/// Switches that the patterns above would match. An unknown word after a switch may be a flag.
+/// Boolean flags, which take no value even if they match the patterns above. An unresolved shell
+/// argument after such a flag cannot be skipped as its value, because it may expand to another
+/// flag.
 constexpr std::string_view kSwitches =
     "--no-* --use-* --disable-* --enable-* --allow-* --auto-* --reset-* --*-to-tensorboard "
     "--log-world-size --log-batch-size --padded-samples";
 
-/// Flags that are harmless in most runs, but may decide the vocabulary, the stack or the kernels.
+/// Flags that have no effect in most runs, but can determine the vocabulary size, the software
+/// stack or the attention kernel.
 constexpr std::string_view kSometimesRead =
     "--tokenizer-type --merge-file --use-flash-attn* --attention-backend";
 
@@ -55,9 +59,11 @@ FlagRules megatron_rules() {
           .reject_other_runs = reject_other_runs};
 }
 
-/// Returns a YAML value as words for the shell, which expands its variables.
+/// Converts a YAML value into double-quoted shell arguments, so that variables in it are expanded
+/// when the script is evaluated.
 std::string shell_words(std::string value) {
-  // The values are written for a script that passes them through `eval`.
+  // Remove backslashes and quotes. They are escapes meant for a launch script that passes the
+  // values through `eval`.
   std::erase_if(value,
                 [](char letter) { return letter == '\\' || letter == '"' || letter == '\''; });
   const bool is_list = value.starts_with('[') && value.ends_with(']') &&
@@ -68,7 +74,8 @@ std::string shell_words(std::string value) {
   return words;
 }
 
-/// Returns a script with the flags of a YAML file, each in the line that it has there.
+/// Converts a YAML map of flags into an equivalent shell script. Each flag keeps its line number,
+/// so that errors point to the right line of the YAML file.
 std::string script_of_yaml(const std::string& text, const std::string& file) {
   const FlagList settings = read_settings(text, file, {});
   std::string exports, command = "python";

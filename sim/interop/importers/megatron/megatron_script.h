@@ -1,4 +1,4 @@
-// Reads Megatron-LM's flags from the forms in which users launch it.
+// Extracts Megatron-LM flags from launch scripts, flag lists, YAML files and command lines.
 #pragma once
 
 #include <map>
@@ -10,12 +10,13 @@
 namespace stepcast {
 
 /// Returns the flags of a launch script, a list of flags, or a YAML map from flags to values as in
-/// Megatron-LM's tests. `variables` and the errors are those of read_script_flags().
+/// Megatron-LM's tests. See read_script_flags() for the meaning of `variables` and the errors
+/// thrown.
 FlagList megatron_script_flags(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables);
 
-/// Returns the flags of a command line that the shell has expanded, as read_command_flags() does.
-/// `source` stands for the command in messages.
+/// Returns the flags in `words`, the arguments of a command line that the shell has already
+/// expanded. See read_command_flags(). `source` is shown in place of a file name in error messages.
 FlagList megatron_command_flags(const std::vector<std::string>& words,
                                 const std::map<std::string, std::string>& variables,
                                 const std::string& source = "the arguments");

@@ -12,7 +12,8 @@ namespace {
 
 void read_low_precision(FlagList& flags, FrameworkRun& run) {
   Training& training = run.training;
-  // In releases of 2023 these flags turn FP8 on, whereas NeMo's settings only choose the format.
+  // In Megatron-LM releases of 2023, --fp8-hybrid and --fp8-e4m3 enable FP8. Ignore them in a NeMo
+  // configuration (`from_settings`), where they only select the FP8 format.
   const bool old_fp8 =
       !flags.from_settings && (flags.has("--fp8-hybrid") || flags.has("--fp8-e4m3"));
   const bool fp8 = flags.has("--fp8-format") || old_fp8, fp4 = flags.has("--fp4-format");
@@ -45,7 +46,8 @@ void read_low_precision(FlagList& flags, FrameworkRun& run) {
 /// Reads whether CUDA graphs capture entire steps or parts of each layer.
 void read_launch(FlagList& flags, FrameworkRun& run) {
   const std::string how = flags.word("--cuda-graph-impl", "none");
-  // A log prints a module as "<CudaGraphScope.full_iteration: 1>".
+  // This value is matched by substring below, because a log prints it as
+  // "<CudaGraphScope.full_iteration: 1>".
   const std::string modules = flags.word("--cuda-graph-modules");
   if (how == "none" || how == "None") return;
   const bool whole_step =
@@ -58,7 +60,7 @@ void read_batch_size(FlagList& flags, FrameworkRun& run) {
   constexpr const char* kSchedule = "--step-batch-size-schedule";
   const Flag* const schedule = flags.find(kSchedule);
   if (schedule == nullptr || schedule->values.empty()) return;
-  // The schedule is a list of "TOKENS:SIZE".
+  // The schedule is a list of "TOKENS:SIZE" entries. Use the batch size of the last entry.
   const std::string& text = schedule->values.back();
   const auto last = number_of<std::int32_t>(text.substr(text.rfind(':') + 1));
   if (!last || *last < 1)
@@ -90,7 +92,8 @@ constexpr std::string_view kCommonVariables =
     "CUDNN* NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* "
     "TRITON_* HF_* TRANSFORMERS_* TOKENIZERS_* WANDB_*";
 
-/// Reads the variables that a script exports, where they change a step.
+/// Applies or reports the environment variables, exported by the launch script, that can affect a
+/// training step.
 void read_environment(const FlagList& flags, FrameworkRun& run) {
   std::string unknown;
   for (const auto& [name, value] : flags.environment) {
@@ -118,7 +121,8 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
 void read_megatron_training(FlagList& flags, FrameworkRun& run) {
   Training& training = run.training;
   training.seq_len = flags.size("--seq-length");
-  // Pai-Megatron-Patch pads the samples of a fine-tuning run to this length.
+  // Pai-Megatron-Patch pads fine-tuning samples to --max-padding-length. stepcast uses
+  // --seq-length, so report the flag as not modeled if the two differ.
   if (const std::string length = std::to_string(training.seq_len);
       flags.word("--max-padding-length", length) != length)
     run.left_out.emplace_back("--max-padding-length: sequences have --seq-length tokens");

@@ -1,4 +1,4 @@
-// The keys and defaults are those of nanotron/config.
+// The setting names and default values in this file come from nanotron/config.
 #include "sim/interop/importers/nanotron/nanotron.h"
 
 #include "sim/interop/importers/config.h"
@@ -108,7 +108,8 @@ void read_nanotron_training(Config& config, FrameworkRun& run) {
   training.precision = config.choice("model.dtype", kNanotronDtypes, "bfloat16");
   training.optimizer =
       config.choice("optimizer.optimizer_factory.name", kNanotronOptimizers, "adamw");
-  // The fp32 accumulator also holds the master weights.
+  // nanotron stores the master weights in its FP32 gradient accumulator, so a run without that
+  // accumulator has no master weights.
   if (!config.on("optimizer.accumulate_grad_in_fp32", true) && training.precision == Dtype::kBf16)
     training.formats.master_weights = false;
 }

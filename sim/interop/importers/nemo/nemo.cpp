@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// The sections that hold Megatron-Core's fields. A switch that is false in one of the last two
-/// sections overrides a true value in the others.
+/// The configuration sections that hold Megatron-Core fields. A boolean that is false in
+/// mixed_precision or comm_overlap overrides a true value in an earlier section.
 constexpr std::string_view kCoreSections[] = {
     "model.", "train.", "ddp.", "optimizer.", "dist.", "mixed_precision.", "comm_overlap."};
 
@@ -43,13 +43,15 @@ constexpr std::string_view kCoreLists =
     "window_size window_attn_skip_freq rampup_batch_size hierarchical_context_parallel_sizes "
     "recompute_modules cuda_graph_scope moe_layer_freq offload_modules";
 
-/// A setting whose value belongs to a flag of another name. Later rows override earlier ones.
+/// Maps a setting to a Megatron-LM flag with a different name. If several rows of kRenamedSettings
+/// set the same flag, the last one wins.
 struct RenamedSetting {
   std::string_view setting, flag;
 };
 constexpr RenamedSetting kRenamedSettings[] = {
     {"model.encoder_seq_length", "--seq-length"},
-    // The data set's length takes precedence, since the model's may be only its maximum.
+    // The data set's sequence length overrides the model's, which may be only the maximum supported
+    // length.
     {"model.data.seq_length", "--seq-length"},
     {"dataset.sequence_length", "--seq-length"},
     {"dataset.seq_length", "--seq-length"},
@@ -69,9 +71,10 @@ constexpr RenamedSetting kRenamedSettings[] = {
     {"comm_overlap.bucket_size", "--ddp-bucket-size"},
 };
 
-/// A boolean setting, and the flag that one of its values stands for.
+/// Maps boolean settings to a Megatron-LM flag: `flag` is added if one of `settings` equals
+/// `value`.
 struct SwitchSetting {
-  std::string_view settings;  ///< separated by spaces
+  std::string_view settings;  ///< setting names, separated by spaces
   bool value;
   std::string_view flag;
 };
@@ -86,7 +89,8 @@ constexpr SwitchSetting kSwitchSettings[] = {
      "--overlap-param-gather"},
 };
 
-// These tables give the flags of each value of a setting, as in "--bf16 --fp8-recipe=mxfp8".
+// Each table below maps the values of one setting to the equivalent Megatron-LM flags, such as
+// "--bf16 --fp8-recipe=mxfp8".
 constexpr ValueRow<std::string_view> kNemoActivations[] = {
     {"gelu", ""},
     {"swiglu fast-swiglu", "--glu-activation=swiglu"},
@@ -126,7 +130,7 @@ constexpr ValueRow<std::string_view> kPlainFunctions[] = {{"*gelu *silu", ""},
 constexpr ValueRow<StateDtype> kGradientDtypes[] = {{"fp32 32", StateDtype::kFp32},
                                                     {"bf16 fp16 16", StateDtype::kBf16}};
 
-/// Parts of the names of classes and layer specs whose layers differ from a GPT's.
+/// Substrings of model class and layer spec names that identify unsupported, non-GPT architectures.
 constexpr std::string_view kForeignClassNames[] = {
     "mamba", "hybrid", "hyena", "griffin", "gemma2", "gemma3", "gemma4", "t5", "_vl", "llama4"};
 
@@ -149,7 +153,8 @@ class NemoReader {
 
  private:
   void reject_other_runs();
-  /// Adds `flags`, which `setting` stands for, in the form of the tables above.
+  /// Adds `flags`, a space-separated list of "--name" or "--name=value". Errors about these flags
+  /// refer to `setting`, from which they were translated.
   void add_flags(const std::string& setting, std::string_view flags);
   void add_value(std::string_view setting, std::string_view flag);
   template <std::size_t N>
@@ -163,7 +168,8 @@ class NemoReader {
   void add_combined(const FrameworkOptions& options);
   void read_gpus(const FrameworkOptions& options, FrameworkRun& run);
   void read_gradients(FrameworkRun& run);
-  /// Returns the fields of Megatron-Core that nothing has read, without their sections.
+  /// Returns the Megatron-Core settings that the importer has not read, with section prefixes such
+  /// as "model." removed from their names.
   Config unread_core_fields();
 
   Config config_;
@@ -177,7 +183,8 @@ void NemoReader::reject_other_runs() {
   config_.reject_keys(kDownstreamTasks);
   config_.raise_problems();
   config_.reject_keys(key_tables("nemo").rejected);
-  // Some configs list both pretraining and fine-tuning data, and this switch selects one.
+  // Some configs list both pretraining and fine-tuning data. Reject the fine-tuning data unless
+  // model.data.fine_tuning is false, in which case it is unused.
   if (config_.on("model.data.fine_tuning", true)) config_.reject_keys(kFineTuningData);
   config_.raise_problems();
   for (const char* key :
@@ -215,7 +222,8 @@ void NemoReader::add_value(std::string_view setting, std::string_view flag) {
 
 void NemoReader::add_core_field(const Flag& setting, std::string_view section) {
   std::string field = setting.name.substr(section.size());
-  // A saved config writes a dtype as an object, whose "_target_" holds the dtype's name.
+  // A saved config stores a dtype as an object whose "_target_" holds the dtype's name. Strip
+  // "._target_" to get the field name.
   if (field.ends_with("_dtype._target_")) field.erase(field.find('.'));
   const std::string flag = flag_of_field(field);
   if (is_listed(field, kCoreSwitches)) {
@@ -230,7 +238,8 @@ void NemoReader::add_core_field(const Flag& setting, std::string_view section) {
   } else if (is_listed(field, kCoreLists)) {
     add_flags(setting.name, flag);
     flags_.back().values = setting.values;
-    // Megatron-LM takes a list with an entry for each layer as one word.
+    // Join a per-layer list (*_freq) into "[a,b,...]", because Megatron-LM takes it as a single
+    // argument.
     if (!field.ends_with("_freq") || setting.values.size() == 1) return;
     std::string list;
     for (const std::string& entry : setting.values) list += (list.empty() ? "[" : ",") + entry;
@@ -254,7 +263,8 @@ void NemoReader::add_renamed() {
   }
 }
 
-/// Turns a layout that is a list of the modules of each stage into Megatron-LM's text.
+/// Converts a pipeline layout that lists the modules of each stage into a Megatron-LM layout
+/// string, such as "Ett|ttL".
 void NemoReader::add_layout() {
   constexpr ValueRow<char> kLetters[] = {
       {"embedding", 'E'}, {"decoder", 't'}, {"mtp", 'm'}, {"loss", 'L'}};
@@ -273,7 +283,7 @@ void NemoReader::add_layout() {
 }
 
 void NemoReader::add_combined(const FrameworkOptions& options) {
-  // Only BERT's files have these keys, whatever their tokenizer.
+  // Only BERT configs have these keys, so select the BERT program regardless of the tokenizer.
   if (const std::string key = config_.first_of("model.mcore_bert model.bert_binary_head");
       config_.has(key))
     add_flags(key, std::string(kProgramFlag) + "=pretrain_bert.py");
@@ -287,7 +297,7 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
     add_choice(function, kPlainFunctions);
   if (!config_.has("model.vocab_size") && !config_.has("model.override_vocab_size")) {
     add_value(config_.first_of("tokenizer.vocab_size model.tokenizer.vocab_size"), "--vocab-size");
-    // The model that the user names replaces the file's, so any vocabulary size will do.
+    // --model replaces the model in the file, so a placeholder vocabulary size is enough.
     if (!options.model.empty()) add_flags("--model", "--vocab-size=1");
   }
   const char* const overlaps = "model.optim.overlap_grad_sync";
@@ -305,7 +315,8 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
       config_.word("model.activations_checkpoint_num_layers") == "0" &&
       !config_.on(config_.first_of("model.mcore_gpt model.mcore_bert")))
     std::erase_if(flags_, [](const Flag& flag) { return flag.name == "--recompute-granularity"; });
-  // Hydra merges the files of this list into the configuration.
+  // Hydra merges the files listed under `defaults` into the configuration. They are not read here,
+  // so reject the configuration as incomplete.
   if (std::ranges::any_of(config_.words("defaults"), [](auto& name) { return name != "_self_"; }))
     config_.refuse("defaults", ": other files are not read; import the merged configuration");
 }
@@ -316,7 +327,8 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
   const Flag* const devices = config_.find(devices_key);
   const bool has_nodes = config_.has(kNodes);
   run.num_gpus = 0;
-  // Lightning takes -1 and "auto" for all GPUs of a node, and a list for their indices.
+  // In PyTorch Lightning, -1 and "auto" mean all GPUs of a node, so the count stays unknown. A list
+  // holds GPU indices, so its length is the count.
   if (options.num_gpus != 0 || devices == nullptr || is_listed(devices->values.front(), "-1 auto"))
     return;
   const std::int64_t per_node =
@@ -326,7 +338,8 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
   const Plan& plan = run.plan;
   const std::int64_t expert_tp =
       plan.experts.tensor_ranks > 0 ? plan.experts.tensor_ranks : plan.tp;
-  // If one node cannot hold a replica, the user is asked for the number of GPUs.
+  // The number of nodes is not given. Assume one node if its GPUs fit the parallelism degrees.
+  // Otherwise leave the GPU count at 0, so that the user is asked for it.
   if (per_node % config_.gpus_of({plan.tp, plan.cp, plan.pp}) != 0 ||
       per_node % config_.gpus_of({plan.experts.ranks, expert_tp, plan.pp}) != 0)
     run.num_gpus = 0;
@@ -338,7 +351,7 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
 }
 
 void NemoReader::read_gradients(FrameworkRun& run) {
-  // NeMo's optimizers and Megatron Bridge's recipes default to fp32.
+  // NeMo's optimizers and Megatron Bridge's recipes reduce gradients in FP32 by default.
   std::optional<StateDtype> dtype;
   if (config_.has("model.optim.name") || config_.is_used("mixed_precision"))
     dtype = config_.choice(
@@ -347,7 +360,8 @@ void NemoReader::read_gradients(FrameworkRun& run) {
         kGradientDtypes, "fp32");
   for (const char* key : {"ddp.grad_reduce_in_fp32", "mixed_precision.grad_reduce_in_fp32"})
     if (config_.has(key)) dtype = config_.on(key) ? StateDtype::kFp32 : StateDtype::kBf16;
-  // The stacks default to 16-bit gradients, so fp32 must be set explicitly.
+  // The nemo and megatron-bridge stacks default to 16-bit gradients, so only FP32 needs to be set
+  // explicitly.
   if (dtype == StateDtype::kFp32 && size_of(run.training.precision) < 4)
     run.training.formats.gradients = dtype;
   // bucket_cap_mb applies only to Apex's optimizer.
@@ -387,7 +401,8 @@ FrameworkRun NemoReader::read(const FrameworkOptions& options) {
   FlagList flags(config_.file(), std::move(flags_));
   flags.from_log = flags.from_settings = true;
   FrameworkRun run = read_megatron_flags(flags);
-  // Every flag comes from the tables above, so one that was not read has no effect on this run.
+  // Do not report unread flags as unknown. This importer generated all of the flags itself, so an
+  // unread flag simply has no effect on this run.
   run.unknown.clear();
   read_gpus(options, run);
   read_gradients(run);
@@ -412,7 +427,8 @@ FrameworkRun read_nemo_run(FlagList& settings, const FrameworkOptions& options) 
 FrameworkRun read_bridge_run(FlagList& settings, const FrameworkOptions& options) {
   FrameworkRun run = NemoReader(settings).read(options);
   run.stack = "megatron-bridge";
-  // A run_config.yaml has every field. A shorter file overrides a recipe, which is not known.
+  // A saved run_config.yaml has every field. A file without these fields only overrides an unknown
+  // recipe, so tell the user which defaults were assumed.
   if (!settings.has("model.normalization") || !settings.has("model.gated_linear_unit"))
     run.assumed.push_back(assumption_note(
         "provider_defaults",

@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Settings that affect the step are short. References to longer text, and references that would
-/// make a longer value, stay unresolved, so that a small file cannot expand without bound.
+/// The maximum length of a referenced value and of a resolved value. A reference that exceeds it
+/// stays unresolved, so that a small file cannot expand without bound. Settings that affect the
+/// step are much shorter.
 constexpr std::size_t kMaxResolvedBytes = 1024;
 
 std::string short_value(FlagList& settings, const std::string& name) {
@@ -16,8 +17,9 @@ std::string short_value(FlagList& settings, const std::string& name) {
   return is_short ? flag->values.front() : "";
 }
 
-/// Evaluates the inside of one reference: ".hidden_size", "model.hidden_size" or "multiply:4, 512".
-/// Returns an empty string for what is unknown.
+/// Evaluates the text inside one "${...}", such as ".hidden_size", "model.hidden_size" or
+/// "multiply:4, 512". `from` is the name of the setting that contains the reference. Returns "" if
+/// the reference cannot be resolved.
 std::string referenced_value(FlagList& settings, const std::string& from, std::string inside) {
   std::erase(inside, ' ');
   if (constexpr std::string_view kProduct = "multiply:"; inside.starts_with(kProduct)) {
@@ -31,7 +33,7 @@ std::string referenced_value(FlagList& settings, const std::string& from, std::s
   }
   if (inside.starts_with('.'))
     return short_value(settings, from.substr(0, from.rfind('.')) + inside);
-  // NeMo's launcher puts the whole file under this name.
+  // Strip the prefix "training.", under which NeMo's launcher nests the whole configuration file.
   if (inside.starts_with("training.")) inside.erase(0, inside.find('.') + 1);
   return short_value(settings, inside);
 }

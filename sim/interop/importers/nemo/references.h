@@ -1,4 +1,4 @@
-// OmegaConf's interpolations, such as ${.hidden_size} and ${multiply:4, ${.hidden_size}}.
+// Resolves OmegaConf interpolations, such as ${.hidden_size} and ${multiply:4, ${.hidden_size}}.
 #pragma once
 
 #include "sim/interop/settings/flag_list.h"

@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// Returns the TOML file that `script` writes, or "" if it writes none. Empty lines take the place
-/// of the script's start, so that errors name the lines of the script.
+/// Returns the TOML configuration embedded in `script`, or "" if there is none. The preceding
+/// script lines are replaced with empty lines, so that errors show the script's line numbers.
 std::string exported_titan_config(const std::string& script);
 
 }  // namespace stepcast

@@ -30,7 +30,8 @@ FlagList with_current_titan_names(const FlagList& settings) {
   return current;
 }
 
-/// These flavors have the sizes of a shipped model.
+/// torchtitan flavors that are imported as a built-in stepcast model with the same dimensions. The
+/// import reports the match as an assumption.
 constexpr TitanFlavor kSimilarFlavors[] = {{"llama3", "1B", "llama3.2-1b"},
                                            {"llama3", "3B", "llama3.2-3b"},
                                            {"llama3", "8B_flex", "llama3-8b"},
@@ -79,31 +80,37 @@ class TorchtitanReader {
  private:
   void read_degrees();
   void read_model(const FrameworkOptions& options);
-  /// Looks up the number of layers, and compares it with the layers that a dump lists.
+  /// Sets `num_layers_` from the selected model. Records an error if a dumped configuration lists a
+  /// different number of layers.
   void read_num_layers(const FrameworkOptions& options);
-  /// Reads the batch sizes: sequences per replica and step, and per pass through the pipeline.
+  /// Reads the sequence length, the global batch size, and the size and number of microbatches.
   void read_batches();
   void read_replicas(const FrameworkOptions& options);
   void read_schedule();
   void read_recompute();
-  /// Returns the recomputation of a configuration that names its mode, in the syntax of
-  /// plan.recompute.
+  /// Translates activation_checkpoint.mode into a value for plan.recompute.
   std::string recompute_by_mode();
-  /// Returns the recomputation of a configuration that has an object instead of a mode.
+  /// Returns the value for plan.recompute for newer configurations, which have no
+  /// activation_checkpoint.mode. The mode is inferred from the fields that activation_checkpoint
+  /// has.
   std::string recompute_by_fields();
-  /// Returns whether a release before April 2026 splits the model without FSDP, which turns mixed
-  /// precision off (maybe_enable_amp in torchtitan/distributed/utils.py).
+  /// Returns whether torchtitan disables mixed precision for this run. Releases before April 2026
+  /// do so if tensor or pipeline parallelism is used without FSDP (maybe_enable_amp in
+  /// torchtitan/distributed/utils.py).
   bool lacks_mixed_precision(const FrameworkOptions& options);
   void read_precision(const FrameworkOptions& options);
   void read_optimizer();
   void read_kernels();
-  /// Returns whether any key is among `keys`, a list as for is_listed(), even with an empty value.
+  /// Returns whether any setting, even one with an empty value, matches `keys`, a space-separated
+  /// list in which `*` is a wildcard.
   bool has_any(std::string_view keys) const;
   /// Converts the token count in `key` to a number of sequences.
   std::int64_t sequences_of(const char* key, std::int64_t default_tokens);
 
   Config settings_;
-  bool has_model_spec_;  ///< The file is a dump of a Python configuration of 2026.
+  /// Whether the file has a model_spec section, as dumps of torchtitan's Python configurations have
+  /// had since 2026.
+  bool has_model_spec_;
   FrameworkRun run_;
   std::int64_t num_layers_ = 0;  ///< 0: not known
 };
@@ -145,7 +152,8 @@ void TorchtitanReader::read_degrees() {
   plan.experts.ranks = settings_.count("parallelism.expert_parallel_degree", 1);
   if (plan.experts.ranks > 1) {
     plan.experts.tensor_ranks = settings_.count("parallelism.expert_tensor_parallel_degree", 1);
-    // A dump names no classes; only the dispatchers of DeepEP and HybridEP have these fields.
+    // A dumped configuration has no class names, so detect DeepEP and HybridEP by fields that only
+    // their token dispatchers have.
     if (settings_.choice("parallelism.expert_parallel_comm_backend", kDispatchesByNode,
                          "standard") ||
         has_any("model_spec.*.cudagraphable model_spec.*.non_blocking_capacity_factor"))
@@ -169,7 +177,8 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
   const auto* const similar = std::ranges::find_if(kSimilarFlavors, is_it);
   if (known != std::end(kTitanFlavors)) run_.shipped_model = known->shipped;
   if (similar != std::end(kSimilarFlavors)) run_.shipped_model = similar->shipped;
-  // A user may also have changed the sizes of a known flavor.
+  // Use the model dimensions printed in the log if the flavor is unknown. Also use them if a known
+  // flavor does not match the logged parameter count, since the user may have modified the flavor.
   const LoggedModel& logged = options.logged_model;
   const auto printed =
       logged.name == name + "-" + flavor ? printed_titan_model(logged) : std::nullopt;
@@ -179,7 +188,8 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     run_.shipped_model.clear();
     run_.model = *printed;
     num_layers_ = printed->num_layers;
-    // Even a few extra parameters indicate custom layers, which may take much more time.
+    // Mark the model as guessed unless the parameter counts match almost exactly. Even a few extra
+    // parameters indicate custom layers, which may take much more time.
     constexpr double kBuffers = 2e-5;
     if (!has_titan_parameters(*printed, logged.parameters, kBuffers))
       run_.guessed.emplace_back("--model FILE");
@@ -249,7 +259,8 @@ void TorchtitanReader::read_batches() {
   const std::int64_t local = settings_.count(kLocal, 8);
   plan.micro_batch_size = local;
   if (plan.pp == 1) return;
-  // Files of 2024 count the microbatches, and by default have one for each stage.
+  // Configurations from 2024, with their pipeline settings under "experimental", specify the number
+  // of microbatches instead of their size. The default is one per pipeline stage.
   const bool is_old = settings_.find("parallelism.pipeline_parallel_degree")
                           ->written_as.starts_with("experimental.");
   const std::int64_t count =
@@ -275,11 +286,13 @@ void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
   settings_.require_one_of("parallelism.data_parallel_type", "fsdp ddp");
   settings_.require_one_of(kReshard, "default always never");
   const bool offloads = settings_.on("training.enable_cpu_offload");
-  // A shard degree of -1 takes the ranks that the other degrees leave, which may be one.
+  // A shard degree of -1 (0 here) means all ranks left over by the other parallelism degrees. If
+  // that is a single rank, nothing is sharded.
   const bool has_one_shard =
       shards == 1 || (shards == 0 && groups > 1 &&
                       options.num_gpus == settings_.gpus_of({groups, plan.tp, plan.cp, plan.pp}));
-  // DDP reduces gradients in buckets. Context-parallel ranks always shard the weights.
+  // Without sharding the run uses DDP, which overlaps bucketed gradient reduction with the backward
+  // pass. With context parallelism, torchtitan always uses FSDP.
   plan.overlap_grad_reduce =
       (has_one_shard || settings_.word("parallelism.data_parallel_type") == "ddp") && plan.cp == 1;
   if (plan.overlap_grad_reduce) return;
@@ -287,7 +300,8 @@ void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
   if (offloads) plan.replicas.offload = Offload::kWeights;
   run_.shard_groups = groups;
   const std::string reshard = settings_.word(kReshard, "default");
-  // In a pipeline the stack keeps the weights gathered, as torchtitan does by default.
+  // With pipeline parallelism, stepcast models only torchtitan's default of not resharding after
+  // the forward pass. So report "always" as not modeled.
   if (plan.pp > 1 && reshard == "always")
     run_.left_out.push_back(std::string(kReshard) + ": weights stay gathered in a pipeline");
   if (plan.pp > 1) return;
@@ -312,7 +326,7 @@ void TorchtitanReader::read_schedule() {
     return settings_.refuse(kSchedule, "= \"" + name + "\" is not supported; known: " + known);
   }
   plan.schedule = schedule->name;
-  // torchtitan's default is two chunks per rank.
+  // Schedules with virtual stages default to two model chunks per rank in torchtitan.
   if (schedule->chunks != 1) plan.virtual_stages = std::max<std::int64_t>(schedule->chunks, 2);
   plan.experts.overlap = schedule->frameworks.torchtitan_ep_overlap && plan.experts.ranks > 1 &&
                          settings_.on("parallelism.pipeline_parallel_expert_parallel_overlap",
@@ -329,7 +343,8 @@ std::string TorchtitanReader::recompute_by_mode() {
   settings_.require_one_of(kMode, "none full selective");
   std::string mode = lower_case(settings_.word(kMode, "selective"));
   if (mode != "selective") return mode;
-  // Versions with a model_spec have dropped this option, and always select by operator.
+  // Versions with a model_spec no longer have selective_ac_option and always checkpoint per
+  // operator, so default to "op" for them.
   if (settings_.word(kOption, has_model_spec_ ? "op" : "2") == "op") return "by_operator";
   const std::int64_t period = settings_.count(kOption, 2);
   return period == 1 ? "full" : "every " + std::to_string(period);
@@ -350,7 +365,8 @@ void TorchtitanReader::read_recompute() {
       (has_model_spec_ || has_any("training.max_context_length activation_checkpoint")) &&
       !settings_.has("activation_checkpoint.mode");
   run_.plan.says_recompute = true;
-  // An invalid mode has already been recorded as a problem.
+  // A parse failure can be ignored here, because recompute_by_mode() has already recorded an error
+  // for an invalid mode.
   if (const auto choice =
           stepcast::read_recompute(has_object ? recompute_by_fields() : recompute_by_mode())) {
     run_.plan.recompute = choice->recompute;

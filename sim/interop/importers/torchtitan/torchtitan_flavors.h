@@ -1,4 +1,5 @@
-// The model of a flavor that stepcast knows only from the sizes in a log of torchtitan.
+// Builds the model of an unknown torchtitan flavor (size variant) from the dimensions printed in
+// the run's log.
 #pragma once
 
 #include <cstdint>
@@ -9,11 +10,13 @@
 
 namespace stepcast {
 
-/// Returns whether torchtitan may count `logged` parameters in `model`. Its versions count tied
-/// embeddings once, twice or not at all. `tolerance` is relative.
+/// Returns whether `logged`, the parameter count in a torchtitan log, matches `model` within the
+/// relative `tolerance`. Tied embeddings may be counted once, twice or not at all, depending on the
+/// torchtitan version.
 bool has_titan_parameters(const Model& model, std::int64_t logged, double tolerance = 0.01);
 
-/// Returns the model whose sizes the log prints, if it also has the logged number of parameters.
+/// Builds a model from the dimensions printed in the log. Returns nothing if they are missing or
+/// invalid, or if the model does not match the logged parameter count.
 std::optional<Model> printed_titan_model(const LoggedModel& logged);
 
 }  // namespace stepcast

@@ -46,8 +46,10 @@ StageLayers stages_by_split_points(Config& config, std::int64_t num_layers) {
   return stages;
 }
 
-/// Follows generate_llm_fqn_per_model_part(): the embedding and the head count as layers, and the
-/// first stages get the remainder. Returns nothing where that is StageBalance::kEndsMinusOne.
+/// Returns the layers per stage as torchtitan's generate_llm_fqn_per_model_part() computes them:
+/// the embedding and the head count as layers, and the first stages get the remainder. Returns an
+/// empty vector on error, or if the split equals StageBalance::kEndsMinusOne and so needs no
+/// explicit layout.
 StageLayers stages_by_weights(Config& config, std::int64_t num_layers, const Plan& plan) {
   constexpr const char* kPerStage = "parallelism.pipeline_parallel_layers_per_stage";
   const std::int64_t first =

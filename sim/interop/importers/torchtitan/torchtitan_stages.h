@@ -5,9 +5,9 @@
 
 namespace stepcast {
 
-/// Sets the layers of the virtual stages of `plan`, which must have its pp and the default number
-/// of virtual stages of its schedule. If `num_layers` is 0, the layers are assumed to divide
-/// evenly.
+/// Assigns layers to the virtual stages of `plan`. On entry, `plan.pp` must be set, and
+/// `plan.virtual_stages` must be the schedule's default. If `num_layers` is 0 (unknown), the layers
+/// are assumed to divide evenly.
 void read_titan_stages(Config& config, std::int64_t num_layers, Plan& plan);
 
 }  // namespace stepcast

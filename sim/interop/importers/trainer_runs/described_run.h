@@ -1,4 +1,5 @@
-// A fine-tuning run as a launch script or an output folder describes it.
+// The configuration files and other facts of a fine-tuning run, collected from its launch script or
+// output folder.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +11,8 @@
 
 namespace stepcast {
 
-/// A value that affects the step time, and that the files of a run do not state.
+/// A setting that affects the step time and had to be guessed, because the run's files do not
+/// specify it.
 struct GuessedSetting {
   std::string key;     ///< the key of --set that replaces the guess; empty for the number of GPUs
   std::string advice;  ///< the option as it is suggested to the user, such as "--gpus N"
@@ -18,10 +20,12 @@ struct GuessedSetting {
 
 struct DescribedRun {
   std::vector<RunFile> files = {};
-  std::int64_t num_gpus = 0;  ///< 0: taken from the files
+  std::int64_t num_gpus = 0;  ///< 0 means that the count is read from `files`
   std::vector<Note> assumed = {};
   std::vector<GuessedSetting> guessed = {};
-  bool lacks_arguments = false;            ///< The files do not show how the run is sharded.
+  /// Whether the Trainer's arguments are missing, so that the run's sharding (FSDP or DeepSpeed) is
+  /// unknown.
+  bool lacks_arguments = false;
   std::vector<Problem> gpu_problems = {};  ///< why the number of GPUs could not be determined
 };
 

@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// The section of Accelerate's file that has each option of `accelerate launch`.
+/// Maps each option of `accelerate launch` to its section in an Accelerate config file.
 constexpr ValueRow<std::string_view> kAccelerateSections[] = {
     {"num_processes mixed_precision", ""},
     {"zero_stage offload_*_device deepspeed_config_file gradient_accumulation_steps",
@@ -30,8 +30,9 @@ constexpr std::string_view kTrlLauncherKeys =
     "accelerate_config config_file num_processes num_machines machine_rank main_process_* "
     "mixed_precision multi_gpu";
 
-/// Returns the Accelerate config that a file's `name` suggests, or "". The configs that ship with
-/// TRL are named after their strategy.
+/// Guesses the content of a missing Accelerate config from its file `name`, and returns it as JSON,
+/// or "" if the name gives no hint. This works because TRL's configs are named after their
+/// strategy, such as "zero3" or "fsdp".
 std::string accelerate_text_of_name(const std::string& name) {
   const std::string lower = lower_case(name.substr(name.rfind('/') + 1));
   const auto has = [&](const char* text) { return lower.find(text) != std::string::npos; };
@@ -70,7 +71,8 @@ RunFile named_accelerate_file(const Flag* name, const std::string& script, Descr
   return {"accelerate", written, text};
 }
 
-/// Adds Accelerate's file with the command's options. Returns whether that has the number of GPUs.
+/// Adds the Accelerate config to `run.files` if it is missing, and applies the `accelerate launch`
+/// `options` as overrides. Returns whether the resulting config determines the number of GPUs.
 bool add_accelerate_file(const std::vector<Flag>& options, const std::string& script,
                          DescribedRun& run) {
   auto file = std::ranges::find(run.files, "accelerate", &RunFile::format);
@@ -106,7 +108,8 @@ bool add_accelerate_file(const std::vector<Flag>& options, const std::string& sc
          is_listed(lower_case(launcher.word("distributed_type")), "no false");
 }
 
-/// Moves the options that `trl sft` passes on to Accelerate.
+/// Moves the arguments that `trl sft` forwards to Accelerate from `command.arguments` to
+/// `command.accelerate_options`.
 void split_trl_arguments(TrainingCommand& command) {
   if (!command.program.starts_with("trl ")) return;
   std::vector<Flag>& options = command.accelerate_options.emplace();
@@ -117,7 +120,8 @@ void split_trl_arguments(TrainingCommand& command) {
   std::erase_if(command.arguments, is_option);
 }
 
-/// Makes the paths of a command that follows a `cd` name the files in that folder.
+/// If the script ran `cd` before the command, resolves the command's relative paths against that
+/// directory. Paths that do not exist there are left unchanged.
 void resolve_paths_in_folder(TrainingCommand& command) {
   if (command.folder.empty()) return;
   const auto resolve = [&](std::string& path) {
@@ -135,7 +139,8 @@ void resolve_paths_in_folder(TrainingCommand& command) {
   if (command.accelerate_options) resolve_values(*command.accelerate_options);
 }
 
-/// Returns the number of GPUs by the launcher and the environment, or 0 if they do not give it.
+/// Returns the number of GPUs that the launcher's options and the environment variables imply, or 0
+/// if it is unknown.
 std::int64_t gpus_of_command(const TrainingCommand& command, std::int64_t gpus_per_node,
                              std::vector<Note>& assumed) {
   if (command.processes > 0) return command.processes;

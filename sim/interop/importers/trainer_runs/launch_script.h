@@ -7,9 +7,10 @@
 
 namespace stepcast {
 
-/// Returns the run that `script` starts on nodes of `gpus_per_node` GPUs. The user's files `given`
-/// replace those that it names. Removes the script's variables from `settings`, those of --set.
-/// Throws as find_training_command() and add_training_file() do.
+/// Returns the run that `script` starts on nodes of `gpus_per_node` GPUs. `given` holds the user's
+/// configuration files, which replace the files that the script refers to. `settings` holds the
+/// --set values; entries that are shell variables of the script are applied and removed. Throws the
+/// errors of find_training_command() and add_training_file().
 DescribedRun read_launch_script(const RunFile& script, std::vector<RunFile> given,
                                 std::map<std::string, std::string>& settings,
                                 std::int64_t gpus_per_node);

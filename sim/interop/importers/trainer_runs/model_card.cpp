@@ -10,7 +10,8 @@ namespace stepcast {
 
 TrainingLog read_model_card(const std::string& file) {
   const std::string text = read_text_file(file, kMaxRunFileBytes);
-  // The card omits a count of 1, and a total that equals the microbatch.
+  // Missing keys need defaults: the card omits num_devices if it is 1, and total_train_batch_size
+  // if it equals train_batch_size.
   const auto listed = [&](const std::string& key, std::int64_t otherwise) {
     const std::int64_t count = count_after(text, "\n- " + key + ":", "\n");
     return count > 0 ? count : otherwise;

@@ -5,15 +5,15 @@
 
 namespace stepcast {
 
-/// Returns the batch sizes and the number of GPUs that the card `file` lists, as a log. Its format
-/// is kUnknown if the file is another README.
+/// Reads the batch sizes and the number of GPUs from the model card `file` into a TrainingLog. The
+/// result's format is kUnknown if the file does not list the Trainer's hyperparameters.
 TrainingLog read_model_card(const std::string& file);
 
 struct CardModel {
-  std::string base_model = {};      ///< empty: not named
-  bool trains_all_weights = false;  ///< false: not stated
+  std::string base_model = {};      ///< empty if the card names no base model
+  bool trains_all_weights = false;  ///< true only if the card is tagged as full fine-tuning
 };
-/// Returns what the header of the card `file` says of the model.
+/// Reads the base model and the fine-tuning method from the YAML header of the model card `file`.
 CardModel read_card_model(const std::string& file);
 
 }  // namespace stepcast

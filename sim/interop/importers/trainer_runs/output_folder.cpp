@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// The saved arguments that affect a step. The others are many, and differ between versions.
+/// The saved Trainer arguments that affect a training step. The importer selects these and ignores
+/// the rest, which are numerous and differ between versions.
 constexpr std::string_view kSavedStepArguments =
     "per_device_train_batch_size gradient_accumulation_steps bf16 fp16 tf32 gradient_checkpointing "
     "optim use_liger_kernel use_liger torch_compile num_train_epochs max_steps max_length "
@@ -22,7 +23,8 @@ constexpr std::string_view kSavedStepArguments =
 constexpr std::string_view kSavedTrlArguments =
     "padding_free activation_offloading loss_type beta precompute_ref_log_probs disable_dropout "
     "model_init_kwargs.*dtype";
-/// The Trainer keeps DeepSpeed's settings below one of these, with "auto" filled in.
+/// The key prefixes under which the saved Trainer arguments hold the DeepSpeed configuration, with
+/// its "auto" values resolved.
 constexpr std::string_view kSavedDeepspeedPrefixes[] = {"hf_deepspeed_config.config.",
                                                         "deepspeed_plugin.hf_ds_config.config."};
 constexpr std::pair<const char*, const char*> kTrlNamesOfPeftKeys[] = {
@@ -51,13 +53,14 @@ void add_saved_sharding(Config& saved, RunFile& file) {
   }
 }
 
-/// Adds the Trainer's arguments to `file`, and returns the number of processes, or 0.
+/// Copies the relevant Trainer arguments from `saved` to `file`. Returns the number of training
+/// processes, or 0 if it was not saved.
 std::int64_t add_saved_arguments(Config saved, RunFile& file) {
   const std::string name = lower_case(saved.word("class"));
   const bool is_trl = is_one_of(name, {"sftconfig", "dpoconfig"});
   file.path = saved.file();
-  // Detect RL by its arguments. Classes named after an RL method, such as GRPOConfig, are rejected
-  // later through the "trainer" setting.
+  // Reject a run that has RL-only arguments. Argument classes named after an RL method, such as
+  // GRPOConfig, are skipped here, because they are rejected later through the "trainer" setting.
   if (const Flag* const sign = saved.peek(kRlArguments);
       sign != nullptr && !is_trl && !is_listed(name, "*grpoconfig *ppoconfig *rlooconfig"))
     reject_rl_log({.file = saved.file(), .rl_sign = "the argument " + sign->name});
@@ -68,7 +71,8 @@ std::int64_t add_saved_arguments(Config saved, RunFile& file) {
     const std::string trainer = name.substr(0, name.rfind("config"));
     add_saved(file, "trainer", trainer.substr(trainer.starts_with("axolotl") ? 7 : 0));
   }
-  // If these arguments are absent, assume the behavior of the TRL versions that predate them.
+  // Older TRL versions do not save loss_type or dtype, so default to the behavior of those
+  // versions. Saved values are appended below and take precedence.
   if (name == "sftconfig") add_saved(file, "loss_type", "nll");
   if (is_trl && !saved.has("model_init_kwargs.dtype") &&
       !saved.has("model_init_kwargs.torch_dtype"))
@@ -104,13 +108,15 @@ void add_saved_adapters(Config peft, RunFile& file) {
 
 void add_saved_model(const std::string& path, RunFile& file) {
   add_saved(file, "model_name_or_path", std::filesystem::absolute(path).parent_path());
-  // The weights are saved in the dtype in which they were trained.
+  // Use the dtype in config.json as the training dtype, because weights are saved in the dtype in
+  // which they were trained.
   Config model = saved_settings(path);
   if (const std::string key = model.first_of("dtype torch_dtype"); model.has(key))
     add_saved(file, "dtype", model.word(key));
 }
 
-/// Stands in for training_args.bin. complete_from_trainer_log() adds the batch sizes of `log`.
+/// Adds typical Trainer arguments to `file` when training_args.bin is missing, and records them as
+/// assumptions in `run`. The batch sizes in `log` are added later, by complete_from_trainer_log().
 void assume_usual_arguments(const TrainingLog* log, const Topology& topology, RunFile& file,
                             DescribedRun& run) {
   const std::string precision = topology.device.peak_bf16 > FlopsPerSec{} ? "bf16" : "fp16";
@@ -158,7 +164,8 @@ void add_wandb_model(Config& saved, RunFile& file) {
     add_saved_adapters(saved.below("peft_config.default."), file);
   else if (saved.on("quantization_config.load_in_4bit") ||
            saved.on("quantization_config.load_in_8bit") || saved.peek("peft_config*"))
-    add_saved(file, "use_peft", "true");  // Older versions record no settings of the adapters.
+    // Assume adapters, although older versions do not record their settings.
+    add_saved(file, "use_peft", "true");
 }
 
 std::filesystem::path output_folder_of(const std::string& path) {
@@ -225,8 +232,9 @@ std::string find_saved_configuration(const std::string& path) {
 DescribedRun read_wandb_arguments(WandbRun wandb) {
   RunFile file{.format = std::string(kCustomProgramFormat), .path = "", .text = "{}"};
   std::vector<Flag> flags = wandb.config.all();
-  // The arguments' class is not recorded, so infer it from the keys. It matters because outside
-  // TRL, max_length limits generation.
+  // Weights & Biases does not record the class of the arguments, so infer it from TRL-specific
+  // keys. The class matters because max_length is the training sequence length only in TRL;
+  // elsewhere it limits text generation.
   if (wandb.config.peek("precompute_ref_log_probs"))
     flags.push_back({.name = "class", .values = {"DPOConfig"}});
   else if (wandb.config.peek("packing"))

@@ -11,22 +11,24 @@ namespace stepcast {
 bool is_trainer_output(const std::string& path);
 
 /// Returns the path of the file `name` in an output folder, or else in its last checkpoint. `path`
-/// is the folder or a file in it. A file that is saved with the weights may also be in one other
-/// subfolder. Returns "" if the file is absent.
+/// is the folder or a file in it. adapter_config.json and training_args.bin, which are saved with
+/// the weights, are also found if exactly one other subfolder has them. Returns "" if the file is
+/// not found.
 std::string find_output_file(const std::string& path, const std::string& name);
 
-/// Returns the only YAML file of a fine-tuning framework in the output folder (`path` is the folder
-/// or a file in it), or the one that LLaMA-Factory's web interface saves. Returns "" if there is
-/// none.
+/// Returns the path of the run's YAML configuration in an output folder (`path` is the folder or a
+/// file in it). This is the file that LLaMA-Factory's web interface saves, or the folder's only
+/// YAML file in a fine-tuning format. Returns "" if there is no such file.
 std::string find_saved_configuration(const std::string& path);
 
-/// Returns the run whose Trainer has recorded its arguments with Weights & Biases.
+/// Builds a run description from the Trainer arguments recorded in the Weights & Biases run
+/// `wandb`.
 DescribedRun read_wandb_arguments(WandbRun wandb);
 
-/// Returns the run that training_args.bin, and adapter_config.json or config.json describe. Without
-/// training_args.bin, the batch sizes come from `log`, which may be null, on `num_gpus` GPUs or, if
-/// that is 0, on one node. Throws Error(kInput) if the folder has none of these files and there is
-/// no log.
+/// Builds a run description from the output folder's training_args.bin and its adapter_config.json
+/// or config.json. If training_args.bin is missing, the batch sizes come from `log`, which may be
+/// null. The run is then assumed to use `num_gpus` GPUs, or one node if `num_gpus` is 0. Throws
+/// Error(kInput) if the folder has none of these files and there is no log.
 DescribedRun read_output_folder(const std::string& path, const TrainingLog* log,
                                 std::int64_t num_gpus, const Topology& topology);
 

@@ -1,4 +1,5 @@
-// The opcodes are those of protocol 2, which torch.save() writes (Lib/pickletools.py of CPython).
+// This file decodes pickle protocol 2, which torch.save() writes. The opcodes are documented in
+// CPython's Lib/pickletools.py.
 #include "sim/interop/importers/trainer_runs/pickled_arguments.h"
 
 #include <bit>
@@ -14,7 +15,7 @@ namespace {
 
 constexpr std::size_t kMaxPickleBytes = std::size_t{1} << 20;
 
-/// A value decoded from a pickle. It refers to nested values by their index.
+/// A value decoded from a pickle. Nested values are stored as indices into Unpickler::values_.
 struct PickledValue {
   std::optional<std::string> text = {};    ///< a scalar's text, or a class name
   std::vector<std::size_t> elements = {};  ///< the elements of a list or tuple
@@ -118,7 +119,7 @@ class Unpickler {
         text = printed("%.15g", std::bit_cast<double>(bits));
         break;
       }
-      case 'c':  // A module's name comes before that of the class.
+      case 'c':  // GLOBAL: skip the module name, and keep the class name.
         take_line();
         text = take_line();
         break;
@@ -213,7 +214,8 @@ class Unpickler {
 }  // namespace
 
 FlagList read_pickled_arguments(const std::string& file) {
-  // The file is a ZIP archive whose first member, data.pkl, is not compressed.
+  // The file is a ZIP archive whose first member, data.pkl, is not compressed. So search for the
+  // pickle header directly instead of parsing the archive.
   const std::string bytes = read_file_bytes(file, kMaxPickleBytes);
   const std::size_t begin = bytes.find(
       "\x80\x02"

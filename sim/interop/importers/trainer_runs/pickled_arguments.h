@@ -8,9 +8,10 @@
 
 namespace stepcast {
 
-/// Returns the attributes as settings, those of nested objects and dictionaries with dotted names,
-/// and the name of the object's class as "class". Enum members are replaced by their values. Throws
-/// Error(kIo) if the file cannot be read, and Error(kInput) if it is no such pickle.
+/// Returns the attributes of the pickled object as settings. Members of nested objects and
+/// dictionaries get dotted names, and the setting "class" holds the object's class name. Enum
+/// members are replaced by their values. Throws Error(kIo) if the file cannot be read, and
+/// Error(kInput) if it does not hold pickled TrainingArguments.
 FlagList read_pickled_arguments(const std::string& file);
 
 }  // namespace stepcast

@@ -20,7 +20,7 @@ constexpr std::string_view kDefaultedKeys =
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
     "packing optim per_device_train_batch_size gradient_accumulation_steps gradient_checkpointing "
     "num_train_epochs max_steps bf16 fp16 torch_dtype beta use_unsloth use_liger";
-/// The keyword arguments of these calls are settings of the run.
+/// The Python classes and functions whose keyword arguments are imported as settings of the run.
 constexpr std::string_view kConfiguringCalls =
     "TrainingArguments SFTConfig DPOConfig SFTTrainer DPOTrainer LoraConfig "
     "FastLanguageModel.get_peft_model";
@@ -33,7 +33,8 @@ constexpr std::string_view kOtherHeads =
 
 constexpr std::string_view kArgumentModules = "args argument arguments params *_args *_arguments";
 
-/// Returns the file of a Python program or module that the file `named_in` names, or "".
+/// Returns the path of the Python program or module `name`, or "" if it is not found. The search
+/// starts from `named_in`, the file that refers to it.
 std::string find_python_file(std::string name, const std::string& named_in) {
   if (!name.ends_with(".py")) {
     std::ranges::replace(name, '.', '/');
@@ -57,9 +58,11 @@ class TrainingProgram {
 
   const std::string& name() const { return name_; }
   const std::string& code() const { return code_; }
-  /// Returns the defaults of the program's arguments, also from the modules that declare them.
+  /// Returns the default values of the program's arguments, including arguments declared in
+  /// imported modules such as arguments.py.
   std::vector<Flag> defaults() const { return argument_defaults(imported_ + code_); }
-  /// Returns the keyword arguments that `find` sees in the calls that configure the run.
+  /// Returns the keyword arguments that the extractor `find` gets from the program's calls of the
+  /// functions in kConfiguringCalls.
   std::vector<Flag> keywords(decltype(literal_arguments) find) const {
     std::vector<Flag> flags;
     for (const std::string& function : split_at(kConfiguringCalls, " "))
@@ -69,8 +72,8 @@ class TrainingProgram {
       }
     return flags;
   }
-  /// Returns the Trainer keys to which the program forwards custom command-line options. Each has
-  /// the option's name as its value.
+  /// Returns the Trainer settings that the program fills from custom command-line options. For
+  /// example, `max_length=args.cutoff` yields a flag named "max_length" with the value "cutoff".
   std::vector<Flag> custom_names() const {
     std::vector<Flag> flags = keywords(forwarded_options);
     std::erase_if(flags, [](const Flag& flag) {
@@ -92,7 +95,8 @@ class TrainingProgram {
            !has("peft_config=None") && !has("peft_config = None");
   }
 
-  /// Returns "sft", "dpo" or another of TRL's trainers, or "" if nothing shows which it is.
+  /// Returns the kind of trainer, such as "sft" or "dpo", inferred from the program's file name or
+  /// source code. Returns "" if it cannot be inferred.
   std::string trainer() const {
     const std::vector<std::string> trainers = split_at(kTrlTrainers, " ");
     for (const std::string& trainer : trainers)
@@ -119,7 +123,8 @@ void reject_other_heads(const TrainingProgram& program, const TrainingCommand& c
                     .unsupported = true}});
 }
 
-/// Returns the format of a command that has no configuration file.
+/// Infers the import format, such as "trl" or "llama-factory", of a command that has no
+/// configuration file.
 std::string format_of_arguments(const TrainingProgram& program, Config& arguments) {
   if (program.has("sft_main(")) return "ms-swift";
   if (program.is_named("llamafactory lmf") || program.has("run_exp(") ||
@@ -135,7 +140,8 @@ std::string format_of_arguments(const TrainingProgram& program, Config& argument
   return is_trl ? "trl" : std::string(kCustomProgramFormat);
 }
 
-/// Returns the modules that the program's code may adapt: all, or those whose names it has.
+/// Guesses the LoRA target modules from the program's source: "all-linear" if it targets all linear
+/// layers, and otherwise the projection names that appear as string literals.
 std::vector<std::string> modules_in_code(const TrainingProgram& program) {
   if (program.has("all-linear") || program.has("_linear_names(")) return {"all-linear"};
   std::vector<std::string> modules;
@@ -145,7 +151,8 @@ std::vector<std::string> modules_in_code(const TrainingProgram& program) {
   return modules;
 }
 
-/// Returns the arguments that the program's code gives, by their names in TRL.
+/// Returns the settings found in the program's source (argument defaults and hard-coded values),
+/// under their TRL names.
 Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   std::vector<Flag> flags = program.defaults();
   std::ranges::move(program.keywords(literal_arguments), std::back_inserter(flags));
@@ -154,8 +161,8 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
     if (const Flag* const option = defaults.find(key.values[0]))
       defaults.add_derived(key.name, key.values[0], option->values);
   add_trl_names(defaults);
-  // A program without TRL's ModelConfig is taken to load the model itself, perhaps in another file.
-  // It then gets the default of Transformers, not that of TRL.
+  // Assume that a program without TRL's ModelConfig loads the model itself, perhaps in another
+  // file. The model's dtype then defaults as in Transformers, not as in TRL.
   const bool loads_fp32 =
       program.has("dtype=torch.float32") || (program.has("ForCausalLM.from_pretrained(") &&
                                              !program.has("dtype") && is_for_transformers_4(given));
@@ -174,8 +181,8 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   return defaults;
 }
 
-/// Renames the custom options that the program forwards unchanged to the Trainer keys that receive
-/// them.
+/// If the program passes a custom option unchanged to a Trainer setting, renames that option in
+/// `arguments` to the name of the setting.
 void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& arguments) {
   for (const Flag& key : program.custom_names())
     if (std::ranges::find(arguments, key.name, &Flag::name) == arguments.end())
@@ -185,7 +192,8 @@ void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& ar
 
 /// Returns whether the program turns activation checkpointing on, whatever its arguments are.
 bool always_checkpoints(const TrainingProgram& program, bool is_quantized) {
-  // By default, PEFT's function enables checkpointing for a quantized model.
+  // PEFT's prepare_model_for_kbit_training() enables checkpointing for a quantized model by
+  // default.
   return always_runs(program.code(), ".gradient_checkpointing_enable(") ||
          (is_quantized && always_runs(program.code(), "prepare_model_for_kbit_training(model)"));
 }
@@ -238,7 +246,8 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
         {{"program", program.name()}}, "--set"));
 }
 
-/// Returns the configuration file that the user gave or else the command names, taken out of `run`.
+/// Returns the training configuration file, if there is one. A file that the user supplied takes
+/// precedence, and is removed from `run.files`. Otherwise the file that the command names is read.
 std::optional<RunFile> take_config_file(const TrainingCommand& command, const std::string& script,
                                         DescribedRun& run) {
   const auto given = std::ranges::find_if(run.files, [](const RunFile& file) {

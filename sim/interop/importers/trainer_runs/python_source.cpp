@@ -22,8 +22,8 @@ int nesting_change(char letter) {
   return letter == ')' || letter == ']' || letter == '}' ? -1 : 0;
 }
 
-/// Splits `code` into statements, each on one line. A space outside a string is kept only in the
-/// indentation.
+/// Splits `code` into statements, joining the lines of a statement that continues inside brackets.
+/// Removes all spaces except indentation and spaces in string literals.
 std::vector<std::string> python_statements(std::string_view code) {
   std::vector<std::string> statements(1);
   int depth = 0;
@@ -46,7 +46,8 @@ std::vector<std::string> python_statements(std::string_view code) {
   return statements;
 }
 
-/// Returns the values of the literal at the start of `text`, or none for any other expression.
+/// Parses the Python literal at the start of `text`. Returns one value for a scalar, the elements
+/// for a list of strings, and an empty vector for any other expression.
 std::vector<std::string> python_literal(std::string_view text) {
   if (text.starts_with("[\"") || text.starts_with("['"))
     return split_at(text.substr(0, text.find(']')), "[,\"'");
@@ -62,7 +63,7 @@ std::vector<std::string> python_literal(std::string_view text) {
   return {};
 }
 
-/// Returns the default in the arguments of field() or add_argument().
+/// Returns the default value that `call`, a call of field() or add_argument(), specifies.
 std::vector<std::string> default_in_call(std::string_view call) {
   for (const std::string_view label : {"default=", "default_factory=lambda:"})
     for (const char before : {'(', ','})
@@ -151,8 +152,9 @@ bool always_runs(std::string_view code, std::string_view text) {
 
 namespace {
 
-/// Returns the keyword arguments in the first call of `function` of which `read` finds values.
-/// `read` gets the text after the equals sign, up to the end of the statement.
+/// Returns the keyword arguments in the first call of `function`. `read` parses each value from the
+/// text between its equals sign and the end of the statement. An argument is skipped if `read`
+/// returns an empty vector.
 std::vector<Flag> keyword_arguments(std::string_view code, std::string_view function,
                                     std::vector<std::string> (*read)(std::string_view)) {
   const std::size_t begin = code.find(std::string(function) + "(");
@@ -175,10 +177,12 @@ std::vector<Flag> keyword_arguments(std::string_view code, std::string_view func
   return arguments;
 }
 
-/// Returns "size" for "args.size,", and nothing for any other kind of expression.
+/// Returns the option name if `text` starts with a plain reference to a parsed option: "size" for
+/// "args.size,". Returns an empty vector for any other expression.
 std::vector<std::string> option_in_expression(std::string_view text) {
   const std::vector<std::string> path = split_at(text.substr(0, text.find_first_of(",)")), ".");
-  // Statements have no spaces, so "not" and "if" are joined to the names next to them.
+  // Spaces were removed from the statement, so keywords such as "not" and "if" are joined to
+  // adjacent names. Reject "notmodel_args.x", which would otherwise match "*_args".
   if (path.size() != 2 || !is_listed(path[0], "args *_args") || path[0].starts_with("not") ||
       !shell::is_name(path[0]) || !shell::is_name(path[1]))
     return {};

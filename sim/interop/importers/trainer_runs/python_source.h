@@ -19,15 +19,16 @@ std::vector<Flag> argument_defaults(std::string_view code);
 /// Returns the modules of the statements "from MODULE import ..." in `code`, without leading dots.
 std::vector<std::string> imported_modules(std::string_view code);
 
-/// Returns whether `code` has `text`, which must have no spaces, and only in statements that always
-/// run: outside any condition, and outside any function but main() and train().
+/// Returns whether `text` occurs in `code` and every occurrence is executed unconditionally, that
+/// is, outside any branch or loop and outside any function other than main() and train(). `text`
+/// must not contain spaces.
 bool always_runs(std::string_view code, std::string_view text);
 
 /// Returns the keyword arguments with literal values in the first call of `function`.
 std::vector<Flag> literal_arguments(std::string_view code, std::string_view function);
 
-/// Returns the keyword arguments of the form `key=args.option` in the first call of `function`.
-/// Each has the option's name as its value.
+/// Returns the keyword arguments of the form `key=args.option` in the first call of `function`,
+/// each as a flag named "key" with the value "option".
 std::vector<Flag> forwarded_options(std::string_view code, std::string_view function);
 
 }  // namespace stepcast

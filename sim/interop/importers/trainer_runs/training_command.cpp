@@ -25,15 +25,17 @@ constexpr std::string_view kTrainingVerbs = "train run sft pt rlhf dpo grpo rloo
 constexpr std::string_view kProcessLaunchers =
     "torchrun deepspeed accelerate torch.distributed.* accelerate.commands.launch mpirun mpiexec";
 constexpr std::string_view kConfigKeys = "config config_file config_path";
-/// Keys that affect the run, although they match a pattern of harmless keys.
+/// Arguments that affect the prediction, although they match a pattern in the lists of ignorable
+/// ("harmless") keys.
 constexpr std::string_view kKeysThatMatter =
     "lora_* *_in_4bit quantization_* double_quantization freeze_* *_train_samples "
     "accelerator_config.";
-/// Keys whose value may be partly unknown, because a name is often enough to find a model or a file
-/// without its folder.
+/// Arguments whose value need not be fully evaluated. For a path such as "$DIR/llama-7b", the last
+/// component is often enough to identify the model or file.
 constexpr std::string_view kKeysWithNames =
     "model model_name* model_id base_model deepspeed config dataset* template image_folder";
-/// Harmless keys that need no value, so that an unknown word after them may be another flag.
+/// Ignorable arguments that need no value. An unresolved shell argument after such a flag cannot be
+/// skipped as its value, because it may expand to another flag.
 constexpr std::string_view kHarmlessSwitches =
     "do_* overwrite_* use_* trust_remote_code push_to_hub plot_loss";
 
@@ -67,8 +69,8 @@ bool has_program(std::span<const shell::Field> words, std::string_view names) {
   });
 }
 
-/// Returns the index of the Python file, the module, or the verb after a tool. Returns the number
-/// of words if there is none.
+/// Returns the index in `words` of the training program: a Python file, a module after -m, or a
+/// subcommand such as "sft" in "trl sft". Returns words.size() if there is none.
 std::size_t index_of_program(const shell::Fields& words) {
   for (std::size_t i = 1; i < words.size(); ++i) {
     const std::string& word = words[i].text;
@@ -106,7 +108,8 @@ void add_argument(const std::string& key, const Flag& flag, const std::string& f
   Flag argument{.name = key, .line = flag.line, .written_as = flag.written_as};
   for (const std::string& value : flag.values) argument.values.push_back(yaml_scalar(value));
   if (flag.values.empty()) {
-    // HfArgumentParser adds a --no_X flag for each switch X that defaults to true.
+    // Convert --no_X to X=false. HfArgumentParser adds such a flag for each boolean X that defaults
+    // to true.
     const bool is_negated = key.starts_with("no_") && key != "no_cuda";
     argument.name = key.substr(is_negated ? 3 : 0);
     argument.values = {is_negated ? "false" : "true"};
@@ -122,7 +125,8 @@ void add_argument(const std::string& key, const Flag& flag, const std::string& f
   arguments.push_back(std::move(argument));
 }
 
-/// Returns the options among `words` as settings. An unknown value keeps its spelling.
+/// Converts the "--name value" options among the shell arguments `words` into settings. A value
+/// that could not be evaluated is kept as written, such as "$NUM_GPUS".
 std::vector<Flag> options_among(std::span<const shell::Field> words,
                                 const shell::Unknowns& unknowns) {
   std::vector<Flag> options;
@@ -139,7 +143,7 @@ std::vector<Flag> options_among(std::span<const shell::Field> words,
   return options;
 }
 
-/// Reads one call of a training program.
+/// Parses one invocation of a training program in a shell script into a TrainingCommand.
 class TrainingCallReader {
  public:
   TrainingCallReader(const shell::Invocation& call, const shell::EvaluatedScript& script,
@@ -150,8 +154,8 @@ class TrainingCallReader {
         words_(call.words),
         program_(index_of_program(words_)) {}
 
-  /// Parses the command. `settings` override its arguments. Words that could not be evaluated and
-  /// may change the run are reported in `problems`.
+  /// Parses the command. `settings` override its arguments. Shell arguments that could not be
+  /// evaluated and may affect the run are reported in `problems`.
   TrainingCommand read(const std::map<std::string, std::string>& settings,
                        std::vector<Problem>& problems) && {
     command_.line = call_.line;
@@ -213,7 +217,8 @@ class TrainingCallReader {
     program_ = 0;
   }
 
-  /// Removes the YAML file, and arguments of the form key=value, from the words after the program.
+  /// Moves the program's positional arguments, which are the config file and any key=value
+  /// overrides, from `words_` into `command_`.
   void take_positional_arguments() {
     bool is_value = false;
     for (std::size_t i = program_ + 1; i < words_.size();) {
@@ -297,7 +302,8 @@ class TrainingCallReader {
   TrainingCommand command_;
 };
 
-/// Returns `call` without a Python program that submits the command after its "--".
+/// Strips a job submission wrapper from `call`. For example, "python submit.py -- torchrun
+/// train.py" becomes "torchrun train.py".
 shell::Invocation without_submitter(shell::Invocation call) {
   shell::Fields& words = call.words;
   const auto dashes = std::ranges::find(words, "--", &shell::Field::text);
@@ -318,7 +324,8 @@ std::vector<shell::Invocation> training_calls(const shell::EvaluatedScript& scri
   return calls;
 }
 
-/// Returns text that is equal for two commands if they describe the same run.
+/// Returns a key for deduplicating commands. Two commands have equal keys if they describe the same
+/// run.
 std::string identity_of(const TrainingCommand& command) {
   std::string identity = command.program + " " + command.config_file + " " +
                          std::to_string(command.processes) + " " + std::to_string(command.nodes) +
@@ -333,9 +340,10 @@ std::string identity_of(const TrainingCommand& command) {
   return identity;
 }
 
-/// Evaluates a script so that the training command's environment is recorded. That happens only for
-/// commands with a given word, so if the command lacks the batch size flag, the script is evaluated
-/// again with the program's name.
+/// Evaluates a script so that the training command's environment variables are recorded.
+/// evaluate_script() records them only for commands that contain a marker argument. The batch size
+/// flag is tried as the marker first; if the training command lacks it, the script is evaluated
+/// again with the program's name as the marker.
 shell::EvaluatedScript evaluated_for_training(const std::string& text, const std::string& file,
                                               const std::map<std::string, std::string>& settings,
                                               std::int64_t gpus_per_node) {
@@ -356,9 +364,10 @@ shell::EvaluatedScript evaluated_for_training(const std::string& text, const std
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 
-/// Decides whether an ms-swift command runs in one process, and whether it splits the model.
-/// ms-swift starts NPROC_PER_NODE processes, or else one, and splits the model of each over any
-/// further visible GPUs. The script may set that variable to an unknown value.
+/// Decides whether an ms-swift command runs in one process, and whether it splits the model across
+/// GPUs (device_map=auto). ms-swift starts NPROC_PER_NODE processes, or one if that variable is
+/// unset, and splits the model if there are at least two visible GPUs per process. If the script
+/// sets NPROC_PER_NODE to a value that cannot be evaluated, the process count stays unknown.
 void settle_swift_processes(std::string_view script, TrainingCommand& command) {
   if (command.processes_per_node == 0)
     command.is_one_process = !has_code(script, "NPROC_PER_NODE=");
@@ -370,8 +379,8 @@ void settle_swift_processes(std::string_view script, TrainingCommand& command) {
                                  .written_as = "CUDA_VISIBLE_DEVICES"});
 }
 
-/// Rejects lines that begin with a relevant flag, which were detached from their command, as by a
-/// missing backslash.
+/// Throws if a command in the script starts with a flag and has flags that affect the prediction.
+/// Such a line was detached from its real command, typically by a missing backslash.
 void reject_stray_flags(const shell::EvaluatedScript& script, const std::string& file) {
   for (const shell::Invocation& call : script.invocations)
     if (call.words.front().text.starts_with("--") &&

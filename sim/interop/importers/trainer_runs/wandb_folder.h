@@ -16,7 +16,7 @@ struct WandbRun {
   std::string gpu;                   ///< the GPU's name; empty: not recorded
   std::int64_t num_gpus = 0;         ///< 0: not recorded
   bool is_gpu_count_assumed =
-      true;       ///< `num_gpus` is what the machines have, not what the run used.
+      true;       ///< `num_gpus` counts the installed GPUs; the run may have used fewer.
   Config config;  ///< the settings of config.yaml, if there is one
 
   bool has_trainer_arguments() const {

@@ -37,11 +37,13 @@ bool is_recomputed(const GraphSteps& steps, std::uint32_t op) {
                              [&](const GraphStep& step) { return step.again && step.op == op; });
 }
 
-/// Recomputes the operators of `range` before the first step that reads their outputs. Readers that
-/// save a quantized or all-gathered copy of an output make that copy again too.
+/// Discards the outputs of the operators in `range`, and recomputes them before the first backward
+/// step that reads them. If a consuming operator saves a quantized or all-gathered copy of such an
+/// output, that copy is recomputed too.
 void discard_outputs(const OperatorGraph& graph, GraphSteps& steps, OperatorRange range) {
   if (is_recomputed(steps, range.first)) return;
-  // Several operators may read an output: the router and the shared experts, for instance.
+  // Returns whether operator `op` consumes an output of `range`. There may be several consumers,
+  // such as the MoE router and the shared experts.
   const auto reads = [&](std::uint32_t op) {
     for (std::uint32_t maker = range.first; op >= range.last && maker < range.last; ++maker)
       if (std::ranges::count(graph.operators[op].inputs, graph.operators[maker].outputs.front()) >
@@ -91,7 +93,8 @@ StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
       step.last = std::min(step.last, casts);
       if (step.first < step.last) again.push_back(step);
     } else if (std::ranges::count(op.saved, step.exchange.to.tensor) > 0) {
-      // A ring all-gathers the input between the GEMMs, which would all have to run again.
+      // A ring exchange gathers the input in chunks between the GEMMs. Repeating it would also
+      // repeat all those GEMMs, so recompute nothing for this operator.
       if (step.exchange.kind != CollectiveKind::kAllGather) return {};
       again.push_back(step);
     }
@@ -155,8 +158,9 @@ void recompute_layer(const OperatorGraph& graph, GraphSteps& steps) {
   run_again(steps, 0, count, count - 1);
 }
 
-/// If the last operator that saves a tensor is linear, its GEMM is not recomputed, because it saves
-/// its input before the GEMM runs.
+/// Recomputes a layer only up to the last operator that saves a tensor for the backward pass. If
+/// that operator is a linear layer, its GEMM is skipped, because the input is saved before the GEMM
+/// runs.
 void recompute_layer_until_saved(const OperatorGraph& graph, GraphSteps& steps) {
   auto end = static_cast<std::uint32_t>(graph.operators.size());
   while (end > 0 && graph.operators[end - 1].saved.empty()) --end;

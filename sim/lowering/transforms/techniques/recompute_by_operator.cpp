@@ -20,11 +20,12 @@ struct Kernels {
 };
 constexpr Kernels kAll{0, std::numeric_limits<std::uint32_t>::max()};
 
-/// Returns, for each operator, the forward kernels whose outputs are not on the save list. Grouped
-/// GEMMs and torchao's FP4 GEMM are not on that list, and all-to-alls usually are.
+/// Returns, for each operator, the forward kernels to recompute because torchtitan does not save
+/// their outputs. The outputs of grouped GEMMs and of torchao's FP4 GEMM are never saved;
+/// all-to-all outputs are saved if `list.all_to_alls` is set.
 ///
-/// The QKV projection is one GEMM here. torchtitan has three and recomputes the one for the keys,
-/// which is about 2 % of a layer's work and is ignored.
+/// The QKV projection is one GEMM here. torchtitan uses three GEMMs and recomputes the key
+/// projection. That recomputation is about 2 % of a layer's work and is ignored.
 std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list) {
   std::vector<Kernels> again;
   std::size_t products = 0;
@@ -39,7 +40,8 @@ std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list)
       again.back() = kAll;
       continue;
     }
-    // A gated MLP's gate and up projections may be separate GEMMs, which count separately.
+    // Recompute every second GEMM. If the gate and up projections of a gated MLP are separate
+    // kernels, count them as two GEMMs.
     const std::uint32_t casts = num_input_casts(op);
     const bool apart = casts + op.wgrad.size() == op.forward.size();
     const auto count = apart ? static_cast<std::uint32_t>(op.wgrad.size()) : 1;
@@ -58,7 +60,8 @@ void leave_out_unread(const OperatorGraph& graph, std::vector<Kernels>& again) {
   };
   for (const Operator& op : graph.operators) {
     note(op.saved);
-    // A GEMM's input counts as read, since any saved copy of it is recomputed from it.
+    // Mark the inputs of every linear operator as read. Even if the operator saves only a copy of
+    // its input, recomputing that copy reads the input.
     if (op.wgrad.empty()) continue;
     note(op.inputs);
     note(op.constants);

@@ -6,7 +6,7 @@
 namespace stepcast {
 namespace {
 
-/// Reorders the steps of one MoE block.
+/// Reorders the kernels and collectives of one MoE block to overlap them.
 class MoeBlock {
  public:
   MoeBlock(const OperatorGraph& graph, OperatorRange range) : graph_(graph), range_(range) {}
@@ -18,8 +18,8 @@ class MoeBlock {
     return nullptr;
   }
 
-  /// Overlaps the operators with the role `beside` with the collective, by moving their steps to
-  /// just before the wait for it.
+  /// Overlaps computation with a collective: moves the steps of all operators with the role
+  /// `beside` to just before the step that waits for the operator with the role `collective`.
   void put_beside(StepList& list, OperatorRole collective, OperatorRole beside) const {
     const auto is_moved = [&](const GraphStep& step) { return has_role(step, beside); };
     StepList moved;
@@ -43,8 +43,9 @@ class MoeBlock {
 
 }  // namespace
 
-// The shared expert's gate is reordered together with its first GEMM, because that GEMM's
-// reduce-scatter must be the first op to write the gradient of their common input.
+// The shared expert's gate and first GEMM are always moved together, which preserves their order.
+// Both contribute to the gradient of the same input, and the GEMM's reduce-scatter must write that
+// gradient first.
 void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps) {
   using enum OperatorRole;
   StepList &forward = steps.of(Pass::kForward), &backward = steps.of(Pass::kBackward);
@@ -55,8 +56,10 @@ void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps) {
     block.put_beside(forward, kDispatch, kSharedUp);
     block.put_beside(forward, kCombine, kSharedDown);
     block.put_beside(backward, kCombine, kSharedDown);
-    // A GEMM cannot overlap with a collective that writes the same gradient, as the reduce-scatter
-    // of the "all_gather" dispatcher does. A frozen block may have no gradient of its input.
+    // The shared expert's first GEMM normally overlaps with the dispatch. If the dispatch writes
+    // the same input gradient, as the reduce-scatter of the "all_gather" dispatcher does, overlap
+    // the GEMM with the combine instead. `up->inputs` is empty if a frozen block needs no input
+    // gradient.
     const bool conflicts =
         !up->inputs.empty() &&
         std::ranges::count(block.find(kDispatch)->exchanges, Slot{up->inputs.front(), true},

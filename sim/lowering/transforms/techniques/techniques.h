@@ -1,5 +1,5 @@
-// The recomputation, overlap and split-backward transformations that techniques.cpp lists, one per
-// file.
+// Declares the recomputation, overlap and split-backward transformations that techniques.cpp lists.
+// The files in this folder implement them.
 #pragma once
 
 #include <functional>
@@ -12,8 +12,8 @@ namespace stepcast {
 struct OperatorRange {
   std::uint32_t first = 0, last = 0;
 };
-/// Returns each maximal range of consecutive operators for which `wanted` is true; a graph may hold
-/// several layers.
+/// Returns each maximal range of consecutive operators for which `wanted` is true. There can be
+/// several ranges, because a graph may hold several layers.
 std::vector<OperatorRange> ranges_of(const OperatorGraph& graph,
                                      const std::function<bool(const Operator&)>& wanted);
 inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp; }
@@ -32,30 +32,34 @@ StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
 void recompute_attention(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes the MLP's activations from its input in the backward pass, instead of saving them.
 void recompute_mlp(const OperatorGraph& graph, GraphSteps& steps);
-/// These two functions recompute activations in the backward pass instead of saving them: those of
-/// entire MoE blocks, and those of the shared experts only.
+/// Recompute activations in the backward pass instead of saving them. recompute_moe() does so for
+/// entire MoE blocks, and recompute_shared_experts() only for the shared experts.
 void recompute_moe(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_shared_experts(const OperatorGraph& graph, GraphSteps& steps);
-/// These two functions free the outputs of norms, or of a submodule, and recompute them for the
-/// operators that read them (Megatron-LM's output-discarding checkpoints).
+/// Free operator outputs in the forward pass and recompute them when the backward pass needs them,
+/// like Megatron-LM's output-discarding checkpoints. recompute_norms() does so for all
+/// normalization layers, and recompute_submodule() for the operators of `submodule`.
 void recompute_norms(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_submodule(Submodule submodule, const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes the quantized input of the attention output projection in the backward pass instead
 /// of saving it, since attention saves the unquantized tensor anyway.
 void requantize_attention_output(const OperatorGraph& graph, GraphSteps& steps);
-/// Recomputes tensors that are never saved (Operator::always_again) for the operators that read
-/// them.
+/// Recomputes the operators whose outputs are never saved (Operator::always_again), just before the
+/// backward pass reads those outputs.
 void recompute_unsaved(const OperatorGraph& graph, GraphSteps& steps);
-/// The outputs that per-operator checkpointing saves besides those of attention.
+/// Specifies which outputs per-operator activation checkpointing saves in addition to the attention
+/// output.
 struct SaveList {
   bool gemms = true;  ///< The output of every second GEMM is saved.
   bool all_to_alls = true;
 };
 
-/// Recomputes all operators that are not on the save list before the layer's backward pass.
+/// Applies per-operator activation checkpointing. Keeps the attention output and the outputs that
+/// `saved` selects, and recomputes the other activations before the layer's backward pass.
 void recompute_cheap_operators(const OperatorGraph& graph, GraphSteps& steps, SaveList saved);
-/// Eager PyTorch saves the output of every GEMM on the save list. That of a row-parallel GEMM is
-/// not divided by the tensor-parallel ranks, and the result of its reduce-scatter is saved too.
+/// Marks the output of every GEMM that per-operator checkpointing does not recompute as saved,
+/// because eager PyTorch keeps it even if the backward pass never reads it. For a row-parallel
+/// GEMM, both the full-size output and the result of its reduce-scatter are saved.
 void save_outputs_of_kept_gemms(OperatorGraph& graph);
 /// Recomputes every layer from its input before its backward pass.
 void recompute_layer(const OperatorGraph& graph, GraphSteps& steps);
