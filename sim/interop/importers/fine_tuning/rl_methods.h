@@ -18,8 +18,8 @@ inline constexpr std::string_view kRlIsNotModeled =
     "a step of GRPO with `stepcast predict --rl --model NAME --topology T --gpus N "
     "--prompts N --samples-per-prompt N --response-length N`";
 
-/// Splits a file name into lowercase words. As a special case, "online_dpo" becomes the single word
-/// "onlinedpo".
+/// Splits a file name into lowercase words. As special cases, "online_dpo" and "nash_md" become the
+/// single words "onlinedpo" and "nashmd".
 std::vector<std::string> words_of_name(std::string_view name);
 
 }  // namespace stepcast
