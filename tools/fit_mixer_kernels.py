@@ -10,7 +10,7 @@ from refit import BUILT, error_table, refit
 
 
 def split(table: Path, fitted: Path, withheld: Path) -> None:
-    """Divides a table between two folders. A third of the shapes of forward passes is withheld."""
+    """Splits a CSV table: rows for about a third of the forward-pass shapes go to `withheld`, the rest to `fitted`."""
     rows = csv.DictReader(table.read_text().splitlines())
     with open(fitted / table.name, "w", newline="") as first, open(withheld / table.name, "w", newline="") as second:
         writers = [csv.DictWriter(file, rows.fieldnames or []) for file in (first, second)]

@@ -30,8 +30,8 @@ PROGRAMS = ("stepcast", "tests/test_ops_gpu", "tests/bench/stepcast_cuda_kernels
 PACKED = (*PROGRAMS, MODULE, "libstepcast_simgrid.so")
 ARCHIVE = "programs.tar.xz"
 MAX_BYTES = 64 << 20
-# These libraries are not packed. Every Linux has the system's, and two versions of them cannot share a process. CUDA's
-# are too large.
+# Libraries that match these patterns are not packed. The system libraries exist on every Linux machine, and a process
+# cannot load two versions of them. The CUDA libraries are too large.
 OF_THE_SYSTEM = re.compile(r"(ld-linux|linux-vdso|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so)")
 OF_CUDA = re.compile(r"lib(cuda|cublas|cublasLt|cudnn|nccl|nvrtc|nvidia)[\w.-]*\.so")
 
@@ -89,7 +89,8 @@ def pack(built: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
 # ---- On the GPU machine ----
 
 def folders_of_cuda(python: str) -> list[str]:
-    """Returns the folders of CUDA libraries that the loader may not search: in the toolkit and in Python packages."""
+    """Returns the library folders of CUDA toolkits and of NVIDIA's Python packages, which may be missing from the
+    dynamic loader's search path."""
     run = subprocess.run([python, "-c", "import sys; print('\\n'.join(sys.path))"], capture_output=True, text=True,
                          check=False)
     patterns = [f"{os.environ.get('CUDA_HOME', '/usr/local/cuda')}/lib64", "/usr/local/cuda*/lib64",
@@ -98,7 +99,8 @@ def folders_of_cuda(python: str) -> list[str]:
 
 
 def place(folder: pathlib.Path, to: pathlib.Path) -> pathlib.Path:
-    """Returns the folder of the programs: `to`, after unpacking the archive there, or `folder` if it has no archive."""
+    """Unpacks the archive in `folder` into `to`, and returns `to`. If there is no archive, returns `folder`, which is
+    then expected to contain the programs themselves."""
     archive = folder / ARCHIVE
     if not archive.exists():
         return folder
@@ -133,8 +135,8 @@ def search_path(programs: pathlib.Path, python: str) -> str:
 
 
 def wrap(programs: pathlib.Path, python: str, to: pathlib.Path) -> None:
-    """Writes a wrapper script for each program into `to`. Only these set LD_LIBRARY_PATH, so that Python keeps its own
-    versions of the libraries."""
+    """Writes a wrapper script that sets LD_LIBRARY_PATH for each program into `to`. The variable is not set globally,
+    so that Python still loads its own versions of the libraries."""
     path = search_path(programs, python)
     for name in PROGRAMS:
         script = to / name

@@ -31,7 +31,8 @@ def refit(program: str, write: bool, *arguments: str | pathlib.Path) -> Any:
 
 
 def error_table(result: Any, label: str, title: str) -> str:
-    """Returns the errors of the expected times of the groups of `label`, and of all rows, in Markdown."""
+    """Returns a Markdown table of the fit's prediction errors, with a row for each value of the grouping key `label`
+    (such as "family") and a final row for all runs."""
     table = f"| {title} | rows | median | mean | 90 % | bias | inside the 90 % interval |\n" + "|---" * 7 + "|\n"
     for group in [*(group for group in result["groups"] if group["by"] == label), {**result, "name": "all"}]:
         error = group["expected_error"]

@@ -17,13 +17,14 @@ from refit import BUILT, ROOT, run_stepcast
 Keys = tuple[str, ...]  # the keys and indices that lead to a value in a JSON document
 Values = dict[Keys, Any]
 
-# The suffixes of the parameters that belong to each network (sim/calibration/collective_parameters.cpp).
+# Maps each network profile to the name suffixes of the fitted parameters that apply to it, such as "ib" in
+# "inter_efficiency ib" (sim/calibration/collective_parameters.cpp).
 NETWORK_GROUPS = {"nccl-ib": ["ib", "infiniband"], "nccl-roce": ["ib"], "nccl-efa": ["efa", "plugin"],
                   "nccl-slingshot": ["slingshot", "plugin"], "nccl-tcpx": ["tcpx", "plugin"], "rccl": ["rccl"]}
 
 
 def flattened(value: Any, keys: Keys = ()) -> Values:
-    """Returns the scalars and the lists of scalars in a JSON value."""
+    """Flattens a JSON value into a dict that maps the path of each leaf to the leaf, a scalar or a list of scalars."""
     if isinstance(value, list) and value and isinstance(value[0], dict):
         value = dict(enumerate(value))
     if not isinstance(value, dict):
@@ -45,7 +46,7 @@ def is_close(old: Any, new: Any) -> bool:
 def update(file: pathlib.Path, values: Values, write: bool) -> None:
     """Prints how `values` differ from those in `file`. With `write`, replaces them and keeps the file's layout."""
     shipped, rest, text = values_of(file), file.read_text(), ""
-    for keys, old in shipped.items():  # They are in the order of the file.
+    for keys, old in shipped.items():  # `shipped` is in file order, so one forward scan of the text finds every key.
         before, key, rest = re.split(rf'("{re.escape(keys[-1])}":\s*)', rest, maxsplit=1)
         end = json.JSONDecoder().raw_decode(rest)[1]
         value, rest = rest[:end], rest[end:]
@@ -65,14 +66,14 @@ def transfer_profiles(arguments: argparse.Namespace, scratch: pathlib.Path) -> N
         if origin := shipped.get(("provenance", "transferred_from")):
             run_stepcast(BUILT, "profile", "--transfer-from", origin.split()[0], "--to", shipped["device",],
                          "-o", scratch / file.name)
-            # `stepcast fit --kernels` maintains the models that have a "fit".
+            # Do not overwrite the kernel models that have a "fit" key; `stepcast fit --kernels` maintains those.
             fitted = {keys[:keys.index("fit")] for keys in shipped if "fit" in keys}
             update(file, {keys: value for keys, value in values_of(scratch / file.name).items()
                           if keys[:-1] not in fitted}, arguments.write)
 
 
 def parameter_names(keys: Keys, groups: list[str]) -> list[str]:
-    """Returns the names that the fit may have for a field of a network profile, the most specific first."""
+    """Returns the possible names of the fitted parameter for a field of a network profile, the most specific first."""
     if keys[0] == "protocols":
         return [f"{keys[1]}.{keys[2]}"]
     if keys[0] == "generations":
@@ -83,7 +84,7 @@ def parameter_names(keys: Keys, groups: list[str]) -> list[str]:
 def fit_networks(arguments: argparse.Namespace, scratch: pathlib.Path) -> None:
     result = json.loads(run_stepcast(BUILT, "calibrate-network", arguments.table, "--leave-out", "system", "--json",
                                      "-o", scratch))
-    # The fit leaves a parameter at its prior if no timing depends on it.
+    # A parameter that still equals its prior was not constrained by any timing, so its value is not copied.
     is_measured = {one["name"]: not math.isclose(one["value"], one["prior"]) for one in result["parameters"]}
     for network, groups in NETWORK_GROUPS.items():
         if not is_measured[f"inter_efficiency {groups[0]}"]:
@@ -101,7 +102,8 @@ def fit_networks(arguments: argparse.Namespace, scratch: pathlib.Path) -> None:
 
 
 def stack_fingerprint(stack: Values, section: Keys) -> str:
-    """Returns the `fitted_figures` of a section of a stack, like figures_print() in sim/scenario/stack_reader.cpp."""
+    """Returns the hash of the traits and costs in a section of a stack file, which is stored as `fitted_figures`. Must
+    match figures_print() in sim/scenario/stack_reader.cpp."""
     text = ""
     for part in ("traits", "costs"):
         for key, value in sorted((keys[-1], value) for keys, value in stack.items() if keys[:-1] == (*section, part)):
@@ -126,7 +128,8 @@ def fit_stack(arguments: argparse.Namespace, scratch: pathlib.Path) -> None:
             value = fitted.get(specific, fitted["costs", key])
             place = specific if specific in shipped else ("costs", key)
             values[place] = value if isinstance(value, str) else round(value, 3)
-    # Without a new fingerprint, predictions would report that the stack was edited after its fit.
+    # Update the fingerprint of each changed section. Otherwise, predictions would report that the stack was edited
+    # after its fit.
     changed = {keys: new for keys, new in values.items() if keys in shipped and not is_close(shipped[keys], new)}
     for keys in shipped:
         if keys[-1] == "fitted_figures" and any(place[:-1] == keys[:-1] for place in changed):

@@ -6,7 +6,8 @@
 namespace stepcast {
 
 Plan forward_first(Plan plan) {
-  // The result has one virtual stage per rank, so a layout for several no longer applies.
+  // The result has no virtual stages, so replace a layer assignment that was made for them with a
+  // balanced one.
   if (plan.virtual_stages > 1) {
     plan.stages = nullptr;
     plan.stage_balance = StageBalance::kBalanced;

@@ -1,4 +1,5 @@
-// The forward passes of a step without its backward passes and its update.
+// Reduces a training step to its forward passes, by removing the backward passes and the optimizer
+// update.
 #pragma once
 
 #include <cstdint>
@@ -8,11 +9,13 @@
 
 namespace stepcast {
 
-/// Returns the plan that runs all forward passes first, with the layers where `plan` has them.
+/// Returns `plan` changed to the GPipe schedule, which runs all forward passes first, and without
+/// recomputation. The assignment of layers to stages is kept unless the plan has virtual stages.
 Plan forward_first(Plan plan);
 
-/// Returns the forward passes of the first `microbatches` microbatches of `job`, whose plan must be
-/// from forward_first(). The result frees no activations, so it is only fit for timing.
+/// Returns `job` reduced to the forward passes of its first `microbatches` microbatches. The job's
+/// plan must come from forward_first(). The result never frees activations, so use it only for
+/// timing, not for memory estimates.
 Job forward_only(Job job, std::uint32_t microbatches);
 
 }  // namespace stepcast

@@ -6,7 +6,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns, by WeightId, whether a kernel of the graph writes the weight's gradient.
+/// Returns a vector, indexed by WeightId, that tells whether any kernel of the graph writes that
+/// weight's gradient.
 std::vector<bool> gradients_written(const OperatorGraph& graph) {
   std::vector<bool> written(graph.weights.size());
   for (const Operator& op : graph.operators)

@@ -1,5 +1,5 @@
-// Weight gradients that a backward pass allocates and overwrites, instead of adding to a sum that
-// began the step at zero.
+// Handles "fresh" weight gradients: buffers that a backward pass allocates and overwrites, instead
+// of accumulating into a buffer that was zeroed at the start of the step.
 #pragma once
 
 #include "sim/lowering/stage_buffers.h"
@@ -11,8 +11,8 @@ namespace stepcast {
 /// of the step.
 bool has_fresh_gradients(const Step& step, MicrobatchRole role);
 
-/// Allocates the weight-gradient buffers that the backward pass of `graph` (a layer, the embedding
-/// or the head) is the first to write. Zeroes the elements that no kernel writes: padding, and
+/// Allocates the weight-gradient buffers that are first written by the backward pass of `graph` (a
+/// layer, the embedding or the head). Zeroes the elements that no kernel writes: padding, and
 /// weights without a gradient.
 void allocate_gradients(StageWriter& writer, const GraphInstance& graph);
 

@@ -42,7 +42,7 @@ bool is_inner(const Operator& op, TensorId tensor) {
 struct Bundle {
   Pass pass{};
   std::size_t begin = 0, end = 0;  ///< the range of indices in the pass's step list
-  bool forward = false;            ///< The steps are in the forward pass, or recompute it.
+  bool forward = false;            ///< whether these are forward steps, including recomputed ones
 };
 
 /// A step's read or write of a tensor or gradient.
@@ -159,8 +159,8 @@ class MemoryPlacer {
         // Only a bundle's first access is recorded: if it writes a slot and then reads it, it does
         // not need the slot's earlier value.
         std::vector<std::pair<std::uint32_t, bool>>& of_slot = touches_[number(slot)];
-        // A wait that comes first belongs to a collective of an earlier bundle, and needs its
-        // result.
+        // Count a wait as a read. If it is the bundle's first access, an earlier bundle started the
+        // collective, and the collective's output must stay allocated until here.
         const bool waits = step(bundle, i).kind == Kind::kWait;
         of_slot.reserve(4);
         if (of_slot.empty() || of_slot.back().first != b) of_slot.emplace_back(b, reads || waits);
@@ -208,8 +208,8 @@ class MemoryPlacer {
                                   : slot == Slot{graph_.input, true} && returns_gradient();
   }
 
-  /// Returns whether the graph passes on an input gradient. It does not if all earlier layers are
-  /// frozen: a kernel may still write that gradient, but nothing reads it.
+  /// Returns whether the graph passes an input gradient to the preceding layer. It does not if all
+  /// earlier layers are frozen: a kernel may still write that gradient, but nothing reads it.
   bool returns_gradient() const {
     return std::ranges::any_of(graph_.operators, [&](const Operator& op) {
       return std::ranges::count(op.inputs, graph_.input) > 0;
@@ -225,14 +225,16 @@ class MemoryPlacer {
       if (b <= now_) continue;
       if (reads) return true;
       if (bundles_[b].pass != pass) return false;
-      // An operator writes its inner tensors anew each time it runs.
+      // An operator's internal temporaries need not be kept, because it rewrites them each time it
+      // runs.
       if (!slot.gradient && is_inner(op_of(bundles_[b]), slot.tensor)) return false;
     }
     return false;
   }
 
-  /// Begins pass `next`. The previous pass's result now belongs to the neighboring graph, which
-  /// frees it. All slots that are still allocated are marked as outliving their pass.
+  /// Updates the liveness state at the start of the pass `next`. The previous pass's result (the
+  /// output or the input gradient) now belongs to the adjacent layer, which frees it. All slots
+  /// that are still allocated are marked as outliving their pass.
   void hand_over(Pass next) {
     const bool first_backward = next == Pass::kBackward;
     set_alive(first_backward ? Slot{graph_.output, false} : Slot{graph_.input, true}, false);
@@ -279,10 +281,10 @@ class MemoryPlacer {
       end_backward(bundle, list);
   }
 
-  /// Allocates an operator's results before its first step. In the backward pass, these are the
-  /// input gradients, as in autograd functions that overlap a collective with a GEMM. In the
-  /// forward pass, they are the outputs, except for those of a collective, which are allocated when
-  /// it starts.
+  /// Allocates an operator's results before its first step. In the backward pass, the results are
+  /// the input gradients, which autograd functions that overlap a collective with a GEMM also
+  /// allocate first. In the forward pass, the results are the outputs, except that a collective's
+  /// output is allocated only when the collective starts.
   void take_results(const Bundle& bundle, StepList& list) {
     const Operator& op = op_of(bundle);
     if (!bundle.forward) {
@@ -326,7 +328,7 @@ class MemoryPlacer {
       for (const Touch& touch : touches_of(bundle, i))
         if (touch.reads || step(bundle, i).kind == Kind::kWait) read.push_back(touch.slot);
     std::ranges::sort(read, {}, [&](const Slot& slot) {
-      return std::pair(!slot.gradient, slot.tensor);  // gradients first
+      return std::pair(!slot.gradient, slot.tensor);  // Free gradients before activations.
     });
     for (const Slot& slot : read) give_back(slot, list);
   }

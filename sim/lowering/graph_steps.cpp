@@ -81,7 +81,8 @@ class ListBuilder {
 
   const OperatorGraph& graph_;
   StepList& list_;
-  std::vector<bool> has_gradient_;  // by tensor; filled when first needed
+  // Whether a gradient is computed for each tensor, indexed by TensorId. Filled on first use.
+  std::vector<bool> has_gradient_;
 };
 
 }  // namespace

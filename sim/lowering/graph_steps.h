@@ -1,6 +1,8 @@
-// The ordered steps (kernels, collectives, waits, allocations) of an operator graph in each pass:
-// the representation between the graph (operators) and the program (buffers and streams).
-// plain_steps() derives the lists from the graph, techniques (techniques.h) edit them,
+// Defines the ordered steps (kernels, collectives, waits, allocations) that an operator graph runs
+// in each pass. These step lists are the intermediate representation between the graph, which has
+// operators, and the program, which has buffers and streams.
+//
+// plain_steps() derives the lists from the graph, the transformations in techniques.h edit them,
 // place_memory() inserts allocations and frees, and GraphWriter emits them for one layer. Identical
 // layers share their lists.
 #pragma once
@@ -27,7 +29,7 @@ struct GraphStep {
     kGiveBack,  ///< frees `slot`
   };
   Kind kind{};
-  std::uint32_t op = 0;  ///< index of the operator, whose steps are contiguous
+  std::uint32_t op = 0;  ///< index into OperatorGraph::operators; its steps are contiguous
   bool again = false;    ///< a forward step that is recomputed in the backward pass
   Work work{};           ///< for kKernels: which of the operator's kernels run
   /// If this step launches kernels (kKernels): the range [first, last) of its operator's kernels
@@ -77,7 +79,8 @@ std::vector<TouchedSlot> touched_slots(const Operator& op, const GraphStep& step
 /// only those that `step` launches.
 const std::vector<KernelCall>& kernels_of(const Operator& op, Work work);
 std::span<const KernelCall> kernels_of(const Operator& op, const GraphStep& step);
-/// Returns whether the operator does any work in the backward pass; some only move tensors.
+/// Returns whether the operator does any work in the backward pass. An operator that only moves
+/// tensors may have none.
 bool has_backward_pass(const Operator& op);
 /// Returns whether the collective `exchange` runs between its operator's kernels rather than before
 /// or after them.

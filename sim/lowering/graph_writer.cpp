@@ -9,10 +9,12 @@
 namespace stepcast {
 namespace {
 
-/// Returns the CPU time of DTensor's dispatch for one pass of an eager operator, as a number of
-/// kernel launches. With tiny tensors, a recomputed MoE layer of torchtitan 0.2.2 took 45 ms with
-/// tensor parallelism and 18 ms without. The layer has about 75 operator passes, so each took 360
-/// us longer, which equals 18 launches of 20 us.
+/// Returns the CPU overhead of DTensor dispatch for one forward or backward call of an eager
+/// operator, in units of kernel launches.
+///
+/// The value was measured with tiny tensors: a recomputed MoE layer of torchtitan 0.2.2 took 45 ms
+/// with tensor parallelism and 18 ms without. The layer makes about 75 operator calls, so each took
+/// 360 us longer, which equals 18 launches of 20 us.
 std::uint32_t dtensor_launches(const Step& step) {
   constexpr std::uint32_t kLaunches = 18;
   return step.traits.dtensor && step.plan.tp > 1 && !step.traits.fused_norm ? kLaunches : 0;
@@ -28,9 +30,10 @@ GraphWriter::GraphWriter(StageWriter& writer, const Step& step, const GroupChann
       instance_(instance),
       overwrites_(has_fresh_gradients(step, role)) {}
 
-/// Returns the index of the first step that a CUDA graph captures, or the number of steps if none
-/// is. Only layers are captured. Dropless experts have dynamic shapes: the forward graph ends where
-/// the CPU waits for their token counts, and the backward graph begins after that operator's step.
+/// Returns the index of the first step that a CUDA graph captures, or the number of steps if
+/// nothing is captured. Only layers are captured, not the embedding or the head. Dropless experts
+/// have dynamic shapes and cannot be captured. So the forward capture ends where the CPU waits for
+/// the experts' token counts, and the backward capture begins after the operator that waits.
 std::size_t GraphWriter::first_captured_step() const {
   const StepList& steps = instance_.entry->steps.of(pass_);
   if (!step_.traits.layer_graphs || instance_.layer < 0) return steps.size();
@@ -44,8 +47,8 @@ void GraphWriter::write(Pass pass) {
   pass_ = pass;
   const StepList& steps = instance_.entry->steps.of(pass);
   const std::size_t first_captured = first_captured_step();
-  // With interleaved passes, the weight-gradient pass may start before this pass ends, so its
-  // buffers must already exist.
+  // Allocate the weight-gradient buffers up front if passes are interleaved, because the
+  // weight-gradient pass may then start before this pass ends.
   if (step_.takes_turns()) allocate_once();
   std::vector<std::uint32_t> stops;
   if (step_.takes_turns()) stops = stops_before(instance_.entry->steps, pass);

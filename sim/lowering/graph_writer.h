@@ -15,12 +15,14 @@ namespace stepcast {
 class GraphWriter {
  public:
   /// Creates a writer that emits the kernels and collectives of `instance` (a layer, the embedding
-  /// or the head) for a microbatch with `role`. Keeps references to its arguments.
+  /// or the head). `role` describes the microbatch, such as whether it is the first of the step.
+  /// The reference arguments must outlive the writer.
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance, MicrobatchRole role = {});
 
-  /// Emits the ops of the graph's forward, backward or weight-gradient pass. If several layers are
-  /// recomputed together, write_again() emits this layer's recomputation.
+  /// write() emits the ops of the graph's forward, backward or weight-gradient pass. If several
+  /// layers are recomputed as a group, write() omits this layer's recomputation, and write_again()
+  /// emits it separately.
   void write(Pass pass);
   void write_again();
 
@@ -43,10 +45,12 @@ class GraphWriter {
   /// allocated them yet. As in PyTorch's autograd, this happens as late as possible.
   void allocate_once();
   void exchange(const SlotExchange& exchange);
-  /// Returns the buffers of a collective, and records the gradient that it writes.
+  /// Returns the source and destination views of a collective. If it writes a gradient, records
+  /// that region in `gradients_written_`.
   std::vector<CollectivePart> parts_of(const SlotExchange& exchange, Channel channel);
   void launch(const Operator& op, std::uint32_t index, std::span<const KernelCall> calls);
-  /// Accumulates weight gradients that kernels wrote to temporaries.
+  /// Emits a kernel that adds the operator's weight gradients from their temporary buffer to the
+  /// gradient accumulator, if the backward kernels do not accumulate in place.
   void add_weight_gradients(const Operator& op, std::uint32_t index);
 
   // These three functions (operands.cpp) resolve a kernel's operands to this layer's buffers.
@@ -54,8 +58,8 @@ class GraphWriter {
                   const OperandSlot& slot);
   Operand gradient_operand(const OperandRef& ref, Access access);
   Operand weight_gradient_operand(const Operator& op, std::uint32_t index, const OperandRef& ref);
-  /// Returns where kernels write a weight gradient: the accumulator, or a temporary that is added
-  /// to it.
+  /// Returns the view to which kernels write the gradient of weight `id`. It is either the gradient
+  /// accumulator, or a temporary buffer that is added to the accumulator afterward.
   View weight_gradient(const Operator& op, std::uint32_t index, WeightId id) const;
   View weight_sum(WeightId id) const;
   const WeightBuffers& home_of(WeightId id) const;

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the number of data-parallel replicas in one shard group.
+/// Returns the number of data-parallel replicas in one shard group, the set of ranks over which
+/// ZeRO or FSDP shards the model state.
 std::int64_t replicas_that_share(const Plan& plan) { return plan.sharers() / plan.cp; }
 
 bool has_two_levels(const Model&, const Plan& plan) {
@@ -25,7 +26,8 @@ bool travels_by_node(const Model& model, const Plan& plan) {
   return has_expert_grid(model, plan) && ExpertGrid(plan).ranks > 1 &&
          plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode;
 }
-/// Returns the axes that span a pipeline stage, in the order in which ExpertGrid numbers its ranks.
+/// Returns the rank-grid axes along which the ranks of one pipeline stage differ, in the order in
+/// which ExpertGrid numbers those ranks.
 std::vector<Axis> ranks_of_stage() { return {Axis::kData, Axis::kContext, Axis::kTensor}; }
 /// Adapts `kPart`, a function of a rank's position in the expert grid, for use as GroupRow::part.
 template <auto kPart>
@@ -105,7 +107,8 @@ std::vector<GroupRow> table() {
            [](const Model&, const Plan& plan) {
              return plan.sites > 1 && plan.between_sites.pattern != BetweenSites::Pattern::kGossip;
            }},
-      // Replicas whose samples a contrastive loss compares.
+      // Contrastive learning: the data-parallel replicas that exchange their embeddings for the
+      // loss.
       {.name = "pairs",
        .differs_in = {Axis::kData},
        .report_key = "pairs",
@@ -115,8 +118,8 @@ std::vector<GroupRow> table() {
            [](const Model& model, const Plan& plan) {
              return composition_of(model).compares_replicas && plan.replicas_of_site() > 1;
            }},
-      // Two-level context parallelism: neighboring ranks split the attention heads, and these
-      // groups form a ring (the next row).
+      // Two-level context parallelism: the neighboring ranks in a "context.heads" group split the
+      // attention heads, and "context.ring" connects these groups in a ring.
       {.name = "context.heads",
        .differs_in = {Axis::kContext},
        .report_key = "context",
@@ -201,7 +204,8 @@ std::vector<GroupRow> table() {
          return place.tensor +
                 grid.tensor_ranks * (place.expert + grid.ranks * (place.copy / grid.sharers));
        }>},
-      // All ranks, which all-reduce their partial norms of the experts' gradients.
+      // The ranks of all pipeline stages and replicas. They all-reduce their partial norms of the
+      // experts' gradients.
       {.name = "experts.norm",
        .differs_in = {Axis::kPipeline, Axis::kData, Axis::kContext, Axis::kTensor},
        .report_key = "model",

@@ -16,10 +16,12 @@ namespace stepcast {
 
 /// A kind of process group, such as the tensor-parallel groups: its members and its names.
 struct GroupRow {
-  std::string name;  ///< matches SlotExchange::over: "tensor"
-  /// Grid axes along which a group's ranks differ; they share all other coordinates.
+  std::string name;  ///< the name that SlotExchange::over refers to, such as "tensor"
+  /// The axes of the rank grid that a group spans. Its ranks have equal coordinates on all other
+  /// axes.
   std::vector<Axis> differs_in;
-  /// JSON key under which reports total the waits for this group; `report_line` is its text label.
+  /// `report_key` is the JSON key under which reports sum the time spent waiting for this group's
+  /// collectives. `report_line` is the label in the text report.
   std::string report_key{};
   std::string report_line{};
   std::string track{};  ///< name of the group's stream in traces
@@ -37,8 +39,8 @@ struct GroupRow {
 };
 
 /// Returns the kinds of process groups (tensor-parallel, data-parallel, ...) that a plan needs. The
-/// four kinds that always exist come first, in the order of enum Channel. The other built-in kinds
-/// follow, then those in `more`.
+/// result always starts with "tensor", "data", "embedding" and "model", in the order of enum
+/// Channel. The other built-in kinds that the plan uses follow, and then the kinds in `more`.
 std::vector<GroupRow> groups_of(const Model& model, const Plan& plan,
                                 std::span<const GroupRow> more);
 inline constexpr std::size_t kNumFirstGroups = 4;
@@ -52,13 +54,15 @@ Channel channel_of_group(std::size_t row);
 /// rank at `at`.
 std::vector<Rank> members_of(const GroupRow& row, const Plan& plan, const RankCoordinates& at);
 
-/// The communicator, stream and events with which a pipeline stage runs the collectives of one
-/// process group between its kernels.
+/// The communicator, stream and completion events that a pipeline stage uses for the collectives of
+/// one process group.
 struct GroupChannel {
   std::string name;
   Channel channel{};
   Stream stream{};
-  EventId gathered = kNone, reduced = kNone;  ///< events on which compute waits for the collectives
+  /// The completion events of all-gathers (`gathered`) and of all other collectives (`reduced`).
+  /// The compute stream waits on them.
+  EventId gathered = kNone, reduced = kNone;
 
   EventId done(CollectiveKind kind) const {
     return kind == CollectiveKind::kAllGather ? gathered : reduced;
@@ -69,9 +73,10 @@ struct GroupChannel {
 bool leads_to_experts(std::string_view group);
 
 /// Declares the communicators (channels), streams and events of a pipeline stage's process groups:
-/// tensor-parallel, data-parallel, and the optional groups that follow the first kNumFirstGroups.
-/// Callers supply their own events for data-parallel collectives. `within_pass` is the scope of the
-/// MoE dispatch and combine events, so that interleaved passes can each wait for their own tokens.
+/// the tensor-parallel group, the data-parallel group, and the optional groups after the first
+/// kNumFirstGroups rows. The data-parallel group gets no events; callers supply their own.
+/// `within_pass` is the scope of the events for MoE dispatch and combine. Interleaved passes need
+/// separate events, so that each pass waits only for its own tokens.
 class GroupChannels {
  public:
   GroupChannels(ProgramBuilder& program, std::span<const GroupRow> rows,

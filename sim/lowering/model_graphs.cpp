@@ -103,10 +103,11 @@ void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>
   }
 }
 
-/// Adds and selects graph variants for recomputation that differs by layer. Variant v of graph k
-/// has the index v * kinds + k, and variant 0 is a layer that is recomputed alone. With uniform
-/// recomputation, variants 1, 2 and 3 are the first, a middle and the last layer of a group that is
-/// recomputed together. Otherwise, variant 1 is a layer that is not recomputed.
+/// Adds and selects graph variants when recomputation differs from layer to layer. With n original
+/// graphs, variant v of graph k has the index v * n + k in `kinds_`. Variant 0 is a layer that is
+/// recomputed on its own. With uniform recomputation, variants 1, 2 and 3 are the first, a middle
+/// and the last layer of a group that is recomputed together. With other methods, variant 1 is a
+/// layer that is not recomputed.
 void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
                                 const std::vector<Chunk>& chunks) {
   const auto kinds = static_cast<std::uint32_t>(kinds_.size());
@@ -120,7 +121,8 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
       graph.recomputes &= groups;
       add(step, std::move(graph), edits, groups ? place : RecomputeGroup{});
     }
-  // A recompute group ends with its virtual stage, or at a module that is never recomputed.
+  // Returns whether layer `i` of `chunk` can belong to a recompute group. A group cannot extend
+  // beyond its virtual stage or include a module that is never recomputed.
   const auto can_join = [&](const Chunk& chunk, std::int64_t i) {
     return i >= 0 && i < chunk.num_layers &&
            kinds_[layer(chunk.first_layer + i) % kinds].graph.recomputes;
@@ -139,7 +141,8 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
   for (const Chunk& chunk : chunks)
     for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
       std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      // The modulo is needed because DualPipe places a layer on two stages, so it is visited twice.
+      // `kind % kinds` removes a variant that was already selected. DualPipe places each layer on
+      // two stages, so the layer is visited twice.
       kind = kind % kinds + kinds * variant_of(chunk, i);
     }
 }

@@ -1,4 +1,5 @@
-// The operator graphs of a model under a plan, before stages assign buffers to them.
+// Builds the operator graphs of a model for a given parallelism plan. Pipeline stages later assign
+// buffers to the graphs' tensors.
 #pragma once
 
 #include <functional>
@@ -16,18 +17,18 @@ namespace stepcast {
 struct Task;
 struct TeacherGraphs;
 
-/// A transformation of the order of an operator graph's kernels and collectives, supplied by the
-/// caller of lower().
+/// A callback that reorders or otherwise edits the steps (kernels and collectives) of an operator
+/// graph. The caller of lower() may supply such callbacks.
 using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
 
 /// The operator graphs of a model's embedding, layers and head, each with the ordered steps of its
 /// passes. All pipeline stages share them.
 class ModelGraphs {
  public:
-  /// Builds the model's operator graphs and the order of their kernels and collectives. `edits`
-  /// change that order after the built-in optimizations (techniques.h) have. `chunks` is the split
-  /// of the layers into virtual pipeline stages; it is needed if only some layers of each are
-  /// recomputed.
+  /// Builds the model's operator graphs and the order of their kernels and collectives. `edits` are
+  /// applied to that order after the built-in optimizations (techniques.h). `chunks` is the split
+  /// of the layers into virtual pipeline stages, which is needed if recomputation depends on a
+  /// layer's position in its stage.
   ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
               const std::vector<Chunk>& chunks);
   struct Entry {
@@ -74,8 +75,8 @@ class ModelGraphs {
                 const std::vector<Chunk>& chunks);
   void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
            RecomputeGroup group = {});
-  /// Adds an unquantized version of every graph, for the first and last layers whose GEMMs stay in
-  /// 16 bits.
+  /// Adds an unquantized variant of every graph, and selects it for the first and last layers whose
+  /// GEMMs stay in 16 bits during FP8 or FP4 training.
   void add_full_precision(const Step& step, const ModelParts& parts,
                           const std::vector<StepEdit>& edits);
   void leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits);

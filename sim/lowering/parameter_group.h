@@ -1,6 +1,7 @@
-// A parameter group says how some weights are treated: whether they are trained, in which types
-// they are held, and over which ranks they are sharded. Dense weights, experts, the word embedding
-// and frozen weights differ in their groups, and the rest of lowering reads only those.
+// A parameter group describes how a set of weights is handled: whether the weights are trained,
+// their dtypes, and the ranks over which they are sharded. Dense weights, experts, the word
+// embedding and frozen weights have different groups, so the rest of the lowering code consults the
+// group instead of distinguishing these cases.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +11,8 @@
 
 namespace stepcast {
 
-/// A process group, by its name in groups.cpp and its size. The group exists only if it has more
-/// than one rank.
+/// Identifies a process group by its name in groups.cpp, and gives its number of ranks. No
+/// communicator is created for a group of one rank.
 struct RankSet {
   std::string_view name;
   std::int64_t size = 1;
@@ -24,21 +25,23 @@ struct ParameterGroup {
 
   WeightHome home = WeightHome::kGraph;
   const Optimizer* optimizer = nullptr;  ///< null for frozen weights
-  bool quantized = false;                ///< The elements are the bytes of quantized matrices.
+  /// Whether the weights are quantized. Each buffer element is then one byte of packed data.
+  bool quantized = false;
 
-  /// The dtypes in which the weights are stored, and in which kernels read them.
+  /// `storage` is the dtype in which the weights are stored, and `read` the dtype in which kernels
+  /// read them.
   Dtype storage{}, read{};
-  bool has_master = false;  ///< The optimizer updates an fp32 copy.
-  /// The dtypes in which gradients are computed, reduced across ranks, and accumulated over
-  /// microbatches.
+  bool has_master = false;  ///< whether the optimizer updates fp32 master weights
+  /// The dtypes in which gradients are computed (`computed`), reduced across ranks (`reduced`), and
+  /// accumulated over microbatches (`summed`).
   Dtype computed{}, reduced{}, summed{};
 
   /// The data-parallel ranks that shard one copy of the weights or, without ZeRO, all-reduce their
   /// gradients.
   RankSet data;
   /// The number of ranks that train these weights and reduce their gradients in every step. With
-  /// DiLoCo or local SGD, it counts one replica group (site). With HSDP, it is a multiple of
-  /// `data.size`.
+  /// DiLoCo or local SGD, only the ranks of one replica group (site) count. With HSDP, it is a
+  /// multiple of `data.size`.
   std::int64_t copies = 1;
   /// Neighboring ranks that shard a second copy of the weights for the backward pass (ZeRO++).
   RankSet secondary;
@@ -55,8 +58,9 @@ struct ParameterGroup {
   CollectiveKind reduction = CollectiveKind::kAllReduce;
 
   bool trained() const { return optimizer != nullptr; }
-  /// Returns whether `weight` belongs to this parameter group. A tied word embedding is one tensor,
-  /// whichever graph reads it.
+  /// Returns whether `weight` belongs to this parameter group. The word embedding matches
+  /// regardless of its `frozen` flag, because a tied embedding is the same tensor in every graph
+  /// that reads it.
   bool holds(const Weight& weight) const {
     return weight.home == home && weight.quantized == quantized &&
            (home == WeightHome::kWordEmbedding || weight.frozen != trained());

@@ -1,4 +1,5 @@
-// Checks the sizes of recurrent mixers, and of gated and sparse attention.
+// Validates a model's settings for recurrent layers (Gated DeltaNet, KDA, Mamba-2) and for gated,
+// sparse and compressed attention.
 #include <algorithm>
 #include <string>
 

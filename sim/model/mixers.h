@@ -1,4 +1,5 @@
-// The blocks that mix the tokens of a sequence in place of dense attention, and their sizes.
+// The types and sizes of token mixers. A mixer is the block of a layer that combines information
+// across tokens: attention, or a recurrent alternative such as Mamba-2.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +15,14 @@ inline bool is_recurrent(Mixer mixer) {
 
 /// The sizes of gated DeltaNet [Yang et al. 2024] and of Kimi Delta Attention [Kimi Team 2025].
 struct DeltaRule {
-  std::int64_t key_heads = 0;  ///< heads of queries and keys; 0: the model has no such layer
+  /// The number of query and key heads, or 0 if the model has no delta-rule layer.
+  std::int64_t key_heads = 0;
   std::int64_t value_heads = 0;
   std::int64_t key_head_dim = 128, value_head_dim = 128;
   std::int64_t conv_window = 4;
-  bool full_rank_gate = false;  ///< KDA projects its output gate with one matrix, not with two.
+  /// Whether KDA computes its output gate with one full-rank matrix instead of two low-rank
+  /// factors.
+  bool full_rank_gate = false;
 
   bool is_used() const { return key_heads > 0; }
   bool operator==(const DeltaRule&) const = default;
@@ -26,9 +30,11 @@ struct DeltaRule {
 
 /// The sizes of Mamba-2 [Dao and Gu 2024].
 struct Mamba2 {
-  std::int64_t heads = 0;  ///< 0: the model has no such layer
+  std::int64_t heads = 0;  ///< the number of heads, or 0 if the model has no Mamba-2 layer
   std::int64_t head_dim = 64;
-  std::int64_t groups = 8;  ///< The heads of a group share B and C, and are normalized together.
+  /// The number of head groups. The heads of a group share the state-space inputs B and C, and are
+  /// normalized together.
+  std::int64_t groups = 8;
   std::int64_t state_dim = 128;
   std::int64_t conv_window = 4;
 
@@ -36,10 +42,10 @@ struct Mamba2 {
   bool operator==(const Mamba2&) const = default;
 };
 
-/// The output projection of DeepSeek-V4's compressed attention: each group of heads is projected to
-/// `rank` elements, and all of those to the hidden size.
+/// The two-stage output projection of DeepSeek-V4's compressed attention. Each group of heads is
+/// projected to `rank` elements, and the concatenated results are projected to the hidden size.
 struct GroupedOutput {
-  std::int64_t groups = 0;  ///< 0: attention is not compressed
+  std::int64_t groups = 0;  ///< the number of head groups, or 0 without compressed attention
   std::int64_t rank = 1024;
 
   bool is_used() const { return groups > 0; }
@@ -48,7 +54,7 @@ struct GroupedOutput {
 
 /// The indexer of DeepSeek Sparse Attention, which selects the keys that each query attends to.
 struct Indexer {
-  std::int64_t heads = 0;  ///< 0: attention is dense
+  std::int64_t heads = 0;  ///< the number of indexer heads, or 0 if the model has no indexer
   std::int64_t head_dim = 128;
   std::int64_t top_k = 2048;
 

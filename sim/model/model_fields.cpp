@@ -12,8 +12,8 @@ constexpr std::string_view kPositionNames[] = {"learned", "rotary", "alibi", "no
 constexpr std::string_view kQkNormNames[] = {"none", "per_head", "all_heads"};
 constexpr std::string_view kScoreNames[] = {"softmax", "sigmoid"};
 
-// These limits are far beyond any model, and small enough that no default computed from two fields
-// overflows.
+// Upper limits for the integer fields. They far exceed any real model, but are small enough that a
+// default computed from two fields cannot overflow.
 constexpr double kMaxLayers = 1e5, kMaxHeads = 1e5, kMaxExperts = 1e5;
 constexpr double kMaxWidth = 1e7, kMaxRows = 1e9;
 
@@ -176,8 +176,9 @@ constexpr FieldRow<Model> indexer_field(std::string_view key, std::string_view d
       .only_with("index_n_heads", [](const Model& m) { return m.indexer.is_used(); });
 }
 
-/// Declares a number that does not change the speed, so that a Model does not store it. The
-/// exporters read it from the file (interop/exporters/model_constants.h).
+/// Declares a numeric field, such as rope_theta, that does not affect performance and is therefore
+/// not stored in Model. The launch-script exporters read it directly from the model file
+/// (interop/exporters/model_constants.h).
 constexpr FieldRow<Model> exported_constant(std::string_view key, std::string_view description,
                                             double max) {
   return FieldRow<Model>{

@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// The topics that group a model's attention and MoE fields into tables of the manual. Other fields
-/// have no topic.
+/// Topic names for the attention, MoE and token-mixer fields of a model. The manual lists the
+/// fields of each topic in a separate table. All other fields have no topic.
 inline constexpr std::string_view kAttentionFields = "attention", kMoeFields = "experts",
                                   kMixerFields = "mixers";
 
@@ -19,13 +19,15 @@ FieldTable<LayerRun> layer_run_fields();
 /// MoE settings. `table` is model_fields() or a subset of it.
 void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& problems, Model& model);
 
-/// Checks the sizes of an MoE model against each other.
+/// Checks that a model's MoE settings are consistent, and reports errors to `fields`.
 void check_experts(Fields& fields, const Model& model);
 
-/// Checks that each mixer of the layers has valid sizes. check_layer_fields() includes this.
+/// Validates the settings of the model's recurrent layers and of gated, sparse and compressed
+/// attention. check_layer_fields() calls this function.
 void check_mixers(Fields& fields, const Model& model);
 
-/// Checks the fields of a layer against each other, once all of them have been read.
+/// Checks that a model's layer settings are consistent, and reports errors to `fields`. Call it
+/// after all fields have been read.
 void check_layer_fields(Fields& fields, const Model& model);
 
 }  // namespace stepcast

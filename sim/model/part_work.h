@@ -9,20 +9,20 @@
 
 namespace stepcast {
 
-/// A FLOP count under both conventions of AttentionFlops: with the full attention matrix, and with
-/// only its causal part.
+/// A FLOP count under both conventions of AttentionFlops. `full` counts the entire attention
+/// matrix, and `causal` counts only the entries that a causal mask leaves.
 struct FlopsByMask {
   Flops full{}, causal{};
 };
 
-/// Returns forward_flops_per_sequence() with both full and causal attention FLOPs, from one set of
-/// operator graphs.
+/// Returns the forward FLOPs per sequence with both full and causal attention. It equals two calls
+/// of forward_flops_per_sequence(), but builds the operator graphs only once.
 FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len);
 
 struct PartWork {
   Flops forward{};         ///< FLOPs per sequence, as in forward_flops_per_sequence()
   Flops causal_forward{};  ///< FLOPs per sequence with AttentionFlops::kCausal
-  bool frozen = false;     ///< frozen by the model (OperatorGraph::frozen)
+  bool frozen = false;     ///< whether the model file freezes this subgraph (OperatorGraph::frozen)
   bool has_weights = false;
 };
 

@@ -1,6 +1,6 @@
-// Any model as a list of subgraphs: the first (an embedding), the layers, and the last (a head).
-// Lowering assigns them to pipeline stages, and parameters and FLOPs are counted from them. A new
-// kind of layer needs a graph (layers/) and an entry in parts_of().
+// Presents any model as a list of subgraphs: an embedding, the layers and a head. These subgraphs
+// are assigned to pipeline stages, and are used to count parameters and FLOPs. To add a kind of
+// layer, write its graph builder in layers/ and add it to parts_of().
 #pragma once
 
 #include <cstdint>
@@ -24,8 +24,9 @@ struct ModelParts {
   };
 
   std::vector<PartGraph> kinds;
-  /// The model in forward order. The first entry reads token IDs and the last ends in the loss.
-  /// Those in between are the layers, with input and output (local_tokens, H).
+  /// The model's subgraphs in forward order. The first entry reads token IDs, and the last computes
+  /// the loss. The entries in between are the layers, whose input and output have shape (local
+  /// tokens, hidden size).
   std::vector<Run> runs;
 
   /// Returns the embedding, every layer and the head in forward order, each as an index into
@@ -50,8 +51,9 @@ std::int64_t active_parameters(const Model& model);
 /// Returns a copy of `model` with the per-layer overrides of `kind`, such as its numbers of heads,
 /// applied.
 Model as_layer(const Model& model, const LayerKind& kind);
-/// Returns whether the fields of `model` describe all of it, as one stack of layers between an
-/// embedding and a head. Only such a model has layer_kinds(), and can be resized by with_layers().
+/// Returns whether `model` is a plain transformer, with one stack of layers between an embedding
+/// and a head, instead of a model composed of components. layer_kinds() and with_layers() work only
+/// for plain transformers.
 bool is_layer_stack(const Model& model);
 /// Returns the distinct layer configurations of a layer stack, such as dense and MoE.
 std::vector<LayerKind> layer_kinds(const Model& model);
@@ -60,13 +62,15 @@ std::vector<LayerKind> layer_kinds(const Model& model);
 /// length.
 struct TokenCount {
   std::int64_t texts = 1;  ///< number of text sequences, each of Training::seq_len tokens
-  std::int64_t fixed = 0;  ///< further tokens, such as those of an image
+  /// Number of tokens that do not depend on the sequence length, such as image tokens.
+  std::int64_t fixed = 0;
 
   std::int64_t of(std::int64_t seq_len) const { return texts * seq_len + fixed; }
   bool operator==(const TokenCount&) const = default;
 };
 
-/// A set of identical transformer layers, in a transformer or in any part of a composed model.
+/// The configuration that a set of identical transformer layers share. The layers may belong to a
+/// plain transformer or to a component of a composed model.
 struct LayerType {
   Model model;  ///< the model with this layer's overrides, from as_layer()
   LayerKind kind;
@@ -76,14 +80,14 @@ struct LayerType {
   bool attends_to_encoder = false;
   bool frozen = false;
 };
-/// Returns the distinct configurations of transformer layers in a model. Plans are validated
-/// against the heads, widths and attention of each.
+/// Returns the distinct configurations of transformer layers in a model. A parallelism plan must be
+/// valid for the head counts, widths and attention type of every configuration.
 std::vector<LayerType> layer_types(const Model& model);
 /// Returns whether some layer of the model has gated DeltaNet, KDA or Mamba-2.
 bool has_recurrent_mixer(const Model& model);
 
-/// The input shape of a language-model head, for a model whose only loss is on the logits of its
-/// own vocabulary.
+/// The input shape of a language-model head. head_of() returns it only if the model has a single
+/// loss, computed on logits over the vocabulary of its input embedding.
 struct LanguageHead {
   TokenCount tokens = {};
   std::int64_t width = 0;

@@ -16,25 +16,29 @@ using ModuleNames = std::shared_ptr<const std::vector<std::string>>;
 struct Projection {
   enum class Kind : std::uint8_t {
     kNone,
-    kQkv,  ///< queries, keys and values, in the sections of WeightShape::joined
+    /// The fused query, key and value projection; WeightShape::joined lists the three widths.
+    kQkv,
     kAttentionOutput,
-    kQuery,  ///< This and the next four belong to latent attention.
+    kQuery,  ///< kQuery through kKeyValueUp are the projections of latent attention.
     kQueryDown,
     kQueryUp,
     kKeyValueDown,
     kKeyValueUp,
-    kGateUp,  ///< The first half of the outputs is the gate.
+    kGateUp,  ///< the fused gate and up-projection of an MLP; the gate comes first
     kUp,      ///< the up-projection of an MLP without a gate
     kDown,
     kRouter,
     kSharedGate,
     kLogits,
-    kGatedQkv,       ///< queries, their output gates, keys and values
-    kDeltaNetInput,  ///< q, k, v, the gate z, beta and the decay, in the sections of `joined`
-    kKdaInput,       ///< q, k, v, beta and a full-rank output gate
+    kGatedQkv,  ///< the fused projection to queries, output gates, keys and values
+    /// DeltaNet's fused projection to q, k, v, the gate z, beta and the decay. WeightShape::joined
+    /// lists their widths.
+    kDeltaNetInput,
+    /// KDA's fused projection to q, k, v, beta and, if it has full rank, the output gate.
+    kKdaInput,
     kMambaInput,
     kRecurrentOutput,  ///< the output projection of DeltaNet and Mamba-2
-    kDecayDown,        ///< This and the next three are the low-rank gates of KDA.
+    kDecayDown,        ///< kDecayDown through kOutputGateUp are KDA's low-rank gates.
     kDecayUp,
     kOutputGateDown,
     kOutputGateUp,
@@ -43,8 +47,10 @@ struct Projection {
     kAttentionGate,  ///< the output gate of latent attention
   };
   Kind kind = Kind::kNone;
-  bool routed = false;       ///< The operator is a grouped GEMM over the rank's routed experts.
-  ModuleNames modules = {};  ///< null: the modules are named like those of a language model
+  bool routed = false;  ///< The operator is a grouped GEMM over the rank's routed experts.
+  /// The module names of the enclosing component, or null to use the standard names of a language
+  /// model.
+  ModuleNames modules = {};
 };
 
 }  // namespace stepcast

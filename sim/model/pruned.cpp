@@ -40,7 +40,7 @@ Model pruned(const Model& model, const Remaining& left) {
     throw Error(ErrorKind::kUsage, "nothing is pruned from " + model.name +
                                        "; specify the remaining size: --layers, --heads, "
                                        "--kv-heads, --hidden-size or --ffn-hidden-size");
-  std::string size = parameter_count_text(count_parameters(less).total);  // "4.54 B"
+  std::string size = parameter_count_text(count_parameters(less).total);  // such as "4.54 B"
   std::erase(size, ' ');
   less.name = size + " of " + model.name;
   return less;

@@ -13,10 +13,10 @@ struct Remaining {
   std::int64_t layers = 0, heads = 0, kv_heads = 0, hidden_size = 0, ffn_hidden_size = 0;
 };
 
-/// Returns the pruned model, named like "4.54B of Llama 3 8B". The head size is unchanged. Throws
-/// Error(kUsage) if a size exceeds the model's, if the KV heads do not divide the query heads, or
-/// if nothing is pruned. Throws Error(kUnsupported) for several kinds of layers and for composed
-/// models.
+/// Returns `model` pruned to the sizes in `left`, with a name such as "4.54B of Llama 3 8B". The
+/// head size is unchanged. Throws Error(kUsage) if a size exceeds the original, if the KV heads do
+/// not divide the query heads, or if nothing is pruned. Throws Error(kUnsupported) for composed
+/// models, and for models with non-uniform layers, experts or latent attention.
 Model pruned(const Model& model, const Remaining& left);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Multi-task training (composition.h): the task of each microbatch, the operators that it runs, and
-// its sequence length.
+// Helpers for multi-task training (composition.h). They determine which task each microbatch
+// trains, which operators a task runs, and the average sequence length.
 #pragma once
 
 #include <cstdint>
@@ -17,18 +17,20 @@ std::span<const Task> tasks_of(const Model& model);
 /// needs. The result keeps the weights of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
-/// Returns which task of a multi-task model is trained by microbatch `number` out of `count` (or by
-/// that group of replicas, if each group trains one task). Each task gets a contiguous range of
-/// numbers in proportion to Task::share. The first task gets the last range, so that a sample's
-/// task does not depend on the number of replicas.
+/// Returns the index of the task that microbatch `number` out of `count` trains. If each group of
+/// replicas trains one task, `number` and `count` refer to these groups instead.
+///
+/// Each task gets a contiguous range of numbers in proportion to Task::share. The ranges are
+/// assigned in reverse task order, so that a sample's task does not depend on the number of
+/// replicas.
 std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t count);
 
 /// Returns the microbatch indices in a random execution order, determined by `seed`. The last
 /// microbatch stays last.
 std::vector<std::uint32_t> drawn_order(std::uint64_t seed, std::uint32_t microbatches);
 
-/// Returns the sequence length averaged over the model's tasks, weighted by their shares. Tasks
-/// that set no length have `seq_len`.
+/// Returns the mean sequence length over the model's tasks, weighted by each task's fraction of the
+/// microbatches. A task without its own length uses `seq_len`.
 double mean_seq_len(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// How a training framework computes and stores a model. Operator graphs and lowering both read it.
+// Settings that describe how a training framework computes and stores a model. They affect both the
+// operator graphs and the per-rank programs that are generated from those graphs.
 #pragma once
 
 #include <cstdint>
@@ -10,16 +11,20 @@ namespace stepcast {
 
 /// How layers are assigned to pipeline stages.
 enum class StageBalance : std::uint8_t {
-  kUniform,        ///< num_layers / (pp * virtual_stages) each (Megatron-LM)
-  kEndsMinusOne,   ///< first and last stage hold one layer less (zero-bubble papers)
-  kBalanced,       ///< stage sizes differ by at most one layer, larger stages first (DeepSpeed)
-  kByComputeCost,  ///< stage k ends when the cumulative cost share reaches (k + 1) / pp (nanotron)
+  kUniform,  ///< every virtual stage has num_layers / (pp * virtual_stages) layers (Megatron-LM)
+  kEndsMinusOne,  ///< first and last stage hold one layer less (zero-bubble papers)
+  kBalanced,      ///< stage sizes differ by at most one layer, larger stages first (DeepSpeed)
+  /// Stage k ends at the layer where the cumulative cost reaches (k + 1) / pp of the total
+  /// (nanotron).
+  kByComputeCost,
 };
 
-/// Structural traits of a training framework: facts that change the program. Its times are in
-/// cost/stack_profile.h; scenarios/stacks/*.json holds both.
+/// The behaviors of a training framework that change which ops and buffers a training step has. The
+/// framework's timing parameters are in cost/stack_profile.h. The files scenarios/stacks/*.json
+/// specify both.
 struct Traits {
-  bool flash_attention = true;     ///< fused; otherwise scores are written to memory
+  /// Whether attention is one fused kernel. Unfused attention writes its scores to memory.
+  bool flash_attention = true;
   bool attention_dropout = false;  ///< unfused attention saves a dropout mask for the scores
   StageBalance stage_balance = StageBalance::kUniform;
   /// Pipeline messages are split among the tensor-parallel ranks and all-gathered by the receiving
@@ -28,18 +33,22 @@ struct Traits {
   bool p2p_overlap = false;  ///< compute does not wait for pipeline sends to finish
   /// Enables p2p_overlap for interleaved schedules, like Megatron-LM's --overlap-p2p-communication.
   bool interleaved_p2p_overlap = false;
-  /// The `interleaved` schedule follows recent Megatron-LM: it processes microbatches in groups,
-  /// the last of which may be smaller, and has no special order for the case of a single group.
+  /// Whether the `interleaved` pipeline schedule follows recent Megatron-LM. That version processes
+  /// microbatches in groups, allows a smaller last group, and uses the same order even if there is
+  /// only one group.
   bool interleaves_groups = false;
-  bool p2p_host_wait = false;         ///< the CPU waits for each message (torch.cuda.synchronize)
-  bool gathered_inputs_kept = false;  ///< sequence parallel: all-gathered inputs are saved
+  bool p2p_host_wait = false;  ///< the CPU waits for each message (torch.cuda.synchronize)
+  /// Whether sequence parallelism saves all-gathered inputs for the backward pass instead of
+  /// gathering them again.
+  bool gathered_inputs_kept = false;
   /// With sequence parallelism, all-gathered inputs and gradients that are not saved use two
   /// buffers that are never freed (GlobalMemoryBuffer in Megatron-LM, and its counterpart in
   /// nanotron).
   bool gather_buffers_resident = false;
-  bool tensor_overlap = false;          ///< tensor-parallel collectives overlap with their GEMMs
-  bool fp32_gradients = true;           ///< gradients accumulate in fp32 (else in the weight type)
-  bool fp32_accumulation_copy = false;  ///< 16-bit gradients and fp32 accumulation both exist
+  bool tensor_overlap = false;  ///< tensor-parallel collectives overlap with their GEMMs
+  bool fp32_gradients = true;   ///< gradients accumulate in fp32 (else in the weight type)
+  /// Whether the framework keeps 16-bit gradients in addition to their fp32 accumulators.
+  bool fp32_accumulation_copy = false;
   /// Each weight gradient is written to a temporary and accumulated by a separate kernel, as
   /// autograd does. If false, the wgrad GEMM accumulates in place (Megatron-LM's gradient
   /// accumulation fusion of 2022).
@@ -61,7 +70,7 @@ struct Traits {
   bool layer_graphs = false;         ///< each pass of a layer is launched as one CUDA graph
   std::int64_t vocab_divisor = 128;  ///< the vocabulary is padded to a multiple of this times tp
   Bytes gemm_workspace{0};           ///< cuBLAS workspace in the framework's allocator (PyTorch)
-  // trait_fields.cpp describes the following traits.
+  // The remaining fields are documented in trait_fields.cpp.
   bool fp32_weights = false;
   bool fsdp2 = false;
   bool deepspeed_engine = false;

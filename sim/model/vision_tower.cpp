@@ -18,7 +18,9 @@ namespace {
 struct TowerDescription {
   JsonValue parts;
   std::int64_t text_tokens = 0;
-  std::int64_t token_side = 0;  ///< side of one token's square in pixels; 0: fixed image size
+  /// The side length in pixels of the image square that becomes one token, or 0 if all images are
+  /// resized to a fixed size.
+  std::int64_t token_side = 0;
   std::int64_t images = 0;
 };
 
@@ -36,7 +38,8 @@ std::optional<TowerDescription> describe_tower(const Model& model, Problems& pro
   return TowerDescription{*parts, tokens, side, images};
 }
 
-/// Writes a transformer and its tower as the parts of a composed model.
+/// Builds a composed model from a transformer and its vision tower, by writing both as components
+/// in JSON and parsing the result.
 class TowerComposer {
  public:
   TowerComposer(const Model& model, const TowerDescription& tower) : model_(model), tower_(tower) {
@@ -47,8 +50,8 @@ class TowerComposer {
   }
 
   Model image_before_text(Problems& problems) && {
-    // A tied embedding must be the first part. Otherwise it follows the tower, which can then be
-    // split between its layers.
+    // A tied embedding must be the model's first component. An untied embedding is placed after the
+    // vision tower, which allows the graph to be split between the tower's layers.
     if (model_.tied_embeddings) write_embedding("tokens", tower_.text_tokens);
     for (const std::string& name : tower_.parts.keys()) {
       json_.key(name);
@@ -94,9 +97,9 @@ class TowerComposer {
     json_.end_object();
   }
 
-  /// Writes the shape [channels, height, width] of an image of about `pixels` pixels. Only the
-  /// number of tokens affects the cost, so the image has as few rows of tokens as the maximum width
-  /// allows.
+  /// Writes the shape [channels, height, width] of an image with about `pixels` pixels. The aspect
+  /// ratio does not affect the cost, so the image is made as wide as kMaxImageSide allows, with the
+  /// fewest possible rows of tokens.
   void write_image(const JsonValue& channels, std::int64_t pixels) {
     const std::int64_t side = tower_.token_side, max_columns = kMaxImageSide / side;
     const std::int64_t rows = pixels / (side * side * max_columns) + 1, column = rows * side * side;

@@ -1,5 +1,6 @@
-// A transformer with a vision tower (Model::vision). On text, only the transformer is trained; on
-// images, both are one composed model.
+// Support for transformers that have a vision tower (Model::vision). Training on text alone uses
+// only the transformer. Training with images combines the tower and the transformer into one
+// composed model (composition.h).
 #pragma once
 
 #include <cstdint>
@@ -10,11 +11,12 @@ namespace stepcast {
 
 inline constexpr std::int64_t kMaxPixels = 1'000'000'000, kMaxImages = 100'000;
 
-/// The images of a sample, and the parts of the tower that are not trained (training.images).
+/// The settings of training.images: the number and size of the images in a sample, and which
+/// components of the vision tower are frozen.
 struct Images {
   std::int64_t count = 0;
-  std::int64_t pixels = 0;    ///< pixels per image; 0: the size set by the tower's first component
-  bool freeze_tower = false;  ///< freezes the vision encoder
+  std::int64_t pixels = 0;        ///< pixels per image, or 0 for the vision tower's default size
+  bool freeze_tower = false;      ///< freezes the vision encoder
   bool freeze_projector = false;  ///< freezes the tower's components of kind "dense"
 };
 
@@ -23,7 +25,7 @@ struct Images {
 /// `problems`.
 Model with_images(const Model& model, const Images& images, Problems& problems);
 
-/// One image as the tower processes it.
+/// The size of one image at the vision tower's input (pixels) and output (tokens).
 struct ImageSize {
   std::int64_t pixels = 0;
   std::int64_t tokens = 0;  ///< tokens that the image adds to the sequence
@@ -40,12 +42,13 @@ bool tower_has_input_embedding(const Model& model);
 /// Traits::tower_window_loop applies.
 bool tower_has_windows(const Model& model);
 
-/// Returns the number of images that a sample has when `model` is fine-tuned as usual: 0 for a
-/// model that is used mostly on text.
+/// Returns the default number of images per sample for fine-tuning `model`. It is 0 for a model
+/// that has no vision tower or is mostly fine-tuned on text.
 std::int64_t usual_images(const Model& model);
 
-/// Returns the composed model whose samples are one image followed by the tower's `text_tokens`, or
-/// `model` if it has no tower. Its warnings state the size of a sample. Errors are added to
+/// Combines `model` and its vision tower into a composed model in which each sample is one image
+/// followed by `vision.text_tokens` text tokens. Adds a warning to the result that states this
+/// assumed sample size. Returns `model` unchanged if it has no tower. Errors are added to
 /// `problems`.
 Model with_vision_tower(const Model& model, Problems& problems);
 

@@ -9,14 +9,16 @@
 namespace stepcast {
 namespace {
 
-/// A binomial distribution function, without the tails that cannot matter.
+/// The cumulative distribution function of a binomial variable X. Tails of negligible probability
+/// are omitted.
 struct BinomialCdf {
-  std::int64_t first = 0;     ///< values[i] is P(X <= first + i).
-  std::deque<double> values;  ///< The last one is 1.
+  std::int64_t first = 0;     ///< the smallest value of X that is included
+  std::deque<double> values;  ///< values[i] is P(X <= first + i); the last entry is 1.
 };
 
-/// Uses the ratio of neighboring probabilities, from the mode outward. That needs no libm, so the
-/// result is the same on every processor.
+/// Returns the CDF of Binomial(`flows`, 1 / `choices`). Starting at the mode, each probability is
+/// computed from its neighbor by their ratio. This avoids libm, so the result is identical on every
+/// processor.
 BinomialCdf binomial_cdf(std::int64_t flows, std::int64_t choices) {
   if (choices == 1) return {.first = flows, .values = {1}};
   constexpr double kNegligible = 1e-18;
@@ -42,8 +44,8 @@ double integer_power(double base, std::int64_t exponent) {
   return power;
 }
 
-/// One step of a CDF: the probability that all cables with the load number `load` have finished by
-/// `time`.
+/// One step of a CDF: `probability` is the chance that all cables of one load class have finished
+/// by `time`. `load` is the index of that class in the `cables` map.
 struct CdfStep {
   double time = 0;
   std::size_t load = 0;
@@ -64,7 +66,8 @@ BusiestCable busiest_cable(const std::map<CableLoad, std::int64_t>& cables, doub
     done.push_back(0);
   }
   std::ranges::stable_sort(steps, {}, &CdfStep::time);
-  // The mean is `least` plus the integral of P(T > t) from there on.
+  // The mean of max(T, least) is `least` plus the integral of P(T > t) over t > least, where T is
+  // the busiest cable's transfer time.
   BusiestCable busiest{.mean = least, .p10 = least, .p90 = least};
   double now = least, all_done = 0;
   for (const CdfStep& step : steps) {

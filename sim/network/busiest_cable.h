@@ -1,4 +1,5 @@
-// The distribution of the largest load among cables that each get a binomial number of flows.
+// Computes the distribution of the transfer time on the most loaded cable, when ECMP hashing
+// assigns flows to cables at random. Each cable's flow count is binomial.
 #pragma once
 
 #include <compare>
@@ -7,7 +8,8 @@
 
 namespace stepcast {
 
-/// A cable that gets each of `flows` flows with the probability 1 / `choices`.
+/// The random load of one cable: each of `flows` flows is hashed onto it with probability 1 /
+/// `choices`.
 struct CableLoad {
   std::int64_t flows = 0, choices = 1;
   double flow_time = 0;  ///< the time that one flow needs on the cable
@@ -18,9 +20,10 @@ struct BusiestCable {
   double mean = 0, p10 = 0, p90 = 0;
 };
 
-/// Returns the time T of the busiest cable, or `least` if that is longer. `cables` has the number
-/// of cables with each load. They are independent, so P(T <= t) is the product of
-/// BinomialCDF(floor(t / flow_time); flows, 1 / choices) over all of them.
+/// Returns the mean and the 10th and 90th percentiles of max(T, `least`), where T is the transfer
+/// time of the busiest cable. `cables` maps each load to the number of cables that have it. The
+/// cables are treated as independent, so P(T <= t) is the product over all cables of
+/// BinomialCDF(floor(t / flow_time); flows, 1 / choices).
 BusiestCable busiest_cable(const std::map<CableLoad, std::int64_t>& cables, double least);
 
 }  // namespace stepcast

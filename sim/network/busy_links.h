@@ -13,14 +13,14 @@ struct BusyLink {
   LinkId link = 0;
   std::string_view place;  ///< network tier of the link, such as "gpu"
   std::int64_t alike = 0;  ///< number of equally busy links in this tier
-  double busy = 0;         ///< fraction of the time at full bandwidth
+  double busy = 0;         ///< the link's average utilization, from 0 to 1
   /// The collectives that load the link, most bytes first, as indices into the `plans` argument of
   /// busiest_links().
   std::vector<std::size_t> loaded_by{};
 };
 
-/// Returns the busiest link of every network tier, busiest first. `plans` run concurrently and take
-/// `time`.
+/// Returns the most utilized link of every network tier, in descending order of utilization.
+/// `plans` are the collectives that run concurrently, and `time` is their overall duration.
 std::vector<BusyLink> busiest_links(const Fabric& fabric, const NetworkProfile& profile,
                                     std::span<const FlowPlan> plans, Seconds time);
 

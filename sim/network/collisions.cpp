@@ -8,9 +8,11 @@
 namespace stepcast {
 namespace {
 
-/// NCCL doubles the rings that it finds, of which there is one for each NIC (nccl_channels.h).
+/// NCCL builds one ring per NIC and then duplicates every ring, so each NIC carries two ring
+/// channels (nccl_channels.h).
 constexpr int kRingChannelsPerNic = 2;
-/// In a double binary tree, a node has a parent in both trees and two children in one.
+/// The maximum number of peers of a node in a double binary tree: one parent in each of the two
+/// trees, and two children in one of them.
 constexpr int kMaxTreePeers = 4;
 
 enum Pattern : std::uint8_t { kRings, kDoubleTrees, kAllToAll, kShift, kServers, kFirstSchedule };
@@ -22,7 +24,8 @@ std::uint32_t busiest_nic_weight(const Fabric& fabric, const LinkWeights& links)
   return weight;
 }
 
-/// Returns the number of peer NICs that a NIC of the transfer has on its rail, at least 1.
+/// Returns how many other NICs on the same rail take part in the transfer that uses `links`. The
+/// result is at least 1.
 double peers_on_rail(const Fabric& fabric, const LinkWeights& links, int rails) {
   const auto nics = std::ranges::count(links, LinkKind::kNicDown, [&](const LinkWeight& use) {
     return fabric.links()[use.link].kind;
@@ -73,7 +76,7 @@ std::size_t pattern_of(const GroupGeometry& group, const LinkWeights& links) {
   if (group.servers() && &links == &group.servers()->links) return kServers;
   for (std::size_t i = 0; i < group.schedules().size(); ++i)
     if (&links == &group.schedules()[i].links) return kFirstSchedule + i;
-  return kDoubleTrees;  // NVLS has the same trees between nodes.
+  return kDoubleTrees;  // This also covers NVLS, which uses the same trees between nodes.
 }
 
 std::vector<CollisionModel::Traffic> traffic_of(const Fabric& fabric,
@@ -99,7 +102,8 @@ std::vector<CollisionModel::Traffic> traffic_of(std::span<const PairGeometry> pa
 
 using LinkLoad = CollisionModel::LinkLoad;
 
-/// Returns the loads of the links between nodes, each link once.
+/// Returns one entry for each inter-node link that the transfers `members` use, with their combined
+/// load on that link.
 std::vector<LinkLoad> link_loads(const Fabric& fabric,
                                  std::span<const CollisionModel::Traffic> members) {
   std::vector<LinkLoad> uses;
@@ -143,7 +147,8 @@ CollisionModel::Loads CollisionModel::loads_of(std::span<const LinkLoad> links) 
     loads.sprayed = std::max(loads.sprayed, load.bytes / fabric_.links()[load.link].rate_of_part());
     const HashedCables* const hashed = fabric_.hashed_cables(load.link);
     if (hashed == nullptr) continue;
-    // The flows of a pair of NICs are divided evenly among the planes that work.
+    // Compute the number of flows per network plane. The flows between two NICs are divided evenly
+    // among the operational planes.
     const std::int64_t planes = std::ssize(hashed->planes);
     const std::int64_t channels =
         hashed->channels_per_peer > 0 ? hashed->channels_per_peer : load.channels;
@@ -155,8 +160,8 @@ CollisionModel::Loads CollisionModel::loads_of(std::span<const LinkLoad> links) 
       for (const HashedCables::Group& cables : plane) choices += cables.count;
       for (const HashedCables::Group& cables : plane)
         loads.cables[{flows, choices, flow_bytes / cables.capacity.value()}] += cables.count;
-      // At least one cable carries a flow. Treating cables as independent does not guarantee that,
-      // so it is imposed as a lower bound.
+      // Bound the time from below by the time of one flow on the fastest cable. Some cable must
+      // carry a flow, but treating the cables as independent would allow all of them to be empty.
       loads.least = std::max(loads.least, flow_bytes / std::ranges::max(plane).capacity.value());
     }
   }
@@ -177,7 +182,7 @@ void CollisionModel::add_pattern(std::span<const Traffic> members,
   for (Collisions& collisions : result) collisions.patterns.emplace_back();
   const Loads all = loads_of(link_loads(fabric_, members));
   if (all.cables.empty()) return;
-  // `apart` collects the members' loads as if no two members shared a cable.
+  // `apart` collects the cable loads of all transfers as if no two transfers shared a cable.
   Loads apart;
   std::vector<double> sprayed;
   for (const Traffic& member : members) {

@@ -1,8 +1,11 @@
-// Estimates what hashed routing (ECMP) costs, without pinning flows to cables, so that ranks still
-// fold. Transfers that run together form a population, such as the data-parallel rings of one
-// pipeline stage. F of its flows cross a link that stands for U cables, so the number of flows on
-// one cable is binomial(F, 1 / U). The cables are treated as independent, and the busiest of them
-// sets the pace of the whole population. Nothing is fitted.
+// Estimates the slowdown from ECMP hash collisions statistically. Flows are not assigned to
+// specific cables, so symmetric ranks stay equivalent and can still be simulated as one.
+//
+// Transfers that run concurrently form a "population", such as the data-parallel rings of one
+// pipeline stage. If F flows of a population cross a link that represents U parallel cables, the
+// number of flows on one cable is binomial(F, 1 / U). The cables are treated as independent, and
+// the busiest cable determines the speed of the whole population. The model has no fitted
+// parameters.
 //
 // Example: 1,024 NICs all send across the spine, with 32 NICs and 32 uplinks per leaf. The expected
 // slowdown is 5.7, 4.1, 2.4 and 1.7 with 1, 2, 8 and 32 flows for each pair of NICs.
@@ -19,17 +22,22 @@
 
 namespace stepcast {
 
-/// Selects the mean over all hash seeds, or their 10th or 90th percentile.
+/// Selects a statistic of the slowdown over all ECMP hash seeds: the mean, the 10th percentile
+/// (kLow) or the 90th percentile (kHigh).
 enum class HashOutcome : std::uint8_t { kMean, kLow, kHigh };
 using ByHashOutcome = std::array<double, 3>;
 
 /// The factors by which collisions divide the bandwidth of a transfer between nodes.
 struct HashSlowdown {
-  double alone = 1;     ///< the worst member's slowdown if transfers collide only internally
-  double together = 1;  ///< the slowdown among all flows of the population; at least `alone`
+  /// The slowdown if each transfer's flows collide only with each other. The slowest of the
+  /// concurrent transfers determines it.
+  double alone = 1;
+  /// The slowdown if the flows of all concurrent transfers collide. It is at least `alone`.
+  double together = 1;
 };
 
-/// The slowdowns of one communicator, or of the messages from one rank to another.
+/// The slowdowns that ECMP hash collisions cause for one communicator, or for the messages from one
+/// rank to another.
 class Collisions {
  public:
   /// Returns the slowdown of the traffic pattern `links`, which must be a reference that
@@ -55,21 +63,26 @@ class CollisionModel {
   /// Keeps a reference to the fabric.
   explicit CollisionModel(const Fabric& fabric) : fabric_(fabric) {}
 
-  /// Returns the collisions of each of the communicators, which run the same collective together.
+  /// Returns the ECMP slowdowns of each communicator in `groups`, assuming that all of them run the
+  /// same collective concurrently.
   std::vector<Collisions> of_groups(std::span<const GroupGeometry* const> groups);
-  /// Returns the collisions of each of the messages, which are sent together.
+  /// Returns the ECMP slowdowns of each point-to-point message in `pairs`, assuming that all of
+  /// them are sent concurrently.
   std::vector<Collisions> of_messages(std::span<const PairGeometry> pairs);
 
-  /// These two functions raise each link's entry in `peaks` to the demand of a set of concurrent
-  /// transfers: the bandwidth that they would use on the link at the speed of the fastest NIC,
-  /// divided by the link's capacity. With ECMP hashing, it is the mean demand on the link's busiest
-  /// cable. `links` selects the traffic pattern, and must be one of the first group's lists of link
-  /// loads.
+  /// Both overloads set peaks[link] = max(peaks[link], demand) for every inter-node link that a set
+  /// of concurrent transfers uses. The demand is the bandwidth that the transfers would need on the
+  /// link to run at the speed of the fastest NIC, divided by the link's capacity. With ECMP
+  /// hashing, it is the expected demand on the link's busiest cable.
+  ///
+  /// `links` selects the traffic pattern (ring, tree, ...). It must refer to one of the link lists
+  /// of groups.front().
   void add_demand(std::span<const GroupGeometry* const> groups, const LinkWeights& links,
                   std::vector<double>& peaks);
   void add_demand(std::span<const PairGeometry> pairs, std::vector<double>& peaks);
 
-  /// The load of a population on one link, relative to the load on a member's busiest NIC.
+  /// The combined load of a set of concurrent transfers on one link. `bytes` is relative to the
+  /// bytes that pass through one transfer's busiest NIC.
   struct LinkLoad {
     LinkId link = 0;
     double bytes = 0, nic_pairs = 0;
@@ -78,18 +91,19 @@ class CollisionModel {
   /// The traffic of one communicator or message in a population (a set of concurrent transfers).
   struct Traffic {
     const LinkWeights* links = nullptr;
-    double peers = 1;  ///< the NICs to which one NIC sends at the same time
-    int channels = 1;  ///< NCCL's connections between two NICs
-    /// The bytes through its busiest NIC, relative to the member with the fewest NICs.
+    double peers = 1;  ///< number of NICs to which one NIC sends concurrently
+    int channels = 1;  ///< number of NCCL connections between two NICs
+    /// The bytes that pass through this transfer's busiest NIC, relative to the same quantity for
+    /// the concurrent transfer that has the fewest NICs.
     double bytes = 1;
   };
 
  private:
-  /// The link loads of a set of concurrent transfers. Each is a transfer time per byte that passes
-  /// through a member's busiest NIC.
+  /// The link loads of a set of concurrent transfers. All times are in seconds per byte that passes
+  /// through one transfer's busiest NIC.
   struct Loads {
-    double sprayed = 0;                        ///< the time without any collision
-    double least = 0;                          ///< the time with the luckiest hash
+    double sprayed = 0;  ///< the transfer time if traffic is spread evenly over the cables
+    double least = 0;    ///< the lower bound of the transfer time over all hash seeds
     std::map<CableLoad, std::int64_t> cables;  ///< the number of cables with each load
     auto operator<=>(const Loads&) const = default;
   };

@@ -45,19 +45,26 @@ class FlowClock final : public FlowSolver {
   struct Flow {
     std::uint64_t done = 0;  ///< the ticket (Entry::ticket) of its completion callback
     double left = 0;         ///< bytes that remained at time `since`
-    double since = 0;        ///< time of the last rate change
+    double since = 0;        ///< time when the transfer's bandwidth last changed
     double rate = 0;
-    std::uint64_t end = 0;  ///< ticket of the transfer's valid entry in `ends_`; 0 if it has none
+    /// Identifies the transfer's current finish event in `ends_` (Entry::ticket), or is 0 if there
+    /// is none. Its other events there are outdated.
+    std::uint64_t end = 0;
   };
   struct Timer {
     Callback callback;
-    std::uint64_t ticket = 0;  ///< ticket of the timer's valid entry in `due_`
+    /// Identifies the timer's current event in `due_` (Entry::ticket). Its other events there are
+    /// canceled.
+    std::uint64_t ticket = 0;
   };
-  /// An entry of `due_` or `ends_`. It is packed, since the heaps move it many times.
+  /// A scheduled event in the heap `due_` or `ends_`. It is packed into 16 bytes, because heap
+  /// operations move it often.
   struct Entry {
     static constexpr int kIndexBits = 24;
     double date = 0;
-    std::uint64_t ticket = 0;  ///< the order of registration, followed by the bits of index()
+    /// A unique event ID. The high bits hold a sequence number in order of registration, and the
+    /// low kIndexBits bits hold index().
+    std::uint64_t ticket = 0;
 
     /// Returns the index into `callbacks_` or `flows_`.
     std::uint32_t index() const { return ticket & ((1 << kIndexBits) - 1); }
@@ -69,7 +76,8 @@ class FlowClock final : public FlowSolver {
     bool operator>(const Entry& other) const { return key() > other.key(); }
   };
 
-  // These two functions do what std::push_heap and std::pop_heap do, with fewer copies.
+  // push() and pop() maintain a min-heap like std::push_heap and std::pop_heap, but make fewer
+  // copies.
   static void push(std::vector<Entry>& heap, Entry entry) {
     std::size_t hole = heap.size();
     heap.emplace_back();
@@ -106,7 +114,8 @@ class FlowClock final : public FlowSolver {
   }
 
   std::size_t in_flight() const { return flows_.size() - unused_flows_.size(); }
-  /// Returns a new ticket for `index`. Its 40-bit sequence number lasts for days of simulation.
+  /// Returns a new unique event ID (Entry::ticket) for `index`. The 40-bit sequence number would
+  /// overflow only after the simulator has run for days.
   std::uint64_t ticket_of(std::uint32_t index) { return ++tickets_ << Entry::kIndexBits | index; }
   bool is_outdated(const Entry& end) const { return flows_[end.index()].end != end.ticket; }
   bool is_timer(const Entry& call) const { return call.index() < timers_.size(); }
@@ -120,15 +129,18 @@ class FlowClock final : public FlowSolver {
   void call_due();
 
   FlowShares shares_;
-  std::vector<Flow> flows_;          ///< indexed by FlowId
-  std::vector<Callback> callbacks_;  ///< The first entries are placeholders, one for each timer.
+  std::vector<Flow> flows_;  ///< indexed by FlowId
+  /// The pending callbacks, indexed by Entry::index(). The first timers_.size() entries are empty
+  /// placeholders, so that those indices identify timers.
+  std::vector<Callback> callbacks_;
   std::vector<Timer> timers_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
   bool shares_changed_ = false;  ///< a transfer has started or ended since share()
-  /// Heap of finish times, earliest first. A rate change leaves an outdated entry behind.
+  /// A min-heap of the transfers' finish times. When a transfer's bandwidth changes, a new entry is
+  /// pushed; the old entry stays in the heap and is skipped later.
   std::vector<Entry> ends_;
   std::vector<Entry> due_;    ///< heap of pending callbacks, earliest first
-  std::vector<Entry> ready_;  ///< the callbacks of the present moment
+  std::vector<Entry> ready_;  ///< the callbacks that are due at the current time
   double now_ = 0;
   std::uint64_t tickets_ = 0;
   std::uint64_t num_flows_ = 0;
@@ -137,7 +149,8 @@ class FlowClock final : public FlowSolver {
 void FlowClock::reset(std::span<const double> capacities) {
   for (double capacity : capacities)
     STEPCAST_CHECK(std::isfinite(capacity) && capacity > 0, "link capacity must be positive");
-  // An exception may have left transfers in flight.
+  // Clear all state, because an exception in the previous simulation may have left transfers in
+  // flight.
   flows_.clear();
   callbacks_.clear();
   timers_.clear();
@@ -183,8 +196,8 @@ FlowSolver::TimerId FlowClock::add_timer(Callback callback) {
   push(due_, {std::max(now_, date), timers_[timer].ticket});
 }
 
-/// Updates a transfer's progress and finish time only when its rate changes, so that rounding
-/// errors do not accumulate over unrelated events.
+/// Recomputes the transfers' bandwidths. A transfer's remaining bytes and finish time are updated
+/// only if its bandwidth has changed, so that unrelated events do not add rounding error.
 [[gnu::noinline]] void FlowClock::share() {
   shares_changed_ = false;
   for (const FlowShares::Member& member : shares_.update()) {
@@ -207,13 +220,14 @@ double FlowClock::next_end() {
   return ends_.empty() ? std::numeric_limits<double>::infinity() : ends_.front().date;
 }
 
-/// Returns the date of the earliest pending callback.
+/// Returns the time of the earliest pending callback, or infinity if there is none.
 double FlowClock::next_call() {
   while (!due_.empty() && is_canceled(due_.front())) pop(due_);
   return due_.empty() ? std::numeric_limits<double>::infinity() : due_.front().date;
 }
 
-/// Ends the transfers that are due, and leaves their callbacks to call_due().
+/// Ends the transfers that finish at the current time, and queues their callbacks in `ready_` for
+/// call_due().
 void FlowClock::end_flows() {
   while (next_end() <= now_ + kInstant) {
     const FlowId id = pop(ends_).index();

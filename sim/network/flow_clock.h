@@ -1,5 +1,6 @@
-// The event loop for transfers that share links. It tracks each transfer's remaining bytes, its end
-// time at the current rate, and pending callbacks. The rates come from FlowShares.
+// The event loop that simulates transfers on shared links. It tracks each transfer's remaining
+// bytes, its finish time at its current bandwidth, and the pending callbacks. FlowShares computes
+// the bandwidths.
 #pragma once
 
 #include <memory>
@@ -9,7 +10,7 @@
 
 namespace stepcast {
 
-/// Returns a solver whose rates `back_end` computes.
+/// Returns a FlowSolver that uses `back_end` to compute each transfer's bandwidth.
 std::unique_ptr<FlowSolver> make_flow_clock(std::unique_ptr<MaxminBackEnd> back_end);
 
 }  // namespace stepcast

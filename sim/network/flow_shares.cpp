@@ -10,9 +10,10 @@
 namespace stepcast {
 namespace {
 
-/// The most transfers in a component whose rates are cached. Larger components rarely recur.
+/// Bandwidths are cached only for sets of at most this many link-sharing transfers. Larger sets
+/// rarely recur.
 constexpr std::size_t kLargestCachedComponent = 64;
-/// The cache is cleared when it holds this many rates (16 MB).
+/// The cache is cleared when it exceeds this many entries (16 MB).
 constexpr std::size_t kMaxCachedRates = std::size_t{1} << 20;
 
 std::uint64_t hash_with(std::uint64_t hash, std::uint64_t value) {
@@ -94,7 +95,8 @@ std::span<const FlowShares::Member> FlowShares::update() {
   return updated_;
 }
 
-/// Appends the component of `seed` to `updated_`.
+/// Finds all transfers that share links with `seed`, directly or indirectly. Appends them and
+/// `seed` to `updated_` with their new bandwidths.
 void FlowShares::update_component(FlowId seed) {
   const auto visit = [this](FlowId flow) {
     if (std::exchange(flows_[flow].visited, updates_) != updates_)

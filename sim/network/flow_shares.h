@@ -1,10 +1,10 @@
-// Keeps the max-min fair rates of the transfers in flight up to date, and asks a solver only for
-// rates that it has not seen yet.
+// Maintains the max-min fair bandwidth of every transfer in flight, and caches the solver's
+// results.
 //
-// Transfers that share links, directly or through other transfers, form a component. The rates
-// within a component depend on nothing but the routes of its members, and a training step repeats
-// the same few components for every microbatch and layer. So a start or an end changes only the
-// rates of its own component, and the solver's result for a small component is cached.
+// Transfers that share links, directly or through other transfers, form a connected component.
+// Starting or ending a transfer changes bandwidths only within its component, and these bandwidths
+// depend only on the routes of the component's transfers. A training step repeats the same few
+// components for every microbatch and layer, so the results for small components are cached.
 #pragma once
 
 #include <cstdint>
@@ -16,21 +16,24 @@
 
 namespace stepcast {
 
-/// The number of a transfer in flight. Numbers are small, and reused after a transfer has ended.
+/// Identifies a transfer in flight. IDs are small integers, and are reused after a transfer has
+/// ended.
 using FlowId = std::uint32_t;
 
-/// Everything that a transfer's rate depends on, apart from other transfers.
+/// The links that a transfer uses, and its bandwidth limit. Together with the competing transfers,
+/// they determine its bandwidth.
 struct FlowRoute {
   struct Use {
     std::uint32_t link = 0;
-    std::uint32_t weight = 0;  ///< how often `path` names the link
+    std::uint32_t weight = 0;  ///< number of times that the link occurs in `path`
   };
   std::vector<std::uint32_t> path;
-  double rate_bound = 0;       ///< bytes per second; <= 0 is no bound
+  double rate_bound = 0;       ///< bandwidth limit in bytes per second; <= 0 means no limit
   std::vector<Use> uses = {};  ///< each link of `path` once, in order of first occurrence
 };
 
-/// Computes max-min fair rates (flow_solver.h).
+/// The interface of a solver that computes the max-min fair bandwidths of transfers
+/// (flow_solver.h).
 class MaxminBackEnd {
  public:
   struct Member {
@@ -42,7 +45,8 @@ class MaxminBackEnd {
   virtual ~MaxminBackEnd() = default;
   /// Drops all transfers, and sets the capacities of the links in bytes per second.
   virtual void reset(std::span<const double> capacities) = 0;
-  /// Sets the rate of every member. No other transfer in flight uses a link of theirs.
+  /// Computes the bandwidth of every transfer in `component` and stores it in Member::rate. The
+  /// caller guarantees that no other transfer in flight shares a link with them.
   virtual void solve(std::span<Member> component) = 0;
   /// Discards the back end's state of a finished transfer. That transfer may never have been passed
   /// to solve().
@@ -55,12 +59,12 @@ class FlowShares {
 
   explicit FlowShares(std::unique_ptr<MaxminBackEnd> back_end) : back_end_(std::move(back_end)) {}
 
-  /// Drops all transfers and cached rates, so that no result depends on an earlier simulation.
+  /// Drops all transfers and cached bandwidths, so that no result depends on an earlier simulation.
   void reset(std::span<const double> capacities);
   void start(FlowId flow, std::span<const std::uint32_t> path, double rate_bound);
   void end(FlowId flow);
-  /// Returns the rates of all transfers that the starts and ends since the last call may have
-  /// changed. The result is valid until the next call.
+  /// Recomputes and returns the bandwidths of all transfers that may be affected by the calls of
+  /// start() and end() since the last update(). The result is valid until the next update().
   std::span<const Member> update();
 
  private:
@@ -68,7 +72,7 @@ class FlowShares {
   struct Flow {
     const FlowRoute* route = nullptr;  ///< null after the transfer has ended
     RouteId route_id = 0;
-    std::uint64_t visited = 0;  ///< the last update() that reached the transfer
+    std::uint64_t visited = 0;  ///< the value of `updates_` when update() last visited the transfer
   };
   struct LinkState {
     std::vector<FlowId> flows;
@@ -78,7 +82,8 @@ class FlowShares {
     RouteId route = 0;
     double rate = 0;
   };
-  /// The entries of `cached_rates_` for one component, by ascending route.
+  /// The range of `cached_rates_` that holds the bandwidths of one set of link-sharing transfers,
+  /// sorted by route ID.
   struct CachedComponent {
     std::size_t first = 0, size = 0;
   };
@@ -93,16 +98,20 @@ class FlowShares {
   HashIndex routes_by_hash_;
   std::vector<Flow> flows_;  ///< indexed by FlowId
   std::vector<LinkState> links_;
-  std::vector<FlowId> started_;             ///< the transfers started since the last update()
-  std::vector<std::uint32_t> freed_links_;  ///< links of ended transfers that others still use
+  std::vector<FlowId> started_;  ///< the transfers started since the last update()
+  /// Links on which a transfer has ended since the last update() and other transfers remain.
+  std::vector<std::uint32_t> freed_links_;
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;
   std::vector<CachedComponent> cache_;
   HashIndex cache_by_hash_;  ///< finds a cached component by a hash of its routes
   std::vector<CachedRate> cached_rates_;
-  /// For each route, the cached rate of a transfer that shares no link; 0 if unknown.
+  /// For each route, the cached bandwidth of a transfer that shares no link with other transfers,
+  /// or 0 if it has not been computed yet.
   std::vector<double> rates_alone_;
-  std::vector<std::uint32_t> weights_;  ///< scratch counts by link; zero between calls
+  /// Scratch space in which route_id() counts how often each link occurs in a path. All entries are
+  /// zero between calls.
+  std::vector<std::uint32_t> weights_;
 };
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// Finds the entries of a table by their hashes, with open addressing. A simulation looks up a route
-// for every transfer, and std::unordered_map would spend that time on a division.
+// An open-addressing hash index over the entries of a separate table. It replaces
+// std::unordered_map, whose integer division in every lookup is too slow for finding the route of
+// each simulated transfer.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +11,8 @@
 
 namespace stepcast {
 
-/// The upper half of a hash must be well mixed. Different entries may have the same hash.
+/// Maps 64-bit hashes to entry indices. Only the upper 32 bits of a hash are used, so they must be
+/// well mixed. Different entries may have the same hash.
 class HashIndex {
  public:
   /// Returns an entry that was added with `hash` and for which `matches` is true.

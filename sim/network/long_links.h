@@ -7,12 +7,14 @@
 
 namespace stepcast {
 
-/// Returns the bytes per second of one NCCL ring or tree channel between two ranks with link
-/// latency `one_way`. Returns infinity if the latency is zero or the profile has no buffers.
+/// Returns the maximum throughput, in bytes per second, of one NCCL ring or tree channel between
+/// two ranks whose one-way latency is `one_way`. Returns infinity if the latency is zero or the
+/// profile specifies no buffer size.
 double connection_rate(const NetworkProfile& profile, Protocol protocol, Seconds one_way);
 
-/// Returns the bytes per second of one NCCL point-to-point channel with link latency `one_way`. Its
-/// chunks fill a quarter of each buffer slot (NCCL 2.30, NCCL_P2P_NET_CHUNKSIZE).
+/// Returns the maximum throughput, in bytes per second, of one NCCL point-to-point channel whose
+/// one-way latency is `one_way`. Point-to-point chunks fill only a quarter of each buffer slot
+/// (NCCL 2.30, NCCL_P2P_NET_CHUNKSIZE), which lowers this limit.
 double message_channel_rate(const NetworkProfile& profile, Seconds one_way);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Adds up the share of a collective's buffer that crosses each link, for transfers of unequal
-// sizes.
+// Accumulates the fraction of a collective's buffer that crosses each link, for collectives whose
+// transfers differ in size.
 #pragma once
 
 #include <algorithm>
@@ -23,8 +23,9 @@ class PartLoads {
     return fabric_.latency_of(path_);
   }
 
-  /// Returns the seconds per buffer byte that the busiest intra-node or inter-node link needs at
-  /// nominal capacity.
+  /// Returns the transfer time of the busiest link at its nominal capacity, in seconds per byte of
+  /// the collective's buffer. Considers only inter-node links if `inter_node` is true, and only
+  /// intra-node links otherwise.
   double busiest(bool inter_node) const {
     double most = 0;
     for (const auto& [link, part] : parts_)
@@ -33,8 +34,8 @@ class PartLoads {
     return most;
   }
 
-  /// Link loads as integer multiples of the fraction `unit` of the buffer. The busiest link's load
-  /// is exact; the others are rounded.
+  /// Link loads as integer weights: a link with weight w carries about the fraction w * `unit` of
+  /// the collective's buffer. Weights are rounded down, but are at least 1.
   struct Unit {
     LinkWeights links = {};
     double unit = 0;

@@ -1,6 +1,6 @@
-// A FlowSolver that computes max-min fair rates by progressive filling (Bertsekas and Gallager,
-// Data Networks, 1992, section 6.5.2). Unlike SimGrid's solver, it has no start-up cost, and a
-// process may have several.
+// A FlowSolver that computes max-min fair bandwidths by progressive filling (Bertsekas and
+// Gallager, Data Networks, 1992, section 6.5.2). Unlike SimGrid's solver, it has no start-up cost,
+// and a process may create several instances.
 #include <algorithm>
 #include <cstdint>
 #include <limits>
@@ -19,8 +19,9 @@ class FilledLinks final : public MaxminBackEnd {
     for (std::size_t i = 0; i < capacities.size(); ++i) links_[i].capacity = capacities[i];
   }
 
-  /// All rates rise together. Whenever a link is full or a bound is met, the transfers concerned
-  /// keep their rate, and the others go on.
+  /// Raises the bandwidths of all transfers equally. A transfer's bandwidth becomes final when one
+  /// of its links is saturated or it reaches its own limit. The bandwidths of the remaining
+  /// transfers continue to rise.
   void solve(std::span<Member> component) override {
     load_links(component);
     while (!rising_.empty()) {
@@ -39,8 +40,10 @@ class FilledLinks final : public MaxminBackEnd {
 
   struct Link {
     double capacity = 0;
-    double left = 0;  ///< the capacity not used by transfers whose rate is final
-    double load = 0;  ///< summed weights of the other transfers; zero between calls of solve()
+    double left = 0;  ///< the capacity not used by transfers whose bandwidth is final
+    /// The total weight on this link of the transfers whose bandwidth is not yet final. It is zero
+    /// between calls of solve().
+    double load = 0;
     bool is_full = false;
   };
 
@@ -72,7 +75,8 @@ class FilledLinks final : public MaxminBackEnd {
     return level;
   }
 
-  /// Returns whether the transfer cannot exceed `level`, which then becomes its rate.
+  /// If the transfer has reached its bandwidth limit or uses a saturated link, fixes its bandwidth
+  /// at `level`, deducts that bandwidth from its links, and returns true. Otherwise returns false.
   bool stops(Member& member, double level) {
     const auto is_full = [&](const FlowRoute::Use& use) { return links_[use.link].is_full; };
     if (bound_of(member) > level && std::ranges::none_of(member.route->uses, is_full)) return false;
@@ -85,7 +89,7 @@ class FilledLinks final : public MaxminBackEnd {
   }
 
   std::vector<Link> links_;
-  std::vector<std::uint32_t> used_;  // links of the component
+  std::vector<std::uint32_t> used_;  // the links used by the transfers being solved
   std::vector<Member*> rising_;
 };
 

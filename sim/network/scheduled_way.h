@@ -1,4 +1,5 @@
-// A collective with an algorithm whose link loads are computed only on request (schedule_loads.h).
+// Identifies a collective and one of its algorithms. Callers list such pairs to request link loads
+// that are not computed by default (schedule_loads.h).
 #pragma once
 
 #include "sim/collective/kind.h"

@@ -11,10 +11,11 @@
 namespace stepcast {
 namespace {
 
-/// The limit on worker nodes that act as servers. Every pair of them needs a route.
+/// The maximum number of worker nodes that also act as parameter servers. It bounds the simulator's
+/// work, because a route is computed for every pair of these nodes.
 constexpr std::int64_t kMaxServingNodes = 512;
 
-/// The group's GPUs by node.
+/// Returns the group's GPUs as one list per node.
 std::vector<std::vector<std::uint32_t>> nodes_of(const GroupGeometry& group) {
   std::vector<std::vector<std::uint32_t>> nodes;
   const std::vector<std::uint32_t> members = group.members();
@@ -26,9 +27,11 @@ std::vector<std::vector<std::uint32_t>> nodes_of(const GroupGeometry& group) {
   return nodes;
 }
 
-/// The optimal fractions of the buffer for each of k dedicated servers (y, `machine`) and each of n
-/// worker nodes that also serve (x, `node`). A node sends 1 + (n - 2) x buffers, and a dedicated
-/// server n y. The optimum makes both equal, with n x + k y = 1 [Jiang et al. 2020, theorem 1].
+/// The optimal split of the buffer among k dedicated parameter servers and n worker nodes that also
+/// act as servers. Each dedicated server handles the fraction y (`machine`), and each worker node
+/// the fraction x (`node`), with n x + k y = 1. A worker node then sends 1 + (n - 2) x times the
+/// buffer size, and a dedicated server n y times. The optimum makes these two amounts equal [Jiang
+/// et al. 2020, theorem 1].
 struct BestShares {
   double machine = 0, node = 1;
   BestShares(double n, double k) {

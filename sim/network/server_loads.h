@@ -12,16 +12,17 @@ struct FlowPlan;
 struct NetworkProfile;
 
 struct ServerLoads {
-  /// Seconds per buffer byte that the busiest intra-node and inter-node links need at nominal
-  /// capacity. Pushes and pulls overlap.
+  /// The transfer times of the busiest intra-node link (`intra`) and the busiest inter-node link
+  /// (`inter`) at nominal capacity, in seconds per byte of the reduced buffer. Pushes and pulls
+  /// overlap.
   double intra = 0, inter = 0;
   Seconds latency;  ///< round-trip link latency of the longest route
-  /// Load of each link, in integer multiples of the fraction `unit` of the buffer. The busiest
-  /// link's load is exact; the others are rounded.
+  /// The load of each link as an integer weight: a link with weight w carries about the fraction w
+  /// * `unit` of the buffer. Weights are rounded down, but are at least 1.
   LinkWeights links;
   double unit = 0;
-  /// Whether the reduction is synchronous. If not (ServerShares::waits), no link loads or latency
-  /// are computed, and an exchange lasts `taken`.
+  /// Whether the reduction is synchronous (ServerShares::waits). For an asynchronous exchange, no
+  /// link loads or latency are computed, and `taken` gives its duration.
   bool waits = true;
   Seconds taken;
 };

@@ -1,8 +1,9 @@
-// Steady-state exchange time of asynchronous replicas with parameter servers, each replica at a
-// different point of its step. Simulated flow by flow for several steps of every replica.
+// Computes the steady-state time that asynchronous replicas need to exchange weights with parameter
+// servers. The replicas start at staggered times, and their transfers are simulated individually
+// over several training steps.
 //
-// Upper bound for any order of arrivals: n replicas with step time C, whose bytes take time m over
-// one NIC, complete at most min(n / (C + 2 m), s / m) steps per second with s servers.
+// For any arrival order, n replicas and s servers complete at most min(n / (C + 2 m), s / m) steps
+// per second. C is a replica's step time, and m is the time to send its data through one NIC.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +30,8 @@ struct ServerPace {
 };
 
 /// Simulates asynchronous workers that push to and pull from parameter servers, and returns their
-/// steady-state timing. `profile` must be specialized to the GPUs with for_generation().
+/// steady-state timing. `profile` must be the result of for_generation() for the cluster's GPU
+/// generation.
 ServerPace find_server_pace(const Fabric& fabric, const NetworkProfile& profile,
                             const ServerQueue& queue);
 

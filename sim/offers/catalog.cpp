@@ -57,7 +57,8 @@ std::vector<Listing> listings_of(const Library& library, std::vector<Note>& warn
 }
 
 bool outclasses(const Listing& other, const Listing& listing) {
-  // A slower host link matters only for offload, so 20 % less rent is assumed to outweigh it.
+  // `other` may have a slower CPU-GPU link if it is at least 20 % cheaper. That link matters only
+  // for offloading, so such a discount is assumed to outweigh it.
   constexpr double kClearlyCheaper = 0.8;
   const Node &theirs = other.topology.node, &ours = listing.topology.node;
   const std::int64_t gpus = listing.max_gpus();

@@ -14,19 +14,22 @@ namespace stepcast {
 
 struct Listing {
   Topology topology;
-  Offer offer;  ///< on demand at the list price, and limited to the size that is rented out
+  /// An on-demand rental at the list price, limited to the number of GPUs that providers rent out.
+  Offer offer;
 
-  /// Returns the most GPUs that can be rented, which is 0 if providers do not have this cluster.
+  /// Returns the maximum number of GPUs that can be rented, or 0 if no provider offers this
+  /// cluster.
   std::int64_t max_gpus() const;
 };
 
-/// Returns the topologies that have a rent, and are `current` or state `rented_up_to`. The current
-/// ones come first. A topology whose files have an error is left out, and gets a line in
-/// `warnings`.
+/// Returns the catalog of clusters in `library`. The topologies that are compared by default
+/// (Topology::is_current) come first, followed by the others that have both a rental price and a
+/// `rented_up_to` limit. A topology with invalid files is omitted and reported in `warnings`.
 std::vector<Listing> listings_of(const Library& library, std::vector<Note>& warnings);
 
-/// Returns whether `other` has the same GPU as `listing`, is rented in the same sizes, and is at
-/// least as well connected for at most the same price. No job then needs `listing`.
+/// Returns whether `other` dominates `listing`, so that a search can skip `listing`. This requires
+/// the same GPU model, at least as many rentable GPUs, an interconnect at least as fast, and a
+/// price that is no higher.
 bool outclasses(const Listing& other, const Listing& listing);
 
 }  // namespace stepcast

@@ -30,7 +30,8 @@ bool has_few_runs(const OfferComparison& comparison, const PricedPlan& plan) {
          few_runs_on_gpu(*comparison.answers[plan.answer].best->report).has_value();
 }
 
-/// Returns the first choice within the limits for which `holds` is true, or null.
+/// Returns the best-ranked plan that meets the deadline and budget and satisfies the predicate
+/// `holds`, or null if there is none.
 template <typename Holds>
 const PricedPlan* first_that(const OfferComparison& comparison, const Holds& holds) {
   for (const PricedPlan& plan : comparison.plans)
@@ -38,13 +39,14 @@ const PricedPlan* first_that(const OfferComparison& comparison, const Holds& hol
   return nullptr;
 }
 
-/// Returns "64 x B300 in row 2".
+/// Returns the text that refers to `plan` in a sentence, such as "64 x B300 in row 2".
 std::string cited(const OfferComparison& comparison, const PricedPlan& plan) {
   return choice_name(comparison, plan) + " in row " + std::to_string(row_of(comparison, plan));
 }
 
-/// If `applies` is true of the best choice, returns the caveat `demand`, and names the best choice
-/// without that caveat. Otherwise the note is empty.
+/// Returns a note about a drawback of the best choice, or an empty note if the predicate `applies`
+/// is false for it. The note consists of the sentence `demand` and the best alternative without the
+/// drawback, which `other_kind` describes.
 RowNote demand_of_first(const OfferComparison& comparison,
                         bool (*applies)(const OfferComparison&, const PricedPlan&),
                         const std::string& demand, const std::string& other_kind) {
@@ -57,7 +59,8 @@ RowNote demand_of_first(const OfferComparison& comparison,
           other};
 }
 
-/// Returns whether a choice has the list price of single machines, which marketplaces rent out.
+/// Returns whether `plan` uses a list-price offer that is limited to one machine, as is typical of
+/// GPU marketplaces.
 bool is_single_machine(const OfferComparison& comparison, const PricedPlan& plan) {
   const Offer& offer = comparison.offers[plan.offer];
   const Topology& cluster = topology_of_row(comparison, plan);

@@ -1,5 +1,6 @@
-// The sentences that surround the table of a comparison: its rule, its assumptions, and the
-// alternatives to the first choice. They name no flags, so that pages can show them too.
+// Generates the explanatory sentences around the table that compares cluster offers: the ranking
+// rule, the assumptions, and alternatives to the best choice. The sentences mention no command-line
+// flags, so HTML pages can show them too.
 #pragma once
 
 #include <chrono>
@@ -10,7 +11,7 @@
 
 namespace stepcast {
 
-/// A sentence, and the row that it names, which may be null.
+/// An explanatory sentence, and the table row to which it refers (null if none).
 struct RowNote {
   std::string text;
   const PricedPlan* row = nullptr;
@@ -22,28 +23,30 @@ struct RowNote {
 /// that a buyer might prefer.
 std::vector<RowNote> alternative_lines(const OfferComparison& comparison);
 
-/// Suggests asking for a quote on an offer whose market prices vary widely, and which would win at
-/// its lowest price. The text is empty if there is no such offer.
+/// Returns a note that suggests requesting a price quote for another offer. That offer's price must
+/// vary widely among providers, and it must rank first at its lowest listed price. The note's text
+/// is empty if there is no such offer.
 RowNote worth_a_quote(const OfferComparison& comparison);
 
-/// Returns the name of the figure that ranks the rows, such as "score" or "USD x h".
+/// Returns the title of the column by which the rows are ranked, such as "score" or "USD x h".
 std::string ranking_title(const OfferComparison& comparison);
-/// States the rule by which the rows are ranked.
+/// Returns the sentences that explain how the rows are ranked.
 std::string ranking_text(const OfferComparison& comparison);
 
-/// States the setup time and the least billed time of the first choice. `remark` goes before the
-/// final period.
+/// Returns a sentence that states the setup time and the minimum billed duration of the best
+/// choice, or an empty string if neither applies. `remark` is inserted before the final period.
 std::string rental_text(const OfferComparison& comparison, const std::string& remark = "");
 
-/// Returns a sentence that names the GPUs that might win if providers rented out larger clusters of
-/// them, or "".
+/// Returns a sentence that names the GPU models that might rank first if providers rented out
+/// larger clusters of them. Returns an empty string if there are none.
 std::string left_out_text(const OfferComparison& comparison);
 
 /// Returns the short remarks on a row, such as "ROCm; pays 30 days".
 std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan,
                        std::chrono::year_month_day today);
 
-/// Returns the number of the row of `plan`, an element of `comparison.plans`, as --row takes it.
+/// Returns the 1-based table row of `plan`, as the --row flag expects it. `plan` must be an element
+/// of `comparison.plans`.
 std::size_t row_of(const OfferComparison& comparison, const PricedPlan& plan);
 
 }  // namespace stepcast

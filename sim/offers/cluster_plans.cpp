@@ -53,7 +53,8 @@ Seconds ClusterPlans::floor(const std::string& topology, std::optional<std::int6
   try {
     return gpus ? plan_floor(*scenario, options) : kernel_floor(*scenario, options);
   } catch (const Error& error) {
-    // The cluster's search reports what this GPU does not support.
+    // If this GPU does not support the scenario, return the trivial bound 0. The plan search for
+    // this cluster reports the error later.
     if (error.kind() != ErrorKind::kUnsupported) throw;
     return Seconds(0);
   }
@@ -71,8 +72,9 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
   options.within = 0;
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
-  // Risky memory savings and the use of the headroom are last resorts. Only a full search can show
-  // that no plan fits without them, so screening uses neither.
+  // When only a shortlist is tried, disable risky memory-saving settings and keep the memory
+  // headroom free. Both are last resorts, and only a full search can show that no plan fits without
+  // them.
   if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
   options.relaxes &= !is_screening;
   if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();
@@ -103,7 +105,8 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
 }
 
 void ClusterPlans::add_winner(const Plan& plan) {
-  // A plan with offload wins only where memory is short, so it is not tried at other GPU counts.
+  // Do not add plans with CPU offloading to the shortlist for other GPU counts. Such a plan is
+  // fastest only where memory is scarce.
   if (plan.replicas.offload == Offload::kNone &&
       std::ranges::none_of(winners_,
                            [&](const Plan& known) { return to_text(known) == to_text(plan); }))

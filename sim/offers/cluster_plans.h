@@ -1,4 +1,5 @@
-// Finds the best plan for each cluster and GPU count of a comparison, and remembers the results.
+// Finds the fastest parallelism plan for each combination of cluster and GPU count, and caches the
+// results.
 #pragma once
 
 #include <map>
@@ -13,21 +14,23 @@ namespace stepcast {
 
 class ClusterPlans {
  public:
-  /// What has been done for one cluster and GPU count.
+  /// The state of the plan search for one cluster and GPU count.
   struct Visit {
-    std::size_t answer = 0;        ///< an index into the answers
-    bool is_searched = false;      ///< If false, at most screen() has run.
-    bool lacks_memory = false;     ///< The search found plans, but none that fits.
-    std::size_t num_screened = 0;  ///< the number of winners_ that screen() has tried here
+    std::size_t answer = 0;     ///< index of the search result in `answers_`
+    bool is_searched = false;   ///< whether search() has run, not only screen()
+    bool lacks_memory = false;  ///< whether valid plans exist but none fits in memory
+    /// The number of plans from `winners_` that screen() has already tried.
+    std::size_t num_screened = 0;
   };
   using Visits = std::map<std::int64_t, Visit>;  ///< keyed by GPU count
 
-  /// How thoroughly plans are searched. A quick search uses a reduced work budget (least_effort.h),
-  /// and leaves it to the caller to verify the winner's programs.
+  /// How thoroughly plans are searched. kQuick uses a reduced work budget (least_effort.h) and does
+  /// not verify the per-rank programs of the best plan, so the caller must verify them.
   enum class Depth : std::uint8_t { kFull, kQuick };
 
-  /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null.
-  /// It must be null if changed() is used, because its programs belong to the unchanged job.
+  /// Keeps references to its arguments, and appends search results to `answers`. `shared` is an
+  /// optional cache of generated programs. It must be null if changed() will be called, because the
+  /// cached programs are valid only for the unmodified scenario.
   ClusterPlans(const OfferQuestion& question, const Library& library,
                std::vector<ClusterAnswer>& answers, Depth depth = Depth::kFull,
                SharedPasses* shared = nullptr)
@@ -38,25 +41,27 @@ class ClusterPlans {
   std::size_t load(const std::string& topology, std::int64_t gpus) {
     return visit(topology, gpus).answer;
   }
-  /// Runs the full plan search, unless it has run already, and returns the index of its answer. If
-  /// `gpus` is 0, the scenario's count is used. Errors in the user's input are thrown, whereas
-  /// those specific to this cluster are stored in the answer.
+  /// Runs the full plan search for `gpus` GPUs of `topology`, or reuses an earlier one, and returns
+  /// the index of its ClusterAnswer. If `gpus` is 0, uses the scenario's GPU count. Errors in the
+  /// user's input are thrown; errors specific to this cluster are stored in ClusterAnswer::refused.
   std::size_t search(const std::string& topology, std::int64_t gpus);
-  /// Like search(), but simulates only the plans that won earlier searches, which is many times as
-  /// fast. The ClusterAnswer keeps the best plan of all calls.
+  /// Like search(), but much faster, because it simulates only the best plans of earlier searches.
+  /// The ClusterAnswer retains the best plan found by any call.
   std::size_t screen(const std::string& topology, std::int64_t gpus);
-  /// Tries the plan of `known` on `gpus` GPUs with the overrides `changes`, and searches if it
-  /// cannot run. The answer is not stored.
+  /// Evaluates the best plan of `known` on `gpus` GPUs after applying the scenario overrides
+  /// `changes`. Falls back to a full plan search if that plan cannot run. Returns the result
+  /// without caching it.
   ClusterAnswer changed(const ClusterAnswer& known, std::int64_t gpus,
                         std::vector<std::string> changes);
 
-  /// Returns a lower bound on the job's step time on `gpus` GPUs of `topology` (plan_floor()) or,
-  /// without `gpus`, on its GPU-seconds per step (kernel_floor()). Returns 0 if the job cannot be
-  /// loaded there.
+  /// Returns a lower bound on the step time on `gpus` GPUs of `topology` (plan_floor()). If `gpus`
+  /// is nullopt, returns a lower bound on the GPU-seconds per step instead (kernel_floor()).
+  /// Returns 0 if the scenario is not supported on that cluster.
   Seconds floor(const std::string& topology, std::optional<std::int64_t> gpus) const;
 
   const Visits& visits(const std::string& topology) { return visits_[topology]; }
-  /// Returns the work of all searches so far, divided by the effort that the question asks for.
+  /// Returns the total SearchResult::work of all searches so far, divided by the
+  /// SearchOptions::effort that the user requested.
   double work() const { return work_; }
   /// Returns whether all searches so far were exact (SearchResult::is_exact).
   bool is_exact() const { return is_exact_; }
@@ -65,8 +70,8 @@ class ClusterPlans {
   Visit& visit(const std::string& topology, std::int64_t gpus);
   ClusterAnswer loaded(const std::string& scenario, const std::string& topology,
                        std::int64_t gpus) const;
-  /// Searches `shortlist`, or all plans if it is empty, and stores a better plan in `answer`.
-  /// Returns whether any plan can run, ignoring memory.
+  /// Searches the plans in `shortlist`, or all plans if it is empty. Updates `answer` if a plan
+  /// beats its current best. Returns whether any plan is valid, even if it does not fit in memory.
   bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist);
   SearchOptions options_for(const Scenario& scenario) const;
   void add_winner(const Plan& plan);

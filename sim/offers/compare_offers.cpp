@@ -18,8 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the probability that `other` is really cheaper, if it is expected to cost `ratio` times
-/// as much as `best`.
+/// Returns the probability that `other` turns out to be cheaper than `best`, given that its
+/// expected cost is `ratio` times that of `best`.
 double chance_of_cheaper(const ClusterAnswer& best, const ClusterAnswer& other, double ratio) {
   return chance_of_better(best.best->report->regime, other.best->report->regime, ratio,
                           best.scenario->software.measured_runs);
@@ -70,7 +70,8 @@ std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& compari
   return rows;
 }
 
-/// Compares the clusters that have the best choice's GPUs, if their networks differ.
+/// Compares the networks of the clusters that have the same GPU model and count as the best choice.
+/// Returns nullopt unless these clusters differ only in their networks.
 std::optional<FabricComparison> fabrics_of_best(const OfferComparison& comparison,
                                                 std::optional<double> margin) {
   if (!comparison.first()) return std::nullopt;
@@ -168,13 +169,15 @@ void rank_by_money(OfferComparison& comparison) {
     const bool is_ranked = !plan.lacks_utilization;
     plan.may_be_cheaper = is_ranked && plan.offer != best.offer && cost(plan) < cost(best) &&
                           plan.bill.money < best.bill.money;
-    // Two offers that share a prediction differ only in their terms, so they cannot tie by chance.
+    // Skip the test for a statistical tie if both plans use the same prediction. They then differ
+    // only in their rental terms, so a prediction error affects both alike.
     if (is_ranked && plan.answer != best.answer)
       plan.tied =
           cost(plan) <= cost(best) ||
           chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
                             cost(plan) / cost(best)) >= kTiedFrom;
-    // Break-even price: solve with_days(budget_for(plan)) = the best other offer's score.
+    // Compute the break-even price: the price per GPU hour at which this plan's ranking score,
+    // with_days(budget_for(plan)), equals the best score of any other offer.
     const Dollars other = least_of_others(comparison, priced, plan.offer);
     const DollarsPerHour even = price_for(plan.bill, without_days(comparison, other, plan.bill) /
                                                          exponential(plan.speed_uncertainty));

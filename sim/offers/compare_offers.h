@@ -24,80 +24,91 @@ namespace stepcast {
 struct RunLimits {
   std::optional<Seconds> deadline = {};
   std::optional<Dollars> budget = {};
-  double confidence = 0.9;  ///< the probability with which the run must meet both
-  bool is_assumed = false;  ///< The user did not state the deadline.
+  /// The required probability of meeting both the deadline and the budget.
+  double confidence = 0.9;
+  bool is_assumed = false;  ///< whether the deadline is a default, not set by the user
 
   bool any() const { return deadline || budget; }
   /// Returns whether there is a budget but no stated deadline. The choice with the lowest product
   /// of duration and cost then wins.
   bool ranks_by_time() const { return budget && (!deadline || is_assumed); }
-  /// Return the probabilities at which the ranges of time and cost end. A choice meets the limits
-  /// if its ranges do. Without limits, the ranges are the 90 % intervals of predictions.
+  /// high_probability() and low_probability() return the upper and lower quantile of the reported
+  /// ranges of duration and cost. A choice meets the deadline and budget if the upper ends of its
+  /// ranges do. Without a deadline or budget, the ranges are 90 % prediction intervals.
   double high_probability() const { return any() ? confidence : 0.95; }
   double low_probability() const { return std::min(1 - high_probability(), 0.1); }
 };
 
 /// The result of the search for the best parallelism plan on one cluster.
 struct ClusterAnswer {
-  std::string topology;  ///< the cluster's name or path in the offers
+  std::string topology;  ///< the cluster's name or file path, as in Offer::topology
   std::int64_t num_gpus = 0;
   std::optional<Scenario> scenario{};  ///< the workload on this cluster, without a plan
   std::optional<FoundPlan> best{};     ///< the fastest plan, with its report
-  std::string refused{};               ///< why there is no plan
+  std::string refused{};               ///< the reason why no plan was found
   /// The memory-saving settings that `best` needs in addition to `scenario`.
   std::vector<std::string> economies = {};
-  std::vector<std::string> settings = {};  ///< further overrides that belong to the plan
-  /// The source of a plan that stepcast did not choose, such as a captured script's. If this is
-  /// set, the JSON output has the plan as text.
+  std::vector<std::string> settings = {};  ///< further scenario overrides that the plan requires
+  /// Describes where the plan came from if stepcast's search did not choose it, for example a
+  /// captured training script. If this is not empty, the JSON output gives the plan as a string.
   std::vector<Fact> origin = {};
-  /// The cost of ownership per 10^12 tokens, and the warnings about the network, if the user has
-  /// named topologies with different GPUs. The cost is 0 otherwise, or without a server price.
+  /// `owned_cost` is the cost per 10^12 tokens of owning the cluster, and `network_warnings` are
+  /// warnings about its network. Both are set only if the user compares named topologies with
+  /// different GPU models. `owned_cost` is 0 if it is not set or the server price is unknown.
   Dollars owned_cost = {};
   std::vector<Note> network_warnings = {};
 };
 
-/// The run that a larger global batch would allow under the same offer.
+/// An alternative training run on the same offer that uses a larger global batch size.
 struct LargerBatch {
   std::int64_t global_batch_size = 0, num_gpus = 0;
   Bill bill;
   bool meets_limits = false;
 };
 
-/// A change to the question that would make the first choice cheaper.
+/// A suggested change to the user's configuration that would make the best choice cheaper.
 struct Saving {
   std::string what;       ///< the change's name, such as "FP8"
   std::string flags;      ///< the command-line flags that apply the change
-  std::string condition;  ///< what the user has to check; may be empty
+  std::string condition;  ///< what the user must verify before applying the change; may be empty
   Bill bill;
-  std::string choice = {};    ///< such as "4 x RTX 4090", if the change is another cluster
-  bool edits_script = false;  ///< The change is to a captured script, and `flags` describes it.
+  /// The cluster, such as "4 x RTX 4090", if the change is to use a different one.
+  std::string choice = {};
+  /// Whether the user must edit a captured training script. If so, `flags` describes that edit.
+  bool edits_script = false;
 };
 
 struct PricedPlan {
-  std::size_t offer = 0;                  ///< index into OfferComparison::offers
-  std::size_t answer = 0;                 ///< index into OfferComparison::answers
-  Bill bill{};                            ///< the run's duration and cost at the expected step time
-  Bill low{}, high{};                     ///< the ends of the range (RunLimits)
-  double chance = 1;                      ///< the probability of meeting the limits
-  double lateness = 0, overspending = 0;  ///< the ratios of time and money to their limits
-  /// The logarithm of the factor by which the cost at the upper quartile of the duration exceeds
-  /// the expected cost. For a GPU with few measured runs, the upper decile counts.
+  std::size_t offer = 0;   ///< index into OfferComparison::offers
+  std::size_t answer = 0;  ///< index into OfferComparison::answers
+  Bill bill{};             ///< the run's duration and cost at the expected step time
+  /// The duration and cost at RunLimits::low_probability() and high_probability().
+  Bill low{}, high{};
+  double chance = 1;  ///< probability of meeting deadline and budget
+  /// `lateness` is duration / deadline, and `overspending` is cost / budget, both for the
+  /// pessimistic estimate `high`. A value above 1 means that the limit is missed.
+  double lateness = 0, overspending = 0;
+  /// The safety margin for uncertain speed, ln(pessimistic cost / expected cost). The pessimistic
+  /// cost assumes the 75th percentile of the duration, or the 90th for a GPU with few measured
+  /// runs.
   double speed_uncertainty = 0;
   /// The offer's largest GPU count. It is set only on the best choice of each offer.
   std::int64_t max_gpus = 0;
-  std::optional<LargerBatch> larger_batch{};  ///< set if the batch size limits this choice
-  std::string refused{};                      ///< why the offer can't serve this run
+  /// An alternative with a larger global batch. It is set only if the batch size limits this
+  /// choice.
+  std::optional<LargerBatch> larger_batch{};
+  std::string refused{};  ///< why the offer can't serve this run
   bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
-  bool tied = false;      ///< statistically tied with the first
-  /// The expected cost beats the first choice's, but the ranking's margin for uncertainty reverses
-  /// that.
+  bool tied = false;      ///< whether this plan is statistically tied with the best-ranked plan
+  /// Whether this plan's expected cost is lower than that of the best-ranked plan, and it ranks
+  /// lower only because of the margin for uncertainty.
   bool may_be_cheaper = false;
-  /// The price per GPU hour below which this offer wins against the other prices; nullopt if
-  /// it would lose even at a price of zero.
+  /// The break-even price per GPU hour: below it, this plan would beat all other offers at their
+  /// current prices. It is nullopt if the plan would lose even at a price of zero.
   std::optional<DollarsPerHour> even_at{};
-  /// Compares owning GPUs with one rental offer. `pays_above` is the utilization (fraction of all
-  /// hours in use) above which owning is cheaper than that offer's cheapest plan; above 1, owning
-  /// never is. Lists of these have the cheapest offer first.
+  /// Compares owning the GPUs with one rental offer. Owning is cheaper than that offer's best plan
+  /// if the GPUs are in use for more than the fraction `pays_above` of all hours. A value above 1
+  /// means that owning is never cheaper. `against_rent` lists the best rental offer first.
   struct AgainstRent {
     std::size_t offer = 0;
     double pays_above = 0;
@@ -109,27 +120,30 @@ struct PricedPlan {
   bool meets_limits() const { return refused.empty() && lateness <= 1 && overspending <= 1; }
 };
 
-/// A cluster of the catalog that a comparison does not show, or not in every size.
+/// A catalog cluster that is omitted from a comparison, either entirely or above some GPU count.
 struct LeftOut {
   enum class Reason : std::uint8_t {
-    kTooFewRented,  ///< More GPUs than providers rent out together might have won.
-    kCannotWin,     ///< A bound, a better offer of its GPU, or its search has ruled it out.
-    kNotRented,     ///< Providers do not rent it out; it only has the price of its GPU.
+    kTooFewRented,  ///< The cluster might have won with more GPUs than providers rent out.
+    /// The cluster was ruled out by a lower bound, by a better offer for the same GPU, or by the
+    /// result of its plan search.
+    kCannotWin,
+    kNotRented,  ///< No provider rents out this cluster; only its GPU model has a price.
   };
   std::string topology, gpu;
   Reason reason{};
   std::int64_t rented_up_to = 0;
 };
 
-/// The workload-specific texts of a comparison. The defaults are for a model and plan from a
-/// scenario, as opposed to a captured script or RL.
+/// The parts of a comparison's output that depend on the kind of workload. The defaults suit a
+/// model described by a scenario; captured scripts and RL workloads override them.
 struct WorkloadNotes {
-  /// Sentences on the basis of the intervals, and on how to run a trial. They are empty if the
-  /// usual evidence from measured training steps applies.
+  /// `evidence` is a sentence that states what the prediction intervals are based on, and `trial`
+  /// explains how to do a trial run. Both are empty if the intervals come from measured training
+  /// steps, as usual.
   std::string evidence = {}, trial = {};
-  std::int64_t trial_nodes = 2;  ///< the nodes that `stepcast probe` can use
+  std::int64_t trial_nodes = 2;  ///< the number of nodes that `stepcast probe` can use
   std::string how_to_time = "; --launch prints its script.";
-  bool has_fixed_batch = true;  ///< Otherwise, the batch grows with the GPUs.
+  bool has_fixed_batch = true;  ///< false if the global batch grows with the GPU count
 };
 
 struct OfferComparison {
@@ -137,17 +151,23 @@ struct OfferComparison {
   std::optional<Dollars> value_per_day;  ///< the user's value of finishing one day earlier
   std::vector<Offer> offers;
   std::vector<ClusterAnswer> answers;
-  /// The best choice is first. Those that miss the limits and the rejected ones are last.
+  /// All choices, from best to worst. Choices that miss the deadline or budget, and choices that
+  /// cannot run, come last.
   std::vector<PricedPlan> plans;
   RunLimits limits = {};
-  bool sizes_are_searched = false;  ///< `plans` then holds only the GPU counts that matter.
-  std::vector<Note> warnings = {};  ///< about the inputs of the question
-  /// The comparison of networks for the best choice's GPUs, if the offers have several.
+  /// Whether the GPU counts were searched instead of given. If so, `plans` holds only the counts
+  /// that are worth showing.
+  bool sizes_are_searched = false;
+  std::vector<Note> warnings = {};  ///< warnings about the user's input
+  /// Compares the networks of the offered clusters that have the same GPU model and count as the
+  /// best choice. It is set only if these networks differ.
   std::optional<FabricComparison> fabrics = {};
 
-  std::vector<Saving> savings = {};  ///< those without a condition first, then the largest
+  /// Suggested ways to lower the cost. Suggestions without a Saving::condition come first, and
+  /// larger savings precede smaller ones.
+  std::vector<Saving> savings = {};
 
-  std::vector<LeftOut> left_out = {};  ///< in the order of their reasons
+  std::vector<LeftOut> left_out = {};  ///< the omitted catalog clusters, sorted by LeftOut::reason
 
   WorkloadNotes workload = {};
 
@@ -163,17 +183,20 @@ Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
 
 struct OfferQuestion {
   std::string scenario;       ///< name of a shipped scenario, or a path
-  std::vector<Offer> offers;  ///< those that the user has named
+  std::vector<Offer> offers;  ///< the offers that the user has specified
   /// If `offers` is empty, the choice is among these clusters. Otherwise they are only used to
   /// suggest a cheaper machine. The listings must outlive the comparison.
   std::span<const Listing> catalog = {};
-  /// The topologies whose GPUs lack bf16, and the scenario with their defaults, such as fp16.
+  /// `fp16_topologies` lists the topologies whose GPUs lack bf16. They use `fp16_scenario`, a
+  /// variant of `scenario` with defaults that suit them, such as fp16 precision.
   std::vector<std::string> fp16_topologies = {};
   std::string fp16_scenario = {};
   std::vector<std::int64_t> gpus = {};  ///< GPU counts to try; empty: the scenario's
   bool searches_sizes = false;          ///< The GPU counts are searched, and `gpus` is ignored.
   bool keeps_topology = false;          ///< The only offer is for the scenario's own cluster.
-  bool names_topologies = false;        ///< `offers` are topologies, which the user might also buy.
+  /// Whether the user specified topologies instead of offers. If so, their cost of ownership is
+  /// compared too.
+  bool names_topologies = false;
   RunLimits limits = {};
   std::optional<double> tokens = {};          ///< tokens to train on; default: the scenario's
   std::optional<Dollars> value_per_day = {};  ///< value of finishing one day earlier
@@ -181,12 +204,15 @@ struct OfferQuestion {
   /// `goal`, `top` and `within` are ignored: on a given set of GPUs, the fastest plan is the
   /// cheapest.
   std::function<SearchOptions(const Scenario& question)> options_for = {};
-  std::optional<double> fabric_margin = {};  ///< see FabricComparison::chosen
-  /// Loads the scenario on a cluster, where `scenario` and the cluster's name do not suffice.
+  /// The margin for choosing among networks; see FabricComparison::chosen.
+  std::optional<double> fabric_margin = {};
+  /// An optional callback that loads the scenario for `gpus` GPUs of `cluster`. Set it if the
+  /// scenario cannot be loaded from `scenario` and the cluster's name alone.
   std::function<OpenScenario(const std::string& cluster, std::int64_t gpus)> load = {};
   /// Progress callback, called with the cluster's name before its plan search.
   std::function<void(const std::string& cluster)> now = {};
-  /// Called with a cluster's best choice in words, as soon as a search of GPU counts has found it.
+  /// Progress callback, called with a description of a cluster's best choice as soon as the search
+  /// over GPU counts has found it.
   std::function<void(const std::string& choice)> found = {};
 
   bool uses_fp16_on(const std::string& topology) const {
@@ -194,8 +220,8 @@ struct OfferQuestion {
   }
 };
 
-/// For a described model, finds the best parallelism plan on the cluster of each offer, and ranks
-/// the offers (ranking_key()). Throws Error(kInput) if the scenario is invalid or the number of
+/// Finds the best parallelism plan for the scenario's model on the cluster of each offer, and ranks
+/// the offers by ranking_key(). Throws Error(kInput) if the scenario is invalid or the number of
 /// tokens is not given. An error that affects only one cluster or offer is stored in that result's
 /// `refused` field instead.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
@@ -204,17 +230,18 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
 /// scenario's run settings.
 OfferComparison empty_comparison(const OfferQuestion& question, const RunSettings& run);
 
-/// Returns the scenario's run settings, with `question.tokens` if that is set. Throws Error(kInput)
-/// if the run has no length.
+/// Returns the scenario's run settings. `question.tokens`, if set, overrides the token count.
+/// Throws Error(kInput) if no number of tokens or samples is specified.
 RunSettings run_of(const OfferQuestion& question, const Library& library);
 
-/// A larger batch or GPU count is pursued only if it is this many times as fast; a tuning choice.
+/// The minimum speedup for which a larger batch or GPU count is considered. The value is a tuning
+/// choice.
 inline constexpr double kClearSpeedup = 1.15;
 
 /// Wraps a plan and its prediction in the result type of the plan search.
 FoundPlan found_plan(const Plan& plan, Report report);
 
-/// Returns an answer as a candidate for compare_fabrics().
+/// Converts a cluster's search result to an input of compare_fabrics().
 FabricCandidate fabric_candidate(const ClusterAnswer& answer);
 
 /// Sorts `comparison.plans`, and fills in the fields that are derived from their bills,

@@ -14,19 +14,23 @@
 namespace stepcast {
 namespace {
 
-/// Lower bounds apply to the simulated step time, which measured runs may correct downwards. The
-/// correction is assumed to be at least this factor.
+/// The factor by which lower bounds on the step time are reduced before pruning. The bounds apply
+/// to the simulated time, but a correction from measured runs may lower the prediction. It is
+/// assumed to lower it by at most 10 %.
 constexpr double kMostFavorableCorrection = 0.9;
-/// A job's lower bounds on the step time omit similar costs on every cluster, such as waits for
-/// long samples or DPO's reference model. They are therefore multiplied by the lowest ratio of step
-/// time to bound seen so far. This cap on the ratio is a tuning choice.
+/// The maximum factor by which lower bounds on the step time are scaled up; the value is a tuning
+/// choice. The bounds omit similar costs on every cluster, such as waiting for long samples or
+/// running the DPO reference model. They are therefore multiplied by the lowest ratio of step time
+/// to bound seen so far, up to this limit.
 constexpr double kMaxExcess = 1.6;
 /// The most GPUs that hope_if_larger() considers for a cluster that is rented only in small sizes.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
-/// The GPUs of a usual server. Clusters and jobs up to this size count as single machines.
+/// The number of GPUs in a typical server. Clusters and jobs up to this size count as single
+/// machines.
 constexpr std::int64_t kGpusOfMachine = 8;
 
-/// Searches `offers`, and appends them and their choices to `comparison`.
+/// Finds and prices plans for `offers` by calling `find`, and appends the offers and their plans to
+/// `comparison`.
 void search_offers(const std::vector<Offer>& offers, const OfferQuestion& question,
                    const ChoiceFinder& find, OfferComparison& comparison) {
   std::map<bool, std::vector<Offer>> by_precision;
@@ -64,13 +68,13 @@ class CatalogSearch {
 
   /// Searches the most promising clusters, in rounds of growing size, until no other can win.
   void search_all() {
-    // The first two rounds search one cluster each. A good early result prunes many clusters before
-    // their floors are computed.
+    // The first two rounds search only one cluster each, because a good early result prunes many
+    // clusters before their expensive lower bounds are computed.
     search_round(1);
     for (std::size_t round = 1; search_round(round);) round *= 2;
     keep_useful_rows();
-    // left_out_text() names only the first entries, so put whole servers first, and among them the
-    // cheapest per FLOP.
+    // left_out_text() names only the first few omitted GPU models. List those that are rented as
+    // full 8-GPU servers first, and sort each group by price per FLOP.
     std::ranges::stable_sort(entries_, {}, [](const Entry& entry) {
       return std::pair(entry.listing->max_gpus() < kGpusOfMachine, entry.rent_of_flops());
     });
@@ -87,9 +91,11 @@ class CatalogSearch {
  private:
   struct Entry {
     const Listing* listing = nullptr;
-    bool is_open = false;                   ///< The cluster may still be searched.
-    std::optional<std::size_t> offer = {};  ///< its index in the comparison, once it is searched
-    /// Cached results of the StepFloor: the GPU-seconds for any count, and step times by count.
+    bool is_open = false;  ///< whether the cluster is still a candidate for a search
+    /// The cluster's index in OfferComparison::offers, once it has been searched.
+    std::optional<std::size_t> offer = {};
+    /// Cached lower bounds from `floor_`. `gpu_time` bounds the GPU-seconds per step for any GPU
+    /// count, and `step_times` maps a GPU count to the bound on its step time.
     std::optional<Seconds> gpu_time = {};
     std::map<std::int64_t, Seconds> step_times = {};
 
@@ -100,7 +106,8 @@ class CatalogSearch {
     }
   };
 
-  /// Returns whether another listing makes this one redundant. Of two equal ones, the first stays.
+  /// Returns whether another catalog entry dominates `listing`. If two entries dominate each other,
+  /// only the later one counts as dominated.
   bool is_outclassed(const Listing& listing) const {
     return !listing.topology.is_current &&
            std::ranges::any_of(question_.catalog, [&](const Listing& other) {
@@ -109,8 +116,9 @@ class CatalogSearch {
            });
   }
 
-  /// Returns the answer whose prediction is the most certain, or null if none has a plan. hope()
-  /// prices unsearched clusters with this narrow interval, so that it stays optimistic.
+  /// Returns the search result with the narrowest prediction interval, or null if no search has
+  /// found a plan. hope() applies this interval to clusters that are not searched yet, so that its
+  /// estimate stays optimistic.
   const ClusterAnswer* surest_answer() const {
     const ClusterAnswer* surest = nullptr;
     const auto uncertainty = [](const ClusterAnswer& answer) {
@@ -121,7 +129,8 @@ class CatalogSearch {
     return surest;
   }
 
-  /// Returns the GPU time of a step of `known` at the peak rate of the GPU of `entry`.
+  /// Returns the GPU-seconds that one training step would take at the peak FLOP/s of the GPU in
+  /// `entry`. The step's FLOP count comes from the search result `known`.
   static Seconds time_at_peak(const Entry& entry, const ClusterAnswer& known) {
     const StepFacts& facts = *known.best->report->facts;
     const Device& device = entry.listing->topology.device;
@@ -159,9 +168,10 @@ class CatalogSearch {
     return best;
   }
 
-  /// Returns the best ranking that the cluster could reach in the sizes that are for rent. With
-  /// `at_lowest_price`, a cluster marked `current` gets its lowest market price, so that the report
-  /// can say which quote would win.
+  /// Returns the best ranking that the cluster could reach with any rentable GPU count. With
+  /// `at_lowest_price`, a cluster that is compared by default (Topology::is_current) is given its
+  /// lowest market price instead of its list price. It is then searched even if it could win only
+  /// at a discount, so that the report can state its break-even price.
   Hope hope(const Entry& entry, const ClusterAnswer& known, bool at_lowest_price) const {
     Offer offer = entry.listing->offer;
     if (at_lowest_price && entry.is_current() && offer.market_low > DollarsPerHour{})
@@ -169,8 +179,9 @@ class CatalogSearch {
     return hope(entry, offer, known, 0, entry.listing->max_gpus());
   }
 
-  /// Computes the cluster's next tighter lower bound: first that for any count, then that for
-  /// `gpus` GPUs if they fit in one machine. Returns false if no further bound is available.
+  /// Computes one more lower bound on the cluster's step time. The first call computes the bound
+  /// that holds for any GPU count. Later calls compute the tighter bound for `gpus` GPUs, provided
+  /// that they fit in one machine. Returns false if there is no further bound to compute.
   bool tighten(Entry& entry, std::int64_t gpus) const {
     if (!floor_ ||
         (entry.gpu_time && (gpus == 0 || gpus > kGpusOfMachine || entry.step_times.contains(gpus))))
@@ -197,9 +208,9 @@ class CatalogSearch {
     }
   }
 
-  /// Returns up to `most` of `clusters` whose optimistic ranking beats `rival`, the best first.
-  /// Only the leading cluster's bound is tightened, so most clusters never need the expensive
-  /// bounds.
+  /// Returns up to `most` of `clusters` whose optimistic ranking beats `rival`, from best to worst.
+  /// Each iteration tightens the lower bound of only the leading cluster, so most clusters never
+  /// need the expensive bounds.
   std::vector<Entry*> most_promising(const std::vector<Entry*>& clusters, std::size_t most,
                                      const RankingKey& rival, bool at_lowest_price) const {
     const ClusterAnswer& known = *surest_answer();
@@ -220,7 +231,8 @@ class CatalogSearch {
     return chosen;
   }
 
-  /// Returns the unsearched clusters marked `current`, those with the most FLOPs per dollar first.
+  /// Returns the clusters that are compared by default (Topology::is_current) and have not been
+  /// searched yet, in descending order of FLOPs per dollar.
   std::vector<Entry*> current_clusters() {
     std::vector<Entry*> clusters;
     for (Entry& entry : entries_)
@@ -242,7 +254,8 @@ class CatalogSearch {
     std::vector<Entry*> chosen =
         most_promising(open, most, ranking_key(comparison_, best_choice_of(comparison_)), true);
     if (!chosen.empty()) return chosen;
-    // Always search one current NVIDIA cluster, for buyers who avoid marketplaces and ROCm.
+    // Search at least one of the default NVIDIA clusters (Topology::is_current), even if it cannot
+    // win. This gives an option to users who avoid GPU marketplaces and ROCm.
     const auto runs_cuda = [](const Entry* entry) {
       return vendor_of(entry->listing->topology.device) == "nvidia";
     };
@@ -253,7 +266,8 @@ class CatalogSearch {
     return searched > 0 ? chosen : most_promising(current, 1, RankingKey{}, false);
   }
 
-  /// Searches up to `most` contenders, and returns whether there was any.
+  /// Searches up to `most` of the most promising remaining clusters. Returns false if none
+  /// remained.
   bool search_round(std::size_t most) {
     const std::vector<Entry*> round = contenders(most);
     std::vector<Offer> offers;
@@ -270,9 +284,10 @@ class CatalogSearch {
     return !round.empty();
   }
 
-  /// Removes a choice if it has no plan, if another offer of its GPU is better, or if its offer
-  /// misses the deadline or budget while the winner meets them. Clusters marked `current` are
-  /// always kept.
+  /// Removes unhelpful rows from the comparison. A row is removed if it has no plan, or if another
+  /// offer with the same GPU model ranks better. It is also removed if its offer cannot meet the
+  /// deadline and budget although the winner does. Clusters that are compared by default
+  /// (Topology::is_current) keep all their rows.
   void keep_useful_rows() {
     if (comparison_.plans.empty()) return;
     const std::vector<PricedPlan> all = comparison_.plans;
@@ -330,7 +345,8 @@ class CatalogSearch {
   std::optional<double> least_excess_;  ///< the lowest ratio of step time to lower bound so far
 };
 
-/// Adds what a single machine of the catalog would save against the offers that the user has named.
+/// Checks whether a single machine from the catalog is clearly cheaper than the offers that the
+/// user specified. If so, suggests that machine in `comparison.savings`.
 void add_saving_of_machine(const OfferQuestion& question, const ChoiceFinder& find,
                            const StepFloor& floor, OfferComparison& comparison) {
   const PricedPlan& named = best_choice_of(comparison);

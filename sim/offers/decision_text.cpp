@@ -30,14 +30,16 @@ std::string date_text(const Offer& offer, Date today) {
   return to_text(offer.valid_on) + (age.empty() ? "" : ", " + age);
 }
 
-/// Returns "within 60 days and a budget of 500 k USD".
+/// Formats the deadline and budget, such as "within 60 days and a budget of 500 k USD".
 std::string limits_text(const RunLimits& limits) {
   std::string text = limits.is_assumed ? "within an assumed " : "within ";
   if (limits.deadline) text += duration_text(*limits.deadline) + (limits.budget ? " and " : "");
   return text + (limits.budget ? "a budget of " + money_text(*limits.budget) : "");
 }
 
-/// Returns "12 % more" or "2.5 times as much" for the words "more" and "much".
+/// Formats `ratio` as a percentage if it is below 2, and as a multiple otherwise. With
+/// `comparative` = "more" and `plain` = "much", 1.12 gives "12 % more" and 2.5 gives "2.5 times as
+/// much".
 std::string ratio_text(double ratio, const char* comparative, const char* plain) {
   if (ratio >= 2) return count_text(std::round(10 * ratio) / 10) + " times as " + plain;
   return (ratio < 1.01 ? "under 1 %" : percent_of(ratio - 1)) + " " + comparative;
@@ -85,8 +87,8 @@ std::string bought_text(const OfferComparison& comparison) {
          " on " + choice_name(comparison, *least) + ".";
 }
 
-/// Lists the offers that lost only because their speed is uncertain, with the trial or the price
-/// that would decide each.
+/// Returns one line for each offer that lost only because its speed is uncertain. The line suggests
+/// a trial run, and states the price at which the offer would win.
 Lines uncertain_offer_lines(const OfferComparison& comparison) {
   Lines lines;
   std::set<std::size_t> offers;
@@ -115,7 +117,8 @@ std::string batch_caution(const OfferComparison& comparison, const PricedPlan& f
          " on " + counted(larger.num_gpus, "GPU") + (first.meets_limits() ? "." : outcome);
 }
 
-/// Says if a choice has a list price that providers do not offer for its cluster or its size.
+/// Returns a warning if `plan` uses a list price although providers do not rent out that cluster,
+/// or not with that many GPUs. Otherwise returns an empty string.
 std::string unrented_size_text(const OfferComparison& comparison, const PricedPlan& plan) {
   const ClusterAnswer& answer = comparison.answers[plan.answer];
   const Offer& offer = comparison.offers[plan.offer];
@@ -133,8 +136,8 @@ std::string break_even_text(double pays_above, double years) {
          number_text(years, 3) + " years.";
 }
 
-/// Returns the sentences on renting against buying. A purchase offer from the user takes precedence
-/// over the topology's purchase price.
+/// Returns the sentences that compare renting with buying. Uses the user's purchase offer if there
+/// is one, and otherwise the topology's purchase price.
 Lines purchase_lines(const OfferComparison& comparison, const PricedPlan& first) {
   for (const PricedPlan& plan : comparison.plans)
     if (!plan.against_rent.empty())
@@ -146,7 +149,7 @@ Lines purchase_lines(const OfferComparison& comparison, const PricedPlan& first)
   const std::optional<Purchase> purchase = purchase_instead_of(comparison, first);
   if (!purchase)
     return {"To compare both, give --offers a rental and an offer with the term \"owned\"."};
-  // A run that costs less than this share of its nodes is no reason to think about buying.
+  // Omit the comparison with buying if the run costs less than 0.2 % of the nodes' purchase price.
   if (constexpr double kLeastShare = 0.002; first.bill.money < purchase->capital * kLeastShare)
     return {};
   if (comparison.limits.budget && purchase->capital > *comparison.limits.budget) return {};

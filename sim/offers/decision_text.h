@@ -1,4 +1,5 @@
-// Puts the decision of a comparison into words, for the terminal, the page and JSON alike.
+// Generates the text that explains the result of an offer comparison. The terminal, HTML and JSON
+// outputs all use it.
 #pragma once
 
 #include <chrono>
@@ -11,10 +12,11 @@
 
 namespace stepcast {
 
-/// Returns the recommendation in one sentence, or says what the limits would allow.
+/// Returns a short recommendation. If no choice meets the deadline and budget, describes the
+/// closest choice and how much the budget would buy.
 std::string summary_text(const OfferComparison& comparison);
 
-/// Returns the reasons to distrust the prediction on which the best choice is based.
+/// Returns the reasons why the prediction for the best choice may be unreliable.
 std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison);
 /// Returns weak_grounds_of_first() as warning sentences.
 std::vector<std::string> weak_ground_lines(const OfferComparison& comparison);
@@ -23,11 +25,12 @@ std::vector<std::string> weak_ground_lines(const OfferComparison& comparison);
 /// a limiting batch size or an old price.
 std::vector<std::string> cautions_on_first(const OfferComparison& comparison,
                                            std::chrono::year_month_day today);
-/// Returns cautions_on_first(), and a sentence about the old prices of other offers.
+/// Returns cautions_on_first(), plus a warning if the prices of other offers are outdated.
 std::vector<std::string> cautions(const OfferComparison& comparison,
                                   std::chrono::year_month_day today);
 
-/// Says why `plan`, an element of `comparison.plans` that is not rejected, won or lost.
+/// Returns a phrase that explains why `plan` won or lost. `plan` must be an element of
+/// `comparison.plans` whose `refused` field is empty.
 std::string reason_text(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns a sentence for each of `comparison.savings`.
@@ -37,21 +40,27 @@ struct DecisionSection {
   std::string title;
   std::vector<std::string> lines;
 };
-/// Returns the savings, the offers that may be cheaper, rent against purchase, the assumptions, and
-/// what to measure.
+/// Returns the report sections that support the recommendation: possible savings, offers that may
+/// be cheaper, renting versus buying, assumptions, what to measure before signing, and omitted
+/// clusters. Empty sections are dropped.
 std::vector<DecisionSection> decision_sections(const OfferComparison& comparison,
                                                std::chrono::year_month_day today);
 
-/// Returns "106 days old", or "" for a price of the last 90 days or without a date.
+/// Returns the age of the offer's price, such as "106 days old". Returns an empty string if the
+/// price is undated or at most 90 days old.
 std::string age_text(const Offer& offer, std::chrono::year_month_day today);
 
-/// Returns the date and source of each offer's price, with its age if it is old on `today`.
+/// Returns one line per offer with the date and source of its price. The line also gives the
+/// price's age if that exceeds 90 days on `today`.
 std::vector<std::string> price_sources(const OfferComparison& comparison,
                                        std::chrono::year_month_day today);
 
-/// Returns "64 x H100", and "64 x H100 (lambda)" if the GPU alone does not name the offer.
+/// Returns the display name of `plan`, such as "64 x H100". Appends the offer's name, as in "64 x
+/// H100 (lambda)", if the GPU model alone does not identify the offer.
 std::string choice_name(const OfferComparison& comparison, const PricedPlan& plan);
-/// Returns by how many percent `value` exceeds `base` as both are printed: "12 %".
+/// Formats the absolute difference between `value` and `base` as a percentage of `base`, such as
+/// "12 %". Both are first rounded as for display, so that the result agrees with the printed
+/// numbers.
 std::string difference_text(double value, double base);
 
 /// Formats a run's duration and cost: "38.2 days and 187 k USD".
@@ -62,9 +71,9 @@ std::string time_range_text(const PricedPlan& plan);
 std::string cost_range_text(const PricedPlan& plan);
 /// Formats an hourly price without its unit: "2.50".
 std::string price_text(DollarsPerHour price);
-/// Formats the probability of meeting the limits: "93 %". Measured runs do not determine extreme
-/// probabilities, so those read "<5 %" and ">95 %", with the requested confidence in place of 95 %
-/// if it is higher.
+/// Formats the probability of meeting the deadline and budget, such as "93 %". The measured runs
+/// cannot support extreme probabilities, so these are shown as "<5 %" or ">95 %". If
+/// `limits.confidence` exceeds 95 %, it is the upper cutoff instead.
 std::string chance_text(const RunLimits& limits, double chance);
 
 }  // namespace stepcast

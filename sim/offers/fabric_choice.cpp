@@ -33,7 +33,8 @@ bool have_different_gpus(const std::vector<FabricCandidate>& candidates) {
   return devices.size() > 1;
 }
 
-/// Returns the index of the first fabric with a report that has the lowest `key`.
+/// Returns the index of the network with the lowest `key` among those that have a prediction, or
+/// fabrics.size() if none has. Ties go to the first.
 template <typename Key>
 std::size_t lowest(const std::vector<PricedFabric>& fabrics, Key key) {
   std::size_t best = fabrics.size();

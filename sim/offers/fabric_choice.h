@@ -1,5 +1,6 @@
-// Compares networks by step time and price, as their owner would: a slower network is cheaper to
-// buy, but keeps the servers busy for longer. The servers may have different GPUs.
+// Compares networks by step time and price from the viewpoint of a cluster's owner. A slower
+// network is cheaper to buy, but occupies the servers for longer. The compared clusters may have
+// different GPU models.
 #pragma once
 
 #include <cstddef>
@@ -18,29 +19,34 @@ namespace stepcast {
 
 struct Scenario;
 
-/// One network, and the step that was predicted on it.
+/// One network to compare, with the prediction of a training step on it.
 struct FabricCandidate {
   /// The network's identifier, such as its varied settings: "oversubscription=2, routing=hashed".
   std::string name;
-  std::string label;         ///< the name for display: "2:1, ECMP"
-  std::string refused = {};  ///< why there is no report; the members below are then not set
+  std::string label;  ///< the name for display: "2:1, ECMP"
+  /// The reason why the job cannot run on this network. If it is not empty, the members below are
+  /// unset.
+  std::string refused = {};
   Topology topology = {};
   std::int64_t num_gpus = 0;
   Plan plan = {};
   std::optional<Report> report = {};
-  /// The scenario that `report` predicts, with its plan. The page simulates that of the chosen
-  /// network again, for the time that each level loses; without it, the picture has no colors.
+  /// The scenario and plan that `report` predicts. The HTML page simulates the chosen network's
+  /// scenario again to color each network tier by the time lost there. If this is null, the network
+  /// diagram is not colored.
   std::shared_ptr<const Scenario> scenario = {};
-  Dollars server_price_per_gpu = {};         ///< without the network; 0 if it is unknown
-  std::optional<Dollars> quoted_price = {};  ///< replaces the price of its switches and optics
+  /// The server purchase price per GPU, excluding the network, or 0 if unknown.
+  Dollars server_price_per_gpu = {};
+  /// A quoted price for the network, which replaces the computed price of its switches and optics.
+  std::optional<Dollars> quoted_price = {};
   /// The factor by which one failed uplink lengthens the step, if that was simulated.
   std::optional<double> failed_uplink = {};
-  std::vector<std::string> changes = {};  ///< the overrides that give a scenario this network
+  std::vector<std::string> changes = {};  ///< the scenario overrides that select this network
   /// Side effects of `changes` on other fields, as clauses in lower case without a final period.
   std::vector<Note> notes = {};
 };
 
-/// Returns server_price() for one GPU of the topology's first node.
+/// Returns the topology's server_price() divided by the number of GPUs installed in a node.
 Dollars server_price_per_gpu(const Topology& topology);
 
 struct PricedFabric {
@@ -48,30 +54,37 @@ struct PricedFabric {
   Switchgear gear = {};  ///< the switches and optics of the job's nodes
   /// Purchase prices. `server_price` is 0 if it is unknown.
   Dollars network_price = {}, server_price = {};
-  double relative_time = 0;  ///< time per token over the fastest network's
-  /// Depreciation, interest, operation and electricity for 10^12 tokens, on the terms
-  /// kUsualOwnership; 0 without a server price.
+  double relative_time = 0;  ///< time per token, relative to the fastest network
+  /// The cost of ownership for training on 10^12 tokens: depreciation, interest, operation and
+  /// electricity, with the assumptions in kUsualOwnership. It is 0 if the server price is unknown.
   Dollars owned_cost = {};
-  /// The origin of each part type's price in `network_price`. It is empty if that price is not a
-  /// sum of parts, as with a quote.
+  /// For each type of hardware in `network_price` (switch, transceiver, cable), whether its price
+  /// is quoted, public or assumed. Empty if `network_price` is not a sum of such prices, as with a
+  /// quote for the whole network.
   std::set<std::pair<PriceOrigin, PartType>> price_origins = {};
 };
 
-/// Returns the candidate with its prices and its owned cost, but without a `relative_time`.
+/// Computes the candidate's purchase prices and cost of ownership. Leaves `relative_time` at 0,
+/// because it depends on the other candidates.
 PricedFabric priced_fabric(FabricCandidate candidate);
 
 struct FabricComparison {
   std::string heading;  ///< the varied fields: "oversubscription, routing"
   double within = 0;
-  bool limits_time = false;  ///< Only a network within `within` of the fastest may be chosen.
+  /// If true, a network may be chosen only if it is slower than the fastest by at most the fraction
+  /// `within`.
+  bool limits_time = false;
   std::vector<PricedFabric> fabrics;  ///< in the order of the candidates
   std::size_t fastest = 0;
-  /// The indices of the networks with a report, the best first: by owned cost per token or, if that
-  /// is unknown, by price. Those that cannot be built as described follow the others, and those
-  /// beyond a limit on the time are last.
+  /// The indices into `fabrics` of the networks that can run the job, from best to worst. They are
+  /// sorted by cost of ownership per token, or by purchase price if that cost is unknown. Networks
+  /// that cannot be built as described come after the others, and networks for which is_too_slow()
+  /// is true come last.
   std::vector<std::size_t> ranking = {};
-  std::size_t chosen = 0;                           ///< the first of `ranking`
-  std::optional<std::size_t> cheapest_tokens = {};  ///< the lowest owned cost, if all are known
+  std::size_t chosen = 0;  ///< the index of the recommended network, ranking.front()
+  /// The index of the network with the lowest cost of ownership per token. It is set only if that
+  /// cost is known for all networks.
+  std::optional<std::size_t> cheapest_tokens = {};
   bool has_different_gpus = false;
 
   bool is_too_slow(const PricedFabric& fabric) const {
@@ -79,17 +92,22 @@ struct FabricComparison {
   }
 };
 
-/// Returns whether the candidates with a report run on the same number of the same GPUs, on several
-/// nodes, and do not all have the same network.
+/// Returns whether the candidates have the same GPU model and count but different networks, and the
+/// job spans several nodes on at least one of them. Candidates without a prediction (`report`) are
+/// ignored.
 bool differ_in_network_alone(const std::vector<FabricCandidate>& candidates);
 
-/// Returns whether the candidates with a report do not all have the same GPU, and one of them has
-/// several nodes and a server price.
+/// Returns whether the candidates should be compared as whole clusters to purchase: their GPU
+/// models differ, and at least one spans several nodes and has a server price. Candidates without a
+/// prediction (`report`) are ignored.
 bool are_clusters_to_buy(const std::vector<FabricCandidate>& candidates);
 
-/// Prices the candidates and chooses among them. A candidate without a server price takes that of
-/// the first one with the same GPU. Throws Error(kInfeasible) if none has a report. Without server
-/// prices, `within` is 5 % unless it is given.
+/// Prices and ranks the candidates. A candidate without a server price uses the price of the first
+/// candidate with the same GPU model that has one. Throws Error(kInfeasible) if no candidate can
+/// run the job.
+///
+/// `within` is the fraction by which the chosen network may be slower than the fastest. If it is
+/// not given, there is no such limit when server prices are known, and the limit is 5 % otherwise.
 FabricComparison compare_fabrics(std::vector<FabricCandidate> candidates, std::string heading,
                                  std::optional<double> within);
 

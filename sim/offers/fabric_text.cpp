@@ -23,7 +23,8 @@
 namespace stepcast {
 namespace {
 
-/// Networks differ by fractions of a percent, so their figures have one digit more than others.
+/// The significant digits of step times and costs in network comparisons. This is one more than
+/// elsewhere, because networks often differ by less than a percent.
 constexpr int kFabricDigits = 4;
 
 std::string owned_cost_text(const PricedFabric& fabric) {
@@ -49,7 +50,7 @@ bool has_equal_steps(const FabricComparison& comparison) {
          });
 }
 
-/// Returns "a", "a and b" or "a, b and c".
+/// Joins `items` into an English list: "a", "a and b" or "a, b and c".
 std::string joined_with_and(const std::vector<std::string>& items) {
   std::string text;
   for (std::size_t i = 0; i < items.size(); ++i) {
@@ -59,7 +60,7 @@ std::string joined_with_and(const std::vector<std::string>& items) {
   return text;
 }
 
-/// Returns the GPUs of the job's nodes that it does not use.
+/// Returns the number of GPUs that stay idle on the nodes that the job occupies.
 std::int64_t unused_gpus(const FabricCandidate& candidate) {
   const Topology& topology = candidate.topology;
   if (!topology.node_groups.empty()) return 0;
@@ -74,13 +75,14 @@ std::vector<std::string> notes_of_row(const PricedFabric& fabric) {
   return notes;
 }
 
-/// Texts that hold for the same rows.
+/// A group of notes that all apply to the same table rows.
 struct RowTexts {
   std::string rows;  ///< the rows' label, such as "Rows 1 and 3"
   std::vector<std::string> texts;
 };
 
-/// Returns each distinct text of the rows once, in the order of the rows.
+/// Collects the notes that `texts_of` returns for each table row, removes duplicates, and groups
+/// the notes by the rows to which they apply. The groups are in row order.
 template <typename TextsOf>
 std::vector<RowTexts> grouped_by_rows(const FabricComparison& comparison, TextsOf texts_of) {
   std::vector<std::string> texts;
@@ -101,7 +103,8 @@ std::vector<RowTexts> grouped_by_rows(const FabricComparison& comparison, TextsO
   return groups;
 }
 
-/// Joins sentences. An answer that has to fit one screen gets only the first `most`.
+/// Joins `sentences` into a paragraph. Unless the output is verbose, keeps only the first `most`
+/// sentences so that it fits on one screen, and states how many were omitted.
 std::string paragraph_of(const Document& document, const std::vector<std::string>& sentences,
                          std::size_t most) {
   if (document.shows(Detail::kVerbose)) most = sentences.size();
@@ -135,12 +138,14 @@ std::string fabric_remarks(const FabricComparison& comparison, const PricedFabri
   return text;
 }
 
-/// Returns whether the rows are clusters whose servers have different prices to show.
+/// Returns whether the table needs a column of server prices. It does if the rows have different
+/// GPU models and all server prices are known.
 bool shows_servers(const FabricComparison& comparison) {
   return comparison.has_different_gpus && comparison.cheapest_tokens;
 }
 
-/// Returns "1,024 x H100", or "1,024 GPUs" if the rows have different ones.
+/// Formats the GPUs of the comparison, such as "1,024 x H100", or "1,024 GPUs" if the rows have
+/// different GPU models.
 std::string compared_gpus_text(const FabricComparison& comparison) {
   const FabricCandidate& chosen = comparison.fabrics[comparison.chosen].candidate;
   return comparison.has_different_gpus
@@ -157,7 +162,9 @@ std::string owned_parts_text(const FabricComparison& comparison) {
 }
 
 Table fabric_table(const FabricComparison& comparison) {
-  constexpr std::size_t kRowsBeforeNotes = 5;  // A full screen drops the optional notes first.
+  // The number of leading table rows that get a high priority. If the output exceeds one screen,
+  // the optional notes are dropped before these rows.
+  constexpr std::size_t kRowsBeforeNotes = 5;
   const PricedFabric& chosen = comparison.fabrics[comparison.chosen];
   const ShownUnit step = unit_of_step(chosen.candidate.report->expected_step_time);
   Table table{.columns = {"row", text_column("network"), "step", "price"}, .wraps = true};
@@ -200,7 +207,7 @@ Table fabric_table(const FabricComparison& comparison) {
   return table;
 }
 
-/// Returns the parts of each network, and its plan.
+/// Returns a table with each network's switch and transceiver counts and its parallelism plan.
 Table fabric_parts_table(const FabricComparison& comparison) {
   Table table{.columns = {"row", text_column("settings"), "longer", "switches", "optics"},
               .notes_title = "plan"};
@@ -235,8 +242,9 @@ std::string fabric_verdict(const FabricComparison& comparison) {
          within + (skips_unbuildable ? " of the rows that can be built." : ".");
 }
 
-/// Returns "Prices are public for switches, assumed for optics and cables.", or "" if all of them
-/// are the user's.
+/// Returns a sentence that states where the hardware prices come from, such as "Prices are public
+/// for switches, assumed for optics and cables." Returns an empty string if the user supplied all
+/// prices.
 std::string price_origins_text(const FabricComparison& comparison) {
   std::set<std::pair<PriceOrigin, PartType>> origins;
   for (const PricedFabric& fabric : comparison.fabrics)

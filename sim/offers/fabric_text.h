@@ -11,22 +11,26 @@
 
 namespace stepcast {
 
-/// The words between the name of a network and one of its Switchgear::warnings.
+/// The text that is printed between a network's name and one of its Switchgear::warnings.
 inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
 
-/// Returns "Networks for Llama 3 70B on 1,024 x H100, by routing".
+/// Returns the comparison's title, such as "Networks for Llama 3 70B on 1,024 x H100, by routing".
 std::string fabrics_title(const FabricComparison& comparison);
 
-/// Adds the verdict, the table that it follows from, the assumptions and the chart "networks".
+/// Appends the main result to `document`: the recommendation, the comparison table, the assumptions
+/// and the chart named "networks".
 void add_fabrics_answer(Document& document, const FabricComparison& comparison);
-/// Adds the parts and the plan of each network, and the method.
+/// Appends the details to `document`: each network's hardware counts and parallelism plan, and
+/// notes on how the costs are computed.
 void add_fabric_details(Document& document, const FabricComparison& comparison);
 Document fabrics_document(const FabricComparison& comparison, Detail detail);
 
-/// Returns the number of the row of the network `index`, which must have a report.
+/// Returns the 1-based table row of comparison.fabrics[index], which must have a prediction
+/// (`report`).
 std::size_t fabric_row(const FabricComparison& comparison, std::size_t index);
 
-/// The colors of the chosen network, of those within the margin of the fastest, and of the others.
+/// The color indices for the recommended network, for networks that are nearly as fast as the
+/// fastest (FabricComparison::within), and for all other networks.
 inline constexpr std::size_t kChosenFabricColour = 2, kNearFabricColour = 0, kSlowFabricColour = 7;
 std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index);
 

@@ -39,7 +39,8 @@ bool is_table(const std::string& path) {
   return has_extension(path, ".csv") || has_extension(path, ".tsv") || has_extension(path, ".txt");
 }
 
-/// Returns the unit of plain numbers in a price column, or "" for any other column.
+/// Returns the unit that is assumed for a number without a unit in the price column `column`.
+/// Returns an empty string for columns without a default unit.
 std::string_view default_unit_of(std::string_view column) {
   if (column == "capital" || column == "upfront_per_gpu") return " USD";
   if (column == "storage_price") return " USD/GB/month";
@@ -60,7 +61,7 @@ bool has_dates(const QuoteSheet& sheet) {
   return std::ranges::count(sheet.columns, "valid_on", &QuoteColumn::field) > 0;
 }
 
-/// Returns the offer as the object that a JSON file would have, on one line.
+/// Converts an offer from a table row to a single-line JSON object in the format of an offers file.
 std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
   const CsvCells cells(sheet.table, *offer.record);
   JsonWriter json(JsonWriter::Layout::kOneLine);
@@ -75,13 +76,14 @@ std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
     else
       json.member(field, with_unit(name, cells));
   }
-  // read_offer() requires a date. offers_of_table() removes this placeholder again.
+  // read_offer() requires a date, so insert a placeholder if the table has no date column.
+  // offers_of_table() clears it afterwards.
   if (!has_dates(sheet)) json.member("valid_on", "2000-01-01");
   json.end_object();
   return json.text();
 }
 
-/// Returns the keys that read_offer() knows.
+/// Returns the JSON keys that read_offer() accepts, by recording its lookups on an empty object.
 std::vector<std::string> offer_keys() {
   std::vector<std::string> keys = {"comment"};
   const FieldWatch watch([&](const JsonValue& /*object*/, const FieldRequest& request) {
@@ -134,7 +136,8 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
   return offers;
 }
 
-/// Makes `offer` that of owned GPUs, if `topology` has a purchase price and no rent.
+/// Turns `offer` into an offer for owned GPUs if `topology` has a purchase price but no rental
+/// price.
 void price_as_owned(const Topology& topology, Offer& offer) {
   const Dollars per_gpu = purchase_per_owned_gpu(topology, topology.num_gpus());
   if (per_gpu == Dollars(0)) return;

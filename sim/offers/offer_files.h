@@ -1,4 +1,5 @@
-// Loads offers from JSON (tools/manual/scenario.md), or from a table with those keys as columns.
+// Loads GPU price offers from a JSON file (tools/manual/scenario.md), or from a table whose column
+// names are the JSON keys.
 #pragma once
 
 #include <string>
@@ -10,17 +11,22 @@
 
 namespace stepcast {
 
-/// Throws Error(kInput), with the file and the line of `offer`, if its topology is not shipped.
+/// Checks that the topology named by `offer` can be loaded. If no such topology exists, throws
+/// Error(kInput) with the offer's file and line.
 void require_topology_of(const Offer& offer, const Library& library);
 
-/// Returns all GPU price offers in a file; .csv and .tsv files are tables. Topology paths are
-/// relative to the file's directory. Throws Error: kInput with every error, kIo if the file can't
-/// be read. A table may be a vendor's quote (sim/offers/price_lists.h); `on_note` gets a message
-/// for each column or row that is ignored, and for each assumption about an ambiguous cell.
+/// Returns all GPU price offers in the file `path`. Files ending in .csv, .tsv or .txt are read as
+/// tables, and all others as JSON. Topology paths are relative to the file's directory. Throws
+/// Error(kInput) listing all invalid entries, or Error(kIo) if the file cannot be read.
+///
+/// A table may be a vendor's quote (sim/offers/price_lists.h). `on_note` is called for each ignored
+/// column or row, and for each assumption about an ambiguous cell.
 std::vector<Offer> load_offers(const std::string& path, const Library& library,
                                const NoteListener& on_note = {});
 
-/// Returns the on-demand offer at the price of a topology, which is 0 if it has none.
+/// Returns an on-demand offer at the topology's list price; the price is 0 if the topology has
+/// none. A topology with a purchase price but no rental price gives an offer for owned GPUs
+/// instead.
 Offer offer_of_topology(const Topology& topology);
 Offer offer_of_topology(const std::string& name_or_path, const Library& library);
 

@@ -19,8 +19,9 @@ namespace {
 
 struct StatedNetwork {
   const NetworkKind* kind = nullptr;
-  double nics = 0, gigabits = 0;  ///< 0: not stated
-  double port_gigabits = 0;       ///< the port speed of a stated InfiniBand generation
+  double nics = 0, gigabits = 0;  ///< the NIC count and the speed in Gb/s; 0 if not stated
+  /// The port speed in Gb/s that a named InfiniBand generation, such as NDR, implies.
+  double port_gigabits = 0;
   std::optional<bool> is_per_node = {};
   bool has_unknown_word = false;
 };
@@ -55,7 +56,8 @@ constexpr std::string_view kNetworkFillers =
     "per s sec nvidia mellanox rdma gpudirect ena and with up to network networking fabric "
     "interconnect bandwidth nic nics port ports nonblocking fully cluster plus";
 
-/// Returns the words about the network between nodes, without the clauses about NVLink.
+/// Splits a network description into normalized keywords. Drops the clauses that describe only
+/// intra-node links, such as NVLink or PCIe.
 QuoteWords network_words(std::string text) {
   if (const std::size_t at = text.find("1:1"); at != std::string::npos) text.erase(at, 3);
   for (std::size_t at = 0; (at = text.find(", ", at)) != std::string::npos;) text[at] = ';';
@@ -64,7 +66,8 @@ QuoteWords network_words(std::string text) {
     QuoteWords words = quote_words(clause);
     const bool is_inside = has_word(words, "nvlink nvswitch infinity xgmi pcie");
     if (is_inside && std::ranges::none_of(words, find_network_kind)) continue;
-    // A speed in bytes must not pass for one in bits.
+    // Lowercasing makes "GB/s" look like "Gb/s". Add the unknown keyword "bytes", so that such a
+    // description is rejected instead of being read as bits.
     if (clause.find("B/s") != std::string::npos || clause.find("Bps") != std::string::npos)
       words.emplace_back("bytes");
     for (const std::string& word : words)
@@ -74,7 +77,8 @@ QuoteWords network_words(std::string text) {
     if (const std::size_t at = joined.find(" " + std::string(phrase) + " ");
         at != std::string::npos) {
       const std::string_view rest = std::string_view(joined).substr(at + phrase.size() + 2);
-      // In "NDR 400 Gb/s", the number is a speed.
+      // Do not shorten "NDR 400" to "ndr" if a unit follows. In "NDR 400 Gb/s" the number is the
+      // speed and must be kept.
       if (!phrase.ends_with("00") || !is_listed(rest.substr(0, rest.find(' ')), "g gb*"))
         joined.replace(at + 1, phrase.size(), word);
     }
@@ -93,12 +97,13 @@ StatedNetwork read_stated_network(const std::string& text) {
     if (const ParsedNumber value = parse_table_number(word, DecimalMark::kPoint);
         value.bad == BadNumber::kNone) {
       stated.has_unknown_word |= number != 0;
-      const bool counts_nics = i > 0 && words[i - 1] == "x" && nics == 0;  // as in "400G x8"
+      // A number after "x" is the NIC count, as in "400G x8".
+      const bool counts_nics = i > 0 && words[i - 1] == "x" && nics == 0;
       (counts_nics ? stated.nics : number) = value.value;
     } else if (word == "x") {
       nics = std::exchange(number, 0);
     } else if (is_listed(word, "g gb gbe gbps gbit gigabit t tb tbps tbit")) {
-      // In "8x400G (3.2 Tbps)", the second speed repeats the first.
+      // Use only the first speed. A later one restates it, as in "8x400G (3.2 Tbps)".
       if (stated.gigabits == 0) {
         stated.gigabits = number * (word.starts_with('t') ? 1000 : 1);
         stated.nics = nics;
@@ -111,11 +116,12 @@ StatedNetwork read_stated_network(const std::string& text) {
     }
     for (const auto& [generation, gigabits] : kPortGigabits)
       if (word == generation) stated.port_gigabits = gigabits;
-    // "Spectrum-X Ethernet" and "Ethernet, TCP" name two kinds. The later one in the table of kinds
-    // is the more specific.
+    // If the text names two network types, as in "Spectrum-X Ethernet" or "Ethernet, TCP", keep the
+    // more specific type. It is the one that comes later in the table of network kinds.
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
-  if (stated.gigabits == 0 && nics > 0) {  // as in "4x HDR"
+  // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
+  if (stated.gigabits == 0 && nics > 0) {
     stated.nics = nics;
     stated.gigabits = stated.port_gigabits;
   }
@@ -126,7 +132,8 @@ StatedNetwork read_stated_network(const std::string& text) {
 }  // namespace
 
 void apply_stated_network(Offer& offer, const Library& library, const NoteListener& warn) {
-  // A speed per GPU is assumed to be in this range, so a speed outside it is taken per node.
+  // Unless the text says otherwise, a speed from 100 to below 1000 Gb/s is assumed to be per GPU,
+  // and any other speed to be per node.
   constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
   if (network_words(offer.network).empty()) return;
   const Topology topology = load_topology(offer.topology, library);
@@ -146,7 +153,7 @@ void apply_stated_network(Offer& offer, const Library& library, const NoteListen
   if (stated.kind)
     std::ranges::move(network_changes(*stated.kind, topology), std::back_inserter(changes));
   if (stated.gigabits > 0) {
-    // AWS states the speed of EFA for the whole instance.
+    // Treat an EFA speed as per node, because AWS specifies it for the whole instance.
     const bool is_of_node =
         stated.gigabits >= kLeastNodeGigabits || stated.kind == find_network_kind("efa");
     const bool is_per_node =
@@ -158,7 +165,7 @@ void apply_stated_network(Offer& offer, const Library& library, const NoteListen
                         {{"offer", offer.name},
                          {"network", offer.network},
                          {"per", is_per_node ? "node" : "gpu"}}));
-    double count = stated.nics;  // the links of the stated speed in one node
+    double count = stated.nics;  // number of links per node that have the stated speed
     if (count <= 0) count = is_per_node ? 1 : static_cast<double>(topology.node.installed_gpus());
     changes.push_back(
         "topology.node.nic_bandwidth=" +
@@ -175,7 +182,7 @@ void apply_stated_network(Offer& offer, const Library& library, const NoteListen
   if (!changed.is_object()) return;
   copy_json(json, changed);
   offer.topology = json.text();
-  offer.topology.pop_back();  // The writer ends it with a line break.
+  offer.topology.pop_back();  // Remove the newline that JsonWriter appends.
 }
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Gives an offer's cluster the network that its provider states.
+// Applies the network description in a provider's offer to that offer's cluster topology.
 #pragma once
 
 #include <string>
@@ -9,9 +9,10 @@
 
 namespace stepcast {
 
-/// Replaces the topology of `offer` by JSON text with the kind and the speed of Offer::network:
-/// "InfiniBand", "8x400G RoCE", "100 Gb/s per node". `warn` gets a message if the text is unknown,
-/// or does not say whether its speed is per GPU or per node. Throws the errors of load_topology().
+/// Parses Offer::network, such as "InfiniBand", "8x400G RoCE" or "100 Gb/s per node", and replaces
+/// Offer::topology with inline JSON for the same cluster with that network type and bandwidth.
+/// Calls `warn` if the text cannot be parsed, or does not specify whether the bandwidth is per GPU
+/// or per node. Throws the errors of load_topology().
 void apply_stated_network(Offer& offer, const Library& library, const NoteListener& warn);
 
 }  // namespace stepcast

@@ -33,7 +33,8 @@ class OffersAnswer {
     for (const std::string& line : weak_grounds) document.subtitle(line);
     const RowNote quote = worth_a_quote(comparison_);
     cited_.insert(quote.row);
-    // A saving without a condition matters more than the choice of a row, so show it at the top.
+    // If the best cost-saving suggestion needs no verification by the user, show it above the
+    // table. It matters more than which row the user picks.
     std::vector<std::string> savings = saving_lines(comparison_);
     if (!savings.empty() && comparison_.savings.front().condition.empty()) {
       document.subtitle(savings.front());
@@ -68,13 +69,15 @@ class OffersAnswer {
   }
   const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
 
-  /// Names the flags that replace what rental_text() has assumed.
+  /// Returns the sentence about setup time and minimum billing from rental_text(). If the setup
+  /// time is a default, the sentence also names the flags that override these values.
   std::string rental_line() const {
     return rental_text(
         comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)");
   }
 
-  /// Returns the owned cost of each offer's best row.
+  /// Returns a sentence that lists the cost of ownership per 10^12 tokens for each offer's best
+  /// row, followed by any warnings about its network.
   std::string owned_costs_text() const {
     std::string costs, warnings;
     std::set<std::size_t> offers;
@@ -140,11 +143,14 @@ class OffersAnswer {
     return text + ".";
   }
 
-  /// Names the offers without any choice and the impossible counts that were asked for, or says
-  /// that only one cluster was considered.
+  /// Returns a sentence that lists the offers that cannot run the job at all, and the requested GPU
+  /// counts that cannot run it. If there are none and only one cluster was considered, the sentence
+  /// states that instead.
   std::string rejected_text() const {
     constexpr std::size_t kMaxNames = 2;
-    std::map<std::size_t, bool> has_choice;  // by offer; the rejected plans are the last
+    // Maps each offer's index to whether it has a feasible plan. The offer's first plan decides
+    // this, because infeasible plans are sorted last.
+    std::map<std::size_t, bool> has_choice;
     std::string text;
     std::size_t count = 0;
     for (const PricedPlan& plan : comparison_.plans) {

@@ -1,4 +1,4 @@
-// The short answer of a comparison of offers. offers_text.h adds its details.
+// Builds the short summary of a comparison of offers. offers_text.h adds the detailed sections.
 #pragma once
 
 #include <chrono>
@@ -8,11 +8,13 @@
 
 namespace stepcast {
 
-/// The colors of the recommended choice, of the others within the limits, and of the rest.
+/// The color indices for the recommended choice, for other choices that meet the deadline and
+/// budget, and for choices that miss them.
 inline constexpr std::size_t kRecommendedColour = 2, kAlternativeColour = 0, kMissingColour = 7;
 std::size_t choice_colour(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Adds the recommendation, the table that it follows from, and what could change it.
+/// Appends the summary to `document`: the recommendation, the comparison table, and the assumptions
+/// and caveats that could change the recommendation.
 void add_offers_answer(Document& document, const OfferComparison& comparison,
                        std::chrono::year_month_day today);
 

@@ -1,4 +1,4 @@
-// Writes a comparison of offers for programs, as JSON and CSV.
+// Writes a comparison of offers in the machine-readable formats JSON and CSV.
 #include <algorithm>
 #include <array>
 #include <iterator>
@@ -42,7 +42,9 @@ void write_offer(JsonWriter& json, const Offer& offer) {
   json.end_object();
 }
 
-/// Returns the duration and the cost of a choice with their ranges, by JSON key and CSV column.
+/// Returns (name, value) pairs for the expected, low and high duration and cost of `plan`, and for
+/// its probability of meeting the deadline and budget. The names serve as JSON keys and CSV
+/// columns.
 std::array<std::pair<const char*, double>, 7> range_figures(const PricedPlan& plan) {
   const auto days = [](const Bill& bill) { return bill.run.time / Seconds(86400); };
   return {{{"days", days(plan.bill)},
@@ -54,14 +56,15 @@ std::array<std::pair<const char*, double>, 7> range_figures(const PricedPlan& pl
            {"probability", plan.chance}}};
 }
 
-/// Returns "budget_for_usd". For compatibility, it includes the cost of waiting if the user has set
-/// a value per day.
+/// Returns the value of the output field "budget_for_usd", a cautious estimate of the run's cost.
+/// For backward compatibility, it includes the cost of waiting if the user has set a value per day.
 double stated_budget(const OfferComparison& comparison, const PricedPlan& plan) {
   const bool has_days = comparison.value_per_day && !comparison.limits.ranks_by_time();
   return has_days ? cautious_objective(comparison, plan) : budget_for(plan).value();
 }
 
-/// Return the key and the value of the figure that ranks the rows.
+/// score_key() returns the name of the output field by which the rows are ranked, and
+/// score_of_row() returns that field's value for one row.
 const char* score_key(const OfferComparison& comparison) {
   return comparison.limits.ranks_by_time() ? "budget_for_usd_days" : "score_usd";
 }
@@ -69,7 +72,8 @@ double score_of_row(const OfferComparison& comparison, const PricedPlan& plan) {
   return cautious_objective(comparison, plan) / (comparison.limits.ranks_by_time() ? 86400 : 1);
 }
 
-/// Returns "money_and_days_usd". It includes the cost of waiting only if the user has set one.
+/// Returns the value of the output field "money_and_days_usd": the run's cost, plus the cost of
+/// waiting if the user has set a value per day.
 double money_and_days(const OfferComparison& comparison, const Bill& bill) {
   return (comparison.value_per_day ? with_days(comparison, bill.money, bill) : bill.money).value();
 }

@@ -27,7 +27,8 @@ std::string remark(const OfferComparison& comparison, const PricedPlan& plan,
          (gpus > 0 ? ", " + counted(gpus, "GPU") : std::string()) + ": " + text + ".";
 }
 
-/// Describes the software of `first`, without its attention kernel if other clusters run another.
+/// Returns a description of the software stack for the whole comparison, based on the scenario
+/// `first`. If the clusters use different attention kernels, the description names no kernel.
 std::string common_software(const OfferComparison& comparison, const Scenario& first) {
   std::string text = software_of(first);
   for (const ClusterAnswer& answer : comparison.answers)
@@ -36,7 +37,8 @@ std::string common_software(const OfferComparison& comparison, const Scenario& f
   return text;
 }
 
-/// Returns the table cells of `plan`. `wide` is the same choice, priced with 90 % intervals.
+/// Returns the table cells for `plan`. `wide` must be the same choice priced with 90 % prediction
+/// intervals; it supplies the ranges of duration and cost.
 std::vector<std::string> choice_cells(const OfferComparison& comparison, const PricedPlan& plan,
                                       const PricedPlan& wide) {
   std::vector<std::string> cells = {
@@ -179,7 +181,8 @@ void add_all_choices(Document& document, const OfferComparison& comparison) {
 std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan) {
   const Report& report = *comparison.answers[plan.answer].best->report;
   const Evidence& evidence = report.evidence;
-  // The throughput of another GPU says nothing about this one.
+  // Omit the note if the nearest measured run used a different GPU model, because its throughput is
+  // not comparable.
   if (!comparison.workload.evidence.empty() || !evidence.has_near_run() ||
       evidence.nearest->regime.gpu != report.regime.gpu)
     return "";

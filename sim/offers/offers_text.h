@@ -1,4 +1,4 @@
-// Formats a comparison of offers for people, as CSV or as JSON.
+// Formats a comparison of offers as a human-readable document, as CSV or as JSON.
 #pragma once
 
 #include <chrono>
@@ -10,13 +10,15 @@
 
 namespace stepcast {
 
-/// Describes the decision and the choices. Prices that are more than 90 days old on `today` are
-/// shown with their age. An HTML page fills in the charts "choices" and "networks", and styles the
-/// paragraph group "cautions".
+/// Returns a document that presents the recommendation and all choices. Prices that are more than
+/// 90 days old on `today` are shown with their age. When the document is rendered as HTML, the
+/// renderer draws the charts named "choices" and "networks", and styles the paragraph group
+/// "cautions".
 Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
                          Detail detail);
 
-/// Compares `plan` with the nearest measured run on its GPU, or returns "" if there is none.
+/// Returns a note that compares the predicted throughput of `plan` with the most similar measured
+/// run. Returns an empty string if there is no similar run or it used another GPU model.
 std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the notes on all choices: ownership, payments, rejections and memory savings.

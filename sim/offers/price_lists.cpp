@@ -14,18 +14,22 @@
 namespace stepcast {
 namespace {
 
-/// Providers ask between a quarter of the shipped price and three times that price. A price for 8
-/// GPUs can therefore nearly always be told from the price for one.
+/// The plausible range of a provider's price per GPU, relative to stepcast's built-in list price.
+/// The range is narrow enough that a price for 8 GPUs can nearly always be distinguished from a
+/// price for one GPU.
 constexpr double kLowestPriceRatio = 0.25, kHighestPriceRatio = 3;
-/// Price lists state no preemption rate for spot nodes. This one is assumed, and the user is told.
+/// The assumed number of preemptions per spot node and day, since price lists do not state it. The
+/// user is warned about this assumption.
 constexpr double kAssumedPreemptionsPerNodeDay = 1;
 
-/// Under these headings, a price is per GPU by default, and a column "gpus" is a fixed size.
+/// The standard names of a price column. With one of these names, prices are per GPU by default,
+/// and a "gpus" column gives the fixed size of the cluster instead of the size of an instance.
 constexpr std::string_view kPlainPriceHeadings =
     "price_per_gpu_hour price price_usd price_per_hour price_per_hour_usd price_hr price_h "
     "hourly_price usd_per_hour usd_per_gpu_hour usd_h";
 
-/// One price of the sheet, with everything that its row and its heading say.
+/// One price from a vendor's table, with the GPU model, GPU count, rental term and unit parsed from
+/// its row and column heading.
 struct SheetPrice {
   QuoteRow row;
   QuotedGpu gpu;
@@ -44,7 +48,8 @@ struct SheetPrice {
     return gpus <= std::clamp<std::int64_t>(gpu.node_gpus, 8, kMaxInstanceGpus);
   }
 
-  /// Returns the GPU count that the row states, which the price may cover, or 0 if it has none.
+  /// Returns the number of GPUs that the price's row mentions, or 0 if it mentions none. The price
+  /// may be for all these GPUs or for one.
   std::int64_t stated_gpus() const {
     if (unit.gpus > 0) return unit.gpus;
     if (size.instance_gpus > 0) return size.instance_gpus;
@@ -56,14 +61,14 @@ struct SheetPrice {
     return 0;
   }
 
-  /// Returns the GPUs of one instance, or 0 if the row does not state them.
+  /// Returns the number of GPUs per instance, or 0 if the row does not state it.
   std::int64_t instance_gpus() const {
     const std::int64_t gpus = stated_gpus();
     return size.instance_gpus > 0 || unit.gpus > 0 || fits_one_node(gpus) ? gpus : 0;
   }
 
-  /// Infers whether the price is for one GPU or for several, by comparing it with the shipped list
-  /// price. Returns kUnstated if both or neither are plausible.
+  /// Infers whether the price is for one GPU or for several, by comparing it with stepcast's
+  /// built-in list price. Returns kUnstated if both interpretations are plausible, or neither is.
   PriceBasis plausible_basis() const {
     std::int64_t gpus = stated_gpus();
     if (gpus <= 0) gpus = gpu.is_machine ? gpu.node_gpus : 1;
@@ -112,7 +117,8 @@ class SheetReader {
     }
   }
 
-  /// Records an assumption about the row for the user. Rows with the same one share a message.
+  /// Records the assumption `text` about `row`, to be reported to the user. Rows with the same
+  /// assumption are reported in one message.
   void state(const QuoteRow& row, const std::string& text) {
     auto known = std::ranges::find(readings_, text, &Reading::first);
     if (known == readings_.end()) known = readings_.insert(known, {text, {}});
@@ -156,8 +162,8 @@ class SheetReader {
     for (const QuoteCell& cell : cells) add_price(with_price(common, cell), first);
   }
 
-  /// Adds a price. If a row states the same offer in several units, the price per GPU hour is
-  /// preferred, since it is the most exact.
+  /// Appends `price` to `prices_`. If its row already lists the same offer in another unit, keeps
+  /// only one of the two prices. A price per GPU hour is preferred, because it is the most exact.
   void add_price(SheetPrice price, std::size_t first_of_row) {
     const auto offer_key = [](const SheetPrice& each) {
       return std::pair(each.unit.rest,
@@ -174,8 +180,8 @@ class SheetReader {
     prices_.push_back(std::move(price));
   }
 
-  /// Returns `price` with the amount in `cell`, and the unit that the cell, its row or its heading
-  /// states, in that order.
+  /// Returns `price` with its amount parsed from `cell`. The unit is taken from the cell itself if
+  /// stated there, otherwise from the row's unit columns, and otherwise from the column heading.
   SheetPrice with_price(SheetPrice price, const QuoteCell& cell) {
     const QuoteRow& row = price.row;
     std::vector<QuoteWords> sources = {quote_words(cell.text)};
@@ -211,7 +217,8 @@ class SheetReader {
     return price;
   }
 
-  /// Returns the basis that all the provider's other prices in the column have, or kUnstated.
+  /// Infers whether `price` is per GPU, per instance or a total from the same provider's other
+  /// prices in its column. Returns kUnstated if those prices disagree or give no indication.
   PriceBasis basis_of_column(const SheetPrice& price) const {
     std::set<PriceBasis> bases;
     for (const SheetPrice& other : prices_)
@@ -252,8 +259,8 @@ class SheetReader {
     return price.gpu.node_gpus;
   }
 
-  /// Sets the term and the commitment. The price's heading or cell overrides the row's term
-  /// columns.
+  /// Sets the offer's rental term (on demand, reserved, ...) and the length of its commitment. A
+  /// term in the price's cell or column heading overrides the row's term columns.
   void set_term(const SheetPrice& price, QuotedOffer& offer) {
     const QuotedTerm own = read_term(price.unit.rest);
     const QuotedTerm& of_row = price.row_term.quoted;
@@ -301,7 +308,8 @@ class SheetReader {
                            : "has no column \"term\", so prices are taken as on demand");
   }
 
-  /// Sets the fixed size or the limit of the offer, and returns the GPUs that the row counts.
+  /// Sets the offer's fixed or maximum GPU count and its billing granularity. Returns the total
+  /// number of GPUs that the row states, or else the instance size.
   std::int64_t set_size(const SheetPrice& price, PriceBasis basis, QuotedOffer& offer) {
     const QuotedCount& count = price.size.count;
     const QuoteColumn* const column = price.size.cell.column;
@@ -343,7 +351,8 @@ class SheetReader {
     }
     if (unit > 1 && price.row.field("rented_in").empty())
       offer.numbers["rented_in"] = static_cast<double>(unit);
-    // Instances that are a part of a node have no fast network between them.
+    // Limit the job to one instance if instances are smaller than a node, because such instances
+    // have no fast network between them.
     const bool is_part =
         instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMaxInstanceGpus;
     if (is_part && !offer.numbers.contains("gpus") && !offer.numbers.contains("max_gpus") &&
@@ -384,7 +393,9 @@ class SheetReader {
       for (const QuoteCell& cell : price.row.cells(ColumnRole::kTerm))
         if (cell.column->name == "term") parts.push_back(cell.text);
     }
-    // The words of the heading, or else the period, tell the offers of one row apart.
+    // If a row has several prices, give their offers distinct names. Append the descriptive words
+    // of the price's column heading, or the rental term if there are none and the price covers more
+    // than an hour.
     if (price.row.cells(ColumnRole::kPrice).size() > 1) {
       for (const std::string& word : price.unit.rest)
         if (!is_listed(word, "reserved commit commitment") || price.unit.rest.size() == 1)

@@ -12,17 +12,19 @@
 
 namespace stepcast {
 
-/// The fields of one offer that were interpreted from its row. The remaining fields are copied
-/// unchanged from the columns that have a QuoteColumn::field.
+/// The fields of one offer that had to be derived from its table row, such as the price per GPU
+/// hour. The offer's other fields are copied unchanged from the columns that have a
+/// QuoteColumn::field.
 struct QuotedOffer {
   const CsvRecord* record = nullptr;  ///< the offer's row in the sheet
   std::map<std::string, std::string> texts = {};
   std::map<std::string, double> numbers = {};
 };
 
-/// Returns an offer for each price in `sheet`. `note` gets a message for each assumption about an
-/// ambiguous cell, and for each row that is skipped because it has no price or a GPU that is not
-/// shipped. Throws Error(kInput) with every price, term and size that cannot be read.
+/// Returns one offer for each price in `sheet`. Calls `note` for each assumption about an ambiguous
+/// cell, and for each row that is skipped because it has no price or names a GPU that stepcast has
+/// no data for. Throws Error(kInput) listing every price, rental term and GPU count that cannot be
+/// parsed.
 std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
                                        const NoteListener& note);
 

@@ -34,14 +34,16 @@ constexpr std::string_view kTermFillers =
 
 bool begins_with_digit(std::string_view word) { return word.find_first_of("0123456789") == 0; }
 
-/// Returns the period of "hour" or "hourly" in hours, or 0.
+/// Returns the length in hours of the period that `word` names, either as a unit ("week") or as an
+/// adverb ("weekly"). Returns 0 for any other word.
 double hours_in_period(std::string_view word) {
   for (const QuotedTime& time : kQuotedTimes)
     if (is_listed(word, time.adverbs)) return time.hours;
   return hours_in_unit(word);
 }
 
-/// Returns the name of the unit that has `hours`, which must be a result of hours_in_period().
+/// Returns the name of the time unit that is `hours` long, such as "day" for 24. `hours` must be a
+/// nonzero result of hours_in_period().
 std::string unit_of_hours(double hours) {
   return split_at(std::ranges::find(kQuotedTimes, hours, &QuotedTime::hours)->units, " ").front();
 }
@@ -58,7 +60,8 @@ std::optional<double> number_in_term(const std::string& word) {
   return parsed.bad == BadNumber::kNone ? std::optional(parsed.value) : std::nullopt;
 }
 
-/// Replaces the phrases that name a term by single words.
+/// Replaces multi-word phrases for rental terms with single keywords, such as "pay as you go" with
+/// "ondemand".
 QuoteWords with_joined_phrases(const QuoteWords& words) {
   constexpr std::pair<std::string_view, std::string_view> kPhrases[] = {
       {" on demand ", " ondemand "},     {" pay as you go ", " ondemand "},
@@ -100,7 +103,8 @@ std::size_t number_length(std::string_view text) {
   }
 }
 
-/// Returns the word for one of the symbols "/", "+", "$" and "%".
+/// Returns the keyword for `symbol`: "per" for "/", "plus" for "+", and otherwise the symbol
+/// itself.
 std::string_view word_for_symbol(std::string_view symbol) {
   if (symbol == "/") return "per";
   if (symbol == "+") return "plus";
@@ -180,7 +184,8 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
       quoted.hours = hours;
       if (stated > 0) ++i;
     } else if (const auto term = term_named(words[i])) {
-      // A block is a kind of reservation.
+      // Two different rental terms contradict each other. The exception is a following "block", as
+      // in "reserved block", because a capacity block is a kind of reservation.
       if (quoted.term && quoted.term != term && term != Term::kBlock) quoted.is_readable = false;
       quoted.term = term;
     } else if (words[i] != "min" && hours_in_period(words[i]) > 0) {
@@ -222,7 +227,8 @@ PriceUnit read_price_unit(const QuoteWords& given) {
       names_node = true;
     } else if (hours_in_period(word) > 0 && unit.hours == 0 &&
                (word != "min" || follows_per || (next.empty() && unit.rest.empty()))) {
-      // In "annual commitment, per hour", the first period is the term.
+      // If the text also mentions hours, treat a longer period as the commitment instead of the
+      // price's unit, as in "annual commitment, per hour".
       if (hours_in_period(word) > 1 && !follows_per && has_word(words, "h hr hour hourly"))
         unit.rest.insert(unit.rest.end(), {"1", unit_of_hours(hours_in_period(word))});
       else
@@ -233,7 +239,8 @@ PriceUnit read_price_unit(const QuoteWords& given) {
       unit.rest.push_back(word);
     }
   }
-  // A later rule overrides an earlier one: "GPU node" is per instance, unless it says "per GPU".
+  // Decide what the price covers. Later rules override earlier ones, so "GPU node" means per
+  // instance, but an explicit "per GPU" always wins.
   if (names_gpu) unit.basis = PriceBasis::kGpu;
   if (has_word(words, "total cluster")) unit.basis = PriceBasis::kAllGpus;
   if (names_node || unit.gpus > 1) unit.basis = PriceBasis::kInstance;
@@ -242,14 +249,16 @@ PriceUnit read_price_unit(const QuoteWords& given) {
 }
 
 QuotedPrice read_price(const std::string& text, DecimalMark mark) {
-  // In "$23.92/hr ($2.99 per GPU)", the second price repeats the first.
+  // Ignore a second price in parentheses, because it only restates the first, as in "$23.92/hr
+  // ($2.99 per GPU)".
   const std::size_t aside = text.find('(');
   const bool repeats = aside != std::string::npos && text.find('$') < aside &&
                        text.find('$', aside) != std::string::npos;
   QuoteWords words = quote_words(repeats ? text.substr(0, aside) : text);
   QuotedPrice price;
   auto number = std::ranges::find_if(words, begins_with_digit);
-  // A number before "months" or "years" is a length, unless it follows a dollar sign.
+  // Skip numbers that are durations, as in "6 months". A number after a dollar sign is always the
+  // price.
   while (words.end() - number > 1 && hours_in_unit(number[1]) >= 24 &&
          (number == words.begin() || number[-1] != "$"))
     number = std::find_if(number + 1, words.end(), begins_with_digit);
@@ -262,7 +271,8 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark) {
     return price;
   }
   ParsedNumber parsed = parse_table_number(*number, mark);
-  // The table's decimal mark is inferred only from the cells that are plain numbers.
+  // If parsing fails, retry with the decimal mark that this number itself suggests. The table's
+  // decimal mark is inferred only from purely numeric cells, so it may be wrong here.
   if (const DecimalMark own = decimal_mark_of(*number);
       parsed.bad != BadNumber::kNone && own != DecimalMark::kUnknown)
     parsed = parse_table_number(*number, own);
@@ -288,7 +298,7 @@ std::optional<QuotedCount> read_count(const std::string& text) {
   QuoteWords words = quote_words(text);
   if (is_blank_cell(text) || (words.size() == 1 && has_word(words, "any flexible unlimited")))
     return count;
-  // In "256 (32 nodes)", the second number repeats the first.
+  // Ignore a remark in parentheses, because it only restates the count, as in "256 (32 nodes)".
   if (const std::size_t aside = text.find('('); aside != std::string::npos && aside > 0)
     words = quote_words(text.substr(0, aside));
   std::vector<std::int64_t> numbers;

@@ -1,5 +1,6 @@
-// Reads the prices, terms and sizes in a vendor's quote by their words. A heading and a cell have
-// the same vocabulary: "USD per GPU-hour, 1-year" may be either.
+// Parses the prices, rental terms and GPU counts in a vendor's quote by matching keywords. The same
+// functions parse column headings and cells, because text such as "USD per GPU-hour, 1-year" can
+// appear in either.
 #pragma once
 
 #include <cstdint>
@@ -17,16 +18,19 @@ inline constexpr double kHoursPerQuotedMonth = 365.0 * 24 / 12;
 
 using QuoteWords = std::vector<std::string>;
 
-/// Splits "$2.10/GPU-hr" into "$", "2.10", "per", "gpu" and "hr".
+/// Splits `text` into lowercase words, numbers and symbols. For example, "$2.10/GPU-hr" becomes
+/// "$", "2.10", "per", "gpu" and "hr".
 QuoteWords quote_words(const std::string& text);
 
-/// Returns whether one of `words` is in `list`, a list for is_listed().
+/// Returns whether any of `words` matches an entry of `list`, a space-separated list in the format
+/// of is_listed().
 bool has_word(const QuoteWords& words, std::string_view list);
 
 /// Returns whether a cell holds no value, as "", "-" and "N/A" do.
 bool is_blank_cell(const std::string& text);
 
-/// Returns the hours in a unit of time such as "mo" or "weeks", or 0.
+/// Returns the number of hours in the time unit `word`, such as "mo" or "weeks", or 0 if `word` is
+/// not a time unit.
 double hours_in_unit(std::string_view word);
 
 /// Returns the currency other than USD that `words` name, or "".
@@ -34,23 +38,26 @@ std::string foreign_currency(const QuoteWords& words);
 
 struct QuotedTerm {
   std::optional<Term> term = {};
-  double hours = 0;          ///< the stated length of the commitment
-  double billing_hours = 0;  ///< the billing period, as in "monthly"; the shortest rental
-  bool is_readable = true;   ///< false for a number without a unit, or a contradiction
+  double hours = 0;  ///< the stated length of the commitment
+  /// The billing period in hours, from text such as "monthly"; it is also the minimum rental time.
+  double billing_hours = 0;
+  /// False if the text has a number without a unit, or contradicts itself.
+  bool is_readable = true;
   bool has_unknown_words = false;
 };
 
-/// Reads "1 Year Reserved", "min. 2 weeks" or "Pay as you go". A number without a unit counts
-/// `unit_hours`, unless that is 0.
+/// Parses a rental term such as "1 Year Reserved", "min. 2 weeks" or "Pay as you go". A number
+/// without a time unit is multiplied by `unit_hours`. If `unit_hours` is 0, such a number makes the
+/// term unreadable.
 QuotedTerm read_term(const QuoteWords& words, double unit_hours = 0);
 
 enum class PriceBasis : std::uint8_t { kUnstated, kGpu, kInstance, kAllGpus };
 
 struct PriceUnit {
   PriceBasis basis = PriceBasis::kUnstated;
-  double hours = 0;       ///< the time that the price buys; 0: not stated
-  std::int64_t gpus = 0;  ///< the 8 of "per 8-GPU node"
-  QuoteWords rest = {};   ///< the words that are no part of the unit, such as those of a term
+  double hours = 0;       ///< the number of hours that the price covers, or 0 if not stated
+  std::int64_t gpus = 0;  ///< the GPU count in the unit, such as 8 for "per 8-GPU node"
+  QuoteWords rest = {};   ///< the remaining words, which may state a rental term
 };
 
 PriceUnit read_price_unit(const QuoteWords& words);
@@ -58,7 +65,7 @@ PriceUnit read_price_unit(const QuoteWords& words);
 struct QuotedPrice {
   std::optional<double> amount = {};  ///< empty if the cell is not a price
   bool is_withheld = false;           ///< The cell says "Contact sales" or the like.
-  bool is_lowest = false;             ///< The cell says "from".
+  bool is_lowest = false;             ///< whether this is a starting price, as in "from $2"
   PriceUnit unit = {};
 };
 
@@ -67,13 +74,14 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark);
 enum class CountBound : std::uint8_t { kExact, kAtLeast, kAtMost };
 
 struct QuotedCount {
-  std::int64_t number = 0;  ///< 0: any number
+  std::int64_t number = 0;  ///< the number of GPUs or nodes, or 0 for any number
   CountBound bound = CountBound::kExact;
   bool counts_nodes = false, counts_gpus = false;
-  std::int64_t gpus_per_node = 0;  ///< the 8 of "32 x 8"
+  std::int64_t gpus_per_node = 0;  ///< GPUs per node if stated, such as 8 for "32 x 8"
 };
 
-/// Reads "256", "2k", "8x", "32 nodes", "64+" or "up to 512 GPUs". Returns nothing for other text.
+/// Parses a GPU or node count such as "256", "2k", "8x", "32 nodes", "64+" or "up to 512 GPUs".
+/// Returns nullopt if `text` is not a count.
 std::optional<QuotedCount> read_count(const std::string& text);
 
 }  // namespace stepcast

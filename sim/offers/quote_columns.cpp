@@ -14,18 +14,19 @@
 namespace stepcast {
 namespace {
 
-/// The headings that name the GPU whatever their cells hold, the most specific first.
+/// The column names that identify the GPU column even if its cells name no known GPU, in order of
+/// precedence.
 constexpr std::string_view kGpuHeadings =
     "topology gpu gpu_type gpu_model gpu_name accelerator cluster";
 constexpr std::string_view kGpuWords = "gpu gpus accelerator accelerators card cards graphics chip";
 constexpr std::string_view kRemarkWords =
     "note notes remark remarks comment comments conditions details";
 constexpr std::string_view kPriceWords = "price prices pricing cost rate rates $ usd";
-/// These words mark amounts that are not the rent of GPUs.
+/// A heading with one of these words is not a GPU rental price, even if its cells hold amounts.
 constexpr std::string_view kOtherAmountWords =
     "storage disk egress ingress transfer traffic setup fee fees deposit discount saving tax vat "
     "cpu vcpu ram gb gib tb tflop* token tokens electricity power support prepayment interruption*";
-/// These words mark lengths of time that are no commitment.
+/// A heading with one of these words is not a commitment length, even if its cells hold durations.
 constexpr std::string_view kOtherTimeWords =
     "payment notice lead start end delivery increment granularity valid validity max maximum sla "
     "warranty ready eta expires trial";
@@ -42,8 +43,8 @@ std::string replaced_everywhere(const std::string& text, std::string_view from,
   return result.append(text, begin);
 }
 
-/// Splits a word such as "acceleratorcount", which was written in camel case, into known words.
-/// Returns nothing if it has other parts.
+/// Splits a lowercased camel-case word, such as "acceleratorcount", into known keywords. Returns an
+/// empty list unless the word consists entirely of such keywords.
 QuoteWords parts_of_word(std::string_view word) {
   constexpr std::string_view kParts =
       "gpu gpus accelerator instance node nodes name type model count num price cost spot on "
@@ -70,8 +71,9 @@ QuoteWords heading_words(const std::string& heading) {
   return words;
 }
 
-/// Reads the table with the words of its headings. A column's name loses all ASCII punctuation, so
-/// a full-width dollar sign takes the place of the plain one while the text is parsed.
+/// Reads the table in `path` and splits each heading into words. parse_csv() strips ASCII
+/// punctuation from column names, so "$" is temporarily replaced with a full-width dollar sign to
+/// preserve it.
 QuoteSheet sheet_with_headings(const std::string& path) {
   constexpr std::string_view kWideDollar = "\xEF\xBC\x84";
   const std::string text = utf8_text(read_text_file(path, kMaxCsvBytes), path);
@@ -79,7 +81,8 @@ QuoteSheet sheet_with_headings(const std::string& path) {
   try {
     sheet.table = parse_csv(replaced_everywhere(text, "$", kWideDollar), path);
   } catch (const Error&) {
-    parse_csv(text, path);  // This throws the error with the user's own text.
+    // Parse the original text, so that the error message quotes what the user wrote.
+    parse_csv(text, path);
     throw;
   }
   CsvTable& table = sheet.table;
@@ -93,7 +96,7 @@ QuoteSheet sheet_with_headings(const std::string& path) {
   }
   for (CsvRecord& record : table.records)
     for (std::string& cell : record.fields) cell = replaced_everywhere(cell, kWideDollar, "$");
-  // Markdown has a row of dashes below the header.
+  // Drop rows without values, such as the row of dashes below a Markdown table's header.
   std::erase_if(table.records, [](const CsvRecord& record) {
     return std::ranges::all_of(record.fields, is_blank_cell);
   });
@@ -110,14 +113,16 @@ class ColumnReader {
     if (has(kRemarkWords)) return 0;
     return std::ranges::count_if(table_.records, [&](const CsvRecord& record) {
       const std::string& cell = record.fields[index_];
-      // A count or a size such as "4090" is a GPU only under a heading that says so.
+      // A plain number such as "4090" could also be a count or a size, so accept it as a GPU name
+      // only in a column with one of kGpuHeadings.
       const bool is_number = cell.find_first_not_of("0123456789") == std::string::npos;
       return (!is_number || is_listed(column_.name, kGpuHeadings)) &&
              (!read_gpu_name(cell, gpus_).model.empty() || !topology_of_instance(cell).empty());
     });
   }
 
-  /// Throws Error(kInput) if an ignored column has a length of time, which may be a commitment.
+  /// Throws Error(kInput) if this otherwise ignored column contains a duration. The duration may be
+  /// a minimum commitment, which must not be dropped silently.
   void require_no_commitment() const {
     if (has(kOtherTimeWords) || has("available availability")) return;
     for (const CsvRecord& record : table_.records)
@@ -177,7 +182,8 @@ class ColumnReader {
     });
     if (has(kPriceWords) || !foreign_currency(column_.words).empty())
       return has_amounts || (unit.rest.empty() && !has("unit"));
-    // All cells under "Spot" or "3-year" may say "Contact sales".
+    // A column without any amount is still a price column if its heading is a rental term, such as
+    // "Spot" or "3-year", and every cell withholds the price ("Contact sales").
     if (!has_amounts)
       return (term.hours > 0 || (has("spot reserved demand") && !has("term duration period"))) &&
              !any_cell([&](const std::string& cell) {
@@ -185,7 +191,8 @@ class ColumnReader {
              });
     if (any_cell([](const std::string& cell) { return cell.find('$') != std::string::npos; }))
       return true;
-    // Plain numbers are prices under "GPU/hr", "Spot" or "1 year", but not under "Term (months)".
+    // The cells hold plain numbers. Treat them as prices if the heading is a price unit or a rental
+    // term ("GPU/hr", "Spot", "1 year"), but not if it denotes a duration ("Term (months)").
     if (has("hours days weeks months years") && term.hours == 0) return false;
     if (has("term commitment contract duration") && term.hours == 0 && unit.hours == 0)
       return false;
@@ -277,11 +284,13 @@ std::size_t gpu_column(const QuoteSheet& sheet) {
                            "such as provider,gpu,price"}});
 }
 
-/// Returns the field of an offer that gets the cells of `column` unchanged, or "".
+/// Returns the name of the offer field to which the cells of `column` are copied unchanged, or an
+/// empty string if there is none.
 std::string field_of_column(const QuoteColumn& column, const QuoteSheet& sheet,
                             const std::vector<std::string>& fields) {
   if (is_listed(column.name, "topology price_per_gpu_hour term months gpus network")) return "";
-  // Only owned GPUs have years of use. Otherwise, these are the years of a commitment.
+  // The offer field "years" is the service life of owned GPUs. Without a "capital" column the GPUs
+  // are rented, so a "years" column is a commitment length and is not copied.
   if (column.name == "years" && !sheet.table.column("capital")) return "";
   if (std::ranges::count(fields, column.name) > 0) return column.name;
   const auto is_free = [&](const std::string& field) {
@@ -302,8 +311,9 @@ std::string field_of_column(const QuoteColumn& column, const QuoteSheet& sheet,
   return are_dates ? "valid_on" : "";
 }
 
-/// Ignores redundant price columns. "price_per_gpu_hour" takes precedence over other USD prices,
-/// and those over totals and other currencies. A USD column for a stated term is always kept.
+/// Marks redundant price columns as ignored. Only the columns with the highest priority are kept:
+/// first "price_per_gpu_hour", then other USD prices, and last totals and other currencies. A USD
+/// column whose heading names a rental term is always kept.
 void ignore_secondary_prices(QuoteSheet& sheet) {
   const auto rank = [](const QuoteColumn& column) {
     if (column.role != ColumnRole::kPrice) return 0;

@@ -15,9 +15,9 @@ namespace stepcast {
 
 enum class ColumnRole : std::uint8_t {
   kIgnored,
-  kField,    ///< a field of an offer that needs no interpretation
+  kField,    ///< a column that is copied unchanged to a field of the offer
   kGpu,      ///< the column that names the GPU
-  kProduct,  ///< another description, which may add the form factor or the memory
+  kProduct,  ///< a product description, which may give the GPU's form factor or memory
   kFormFactor,
   kGpuMemory,
   kSomeMemory,  ///< a memory size that may be the GPU's or the host's
@@ -26,25 +26,26 @@ enum class ColumnRole : std::uint8_t {
   kTerm,
   kRemark,        ///< free text, which may state a commitment
   kCount,         ///< a number of GPUs or nodes, in one instance or in the whole offer
-  kInstanceSize,  ///< the GPUs of one instance
+  kInstanceSize,  ///< the number of GPUs per instance
   kNetwork,
 };
 
 struct QuoteColumn {
-  std::string name;  ///< as in CsvTable::header
+  std::string name;  ///< the normalized column name, as in CsvTable::header
   QuoteWords words;  ///< the heading, split into words
   ColumnRole role = ColumnRole::kIgnored;
-  std::string field = {};  ///< the offer's field that gets the cells unchanged, if any
+  std::string field = {};  ///< the offer field to which the cells are copied, or empty
 };
 
 struct QuoteSheet {
   CsvTable table;
-  std::vector<QuoteColumn> columns;  ///< one for each of `table.header`
-  GpuCatalog gpus = {};              ///< the GPUs that the cells can name
+  std::vector<QuoteColumn> columns;  ///< one entry per column of `table`
+  GpuCatalog gpus = {};              ///< the known GPU models, for matching names in cells
 };
 
-/// Reads the table in `path`. `fields` are the keys of an offer, and `note` gets a message for each
-/// unknown column. Throws as read_csv_file() does, and Error(kInput) if no column names the GPU.
+/// Reads the table in `path` and determines the role of each column. `fields` lists the valid JSON
+/// keys of an offer, and `note` is called for each unrecognized column. Throws the errors of
+/// read_csv_file(), and Error(kInput) if no column names the GPU.
 QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
                             const Library& library, const NoteListener& note);
 

@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// A name with one of these words is that of a real accelerator, and no typing error.
+/// Words that identify a real accelerator. An unknown GPU name that contains one is treated as an
+/// unsupported model, and its row is skipped instead of being reported as a typo.
 constexpr std::string_view kAcceleratorWords =
     "nvidia amd intel tesla geforce quadro radeon instinct rtx* gtx* ada gaudi* tpu* trainium* "
     "mi2* mi3* l40 l20 a2 a16 a30 a2000 a4000 a4500 a5000 p4 p40 p100 v100s k80 b100 cpu";
@@ -22,11 +23,12 @@ std::optional<Topology> topology_if_known(const std::string& name, const Library
   try {
     return load_topology(name, library);
   } catch (const Error&) {
-    return std::nullopt;  // require_topology_of() reports it.
+    return std::nullopt;  // require_topology_of() reports the error later.
   }
 }
 
-/// Reads "80", "80 GB HBM3" or "4x 48 GB" in GB. Returns 0 if `text` has no size.
+/// Parses a memory size such as "80", "80 GB HBM3" or "4x 48 GB", and returns it in GB (48 for the
+/// last example). Returns 0 if `text` contains no size.
 double gigabytes_in(const std::string& text) {
   const QuoteWords words = quote_words(text);
   for (std::size_t i = 0; i < words.size(); ++i) {
@@ -40,7 +42,8 @@ double gigabytes_in(const std::string& text) {
   return 0;
 }
 
-/// Adds what the other columns say of the GPU to `name`, and returns their text for messages.
+/// Completes `name` with the GPU's form factor and memory size from the row's other columns.
+/// Returns the text of the form-factor and memory cells that were used, for error messages.
 std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
   std::string stated;
   for (const QuoteCell& cell : row.cells(ColumnRole::kFormFactor))
@@ -70,7 +73,8 @@ std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
   return stated;
 }
 
-/// Returns the first count in the row, or 0. A memory size may be the total of that many GPUs.
+/// Returns the first positive number in the row's instance-size or count columns, or 0. The caller
+/// needs it because the row's memory size may be the total over that many GPUs.
 std::int64_t gpus_beside(const QuoteRow& row) {
   for (const ColumnRole role : {ColumnRole::kInstanceSize, ColumnRole::kCount})
     for (const QuoteCell& cell : row.cells(role))
@@ -79,7 +83,8 @@ std::int64_t gpus_beside(const QuoteRow& row) {
   return 0;
 }
 
-/// Sets `gpu.topology` to the cluster of a described GPU, or `gpu.missing`.
+/// Finds the built-in cluster for the GPU `name`, and makes `gpu.topology` refer to it. If there is
+/// none, stores the reason in `gpu.missing`.
 void find_cluster(DescribedGpu name, const QuoteRow& row, const Library& library, QuotedGpu& gpu) {
   gpu.count = name.count;
   gpu.is_machine = name.is_machine;
@@ -102,7 +107,8 @@ QuotedCount count_in(const QuoteRow& row, const QuoteCell& cell) {
   return *count;
 }
 
-/// Reads a cell of a column of terms, whose heading may have the unit or the term itself.
+/// Parses the rental term in `cell`. The column heading may supply the time unit, as in "Term
+/// (months)", or the term itself, as in a yes/no column named "Spot".
 QuotedTerm term_in(const QuoteRow& row, const QuoteCell& cell) {
   const QuoteColumn& column = *cell.column;
   const bool is_flag = has_word(column.words, "spot preemptible interruptible");
@@ -112,7 +118,8 @@ QuotedTerm term_in(const QuoteRow& row, const QuoteCell& cell) {
   for (const std::string& word : column.words)
     if (word != "min" && hours_in_unit(word) >= 1) unit = hours_in_unit(word);
   const QuotedTerm term = read_term(quote_words(cell.text), unit);
-  // Words such as "dedicated" may accompany a term, but "12 months or less" is another term.
+  // Tolerate unknown words such as "dedicated" next to a recognized term. Reject qualifiers that
+  // change its meaning, as in "12 months or less".
   const bool is_qualified =
       has_word(quote_words(cell.text), "or up max maximum under less not except after negotiable");
   if (!term.is_readable || cell.text.starts_with('-') ||
@@ -206,7 +213,8 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       size.cell = cell;
       continue;
     }
-    // If a row has two counts, one is of nodes, and the other of GPUs per node or in total.
+    // This is the row's second count. One of the two must count nodes, and the other GPUs, either
+    // per node or in total.
     if (count.counts_gpus == size.count.counts_gpus)
       throw row.error(cell,
                       "is a second size beside " + size.cell.column->name +
@@ -249,7 +257,8 @@ RowTerm term_of_row(const QuoteRow& row) {
   for (const ColumnRole role : {ColumnRole::kRemark, ColumnRole::kProduct, ColumnRole::kGpu})
     for (const QuoteCell& cell : row.cells(role))
       for (const std::string& clause : split_at(cell.text, ",;()")) {
-        // Read only the first duration, such as "6 months", since a GPU's name has numbers too.
+        // Parse only the clause's first duration, such as "6 months". Other numbers in the clause
+        // may be part of a GPU's name.
         QuoteWords words = quote_words(clause);
         const bool commits = has_word(words, "commit* reserv* contract term min minimum");
         const auto length = std::ranges::adjacent_find(words, [](const auto& a, const auto& b) {
@@ -266,7 +275,7 @@ std::string network_of_row(const QuoteRow& row) {
   std::string network;
   for (const QuoteCell& cell : row.cells(ColumnRole::kNetwork)) {
     if (is_blank_cell(cell.text)) continue;
-    // A heading such as "InfiniBand (Gbps)" completes a plain number.
+    // If the cell is a plain number, take its unit from the heading, as in "InfiniBand (Gbps)".
     std::string text = cell.text;
     const QuoteWords& heading = cell.column->words;
     if (text.find_first_not_of("0123456789.,") == std::string::npos) {

@@ -1,4 +1,4 @@
-// Reads the GPU, the size and the term in one row of a vendor's quote.
+// Parses the GPU model, the GPU count and the rental term from one row of a vendor's quote.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// An instance has at most this many GPUs, even where NVLink joins a whole rack.
+/// The maximum number of GPUs in one cloud instance, even if NVLink connects an entire rack.
 inline constexpr std::int64_t kMaxInstanceGpus = 16;
 
 struct QuoteCell {
@@ -19,18 +19,20 @@ struct QuoteCell {
   std::string text = {};
 };
 
-/// A row of a sheet, which must outlive it.
+/// A view of one row of a vendor's quote. The sheet and the record must outlive this object.
 class QuoteRow {
  public:
   QuoteRow(const QuoteSheet& sheet, const CsvRecord& record) : sheet_(&sheet), record_(&record) {}
 
   const CsvRecord& record() const { return *record_; }
   const GpuCatalog& known_gpus() const { return sheet_->gpus; }
-  /// Returns the cells of the columns with `role` that are not empty.
+  /// Returns this row's non-empty cells in the columns that have the given `role`.
   std::vector<QuoteCell> cells(ColumnRole role) const;
-  /// Returns the text for the offer's field `name`, or "".
+  /// Returns the text of the cell that maps to the offer field `name`, or an empty string if there
+  /// is no such column.
   std::string field(const std::string& name) const;
-  /// Returns the error that `cell` breaks `rule`, which includes the fix.
+  /// Returns an input error that gives the location and text of `cell`, followed by `rule`. `rule`
+  /// should state what is wrong and how to fix it.
   Error error(const QuoteCell& cell, const std::string& rule) const;
 
  private:
@@ -40,23 +42,26 @@ class QuoteRow {
 
 struct QuotedGpu {
   QuoteCell cell = {};
-  std::string label = {};     ///< the name without its vendor
+  std::string label = {};     ///< the GPU's name without a leading "NVIDIA" or "AMD"
   std::string topology = {};  ///< the value for Offer::topology
-  std::string missing = {};   ///< why stepcast does not have this GPU, with the fix; or ""
-  std::string reading = {};   ///< the GPU that was assumed, if the name has unknown words
-  std::int64_t count = 0;     ///< the 8 of "8x H100", or that of a cloud's instance type
-  bool is_machine = false;    ///< The name is that of a server.
+  /// If stepcast has no data for this GPU, a message that says so and suggests a fix. Otherwise
+  /// empty.
+  std::string missing = {};
+  /// The GPU model that was assumed because the name contains unknown words; otherwise empty.
+  std::string reading = {};
+  std::int64_t count = 0;   ///< the GPU count that the name implies, such as 8 for "8x H100"
+  bool is_machine = false;  ///< whether the name denotes a whole server or instance type
   std::int64_t node_gpus = 8;
-  double list_price = 0;  ///< the shipped USD per GPU hour; 0: unknown
+  double list_price = 0;  ///< stepcast's built-in price in USD per GPU hour; 0 if unknown
 };
 
 QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library);
 
 struct QuotedSize {
-  std::int64_t instance_gpus = 0;  ///< 0: not stated
-  QuoteCell cell = {};             ///< the source of `count`
+  std::int64_t instance_gpus = 0;  ///< GPUs per instance, or 0 if not stated
+  QuoteCell cell = {};             ///< the cell from which `count` was parsed
   QuotedCount count = {};          ///< the number of GPUs or nodes on offer
-  QuotedCount least = {};          ///< the minimum, if the row also has a maximum in `count`
+  QuotedCount least = {};          ///< the minimum order, if `count` holds a maximum
 };
 
 /// Reads how many GPUs or nodes the row offers. Throws Error(kInput) for a size that cannot be
@@ -65,11 +70,12 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu);
 
 struct RowTerm {
   QuotedTerm quoted = {};
-  QuoteCell cell = {};  ///< the most informative cell, which messages quote
+  QuoteCell cell = {};  ///< the cell that best specifies the term, for use in messages
 };
 
-/// Returns what the row's columns of terms and remarks say together. Throws Error(kInput) for a
-/// term that cannot be read.
+/// Returns the row's rental term and commitment, combined from all its term columns. If these state
+/// no commitment, it also looks in remarks and product names. Throws Error(kInput) if a term cannot
+/// be parsed or two cells contradict each other.
 RowTerm term_of_row(const QuoteRow& row);
 
 /// Returns the row's network for Offer::network, or "".

@@ -9,9 +9,9 @@ namespace {
 
 constexpr double kMinute = 60, kHour = 3600;
 
-/// How rentals of a size are sold. These are round assumptions, not measurements: one machine
-/// starts from an image and is billed by the minute, a cluster has to be checked before it trains,
-/// and a large one is reserved by the day.
+/// The startup time and the minimum billed time for rentals of up to `max_gpus` GPUs. The values
+/// are assumptions, not measurements: a single machine starts from an image and is billed by the
+/// minute, a cluster has to be checked before training, and a large cluster is reserved by the day.
 struct RentalSize {
   std::int64_t max_gpus;
   Seconds start, least_billed;
@@ -21,8 +21,8 @@ constexpr RentalSize kRentalSizes[] = {
     {64, Seconds(30 * kMinute), Seconds(kHour)},
     {std::numeric_limits<std::int64_t>::max(), Seconds(kHour), Seconds(24 * kHour)}};
 
-/// Returns the whole minutes that it takes to download the weights and to upload the trained ones,
-/// in 16 bits over an assumed connection of 2 Gb/s.
+/// Returns the time to download all weights and upload the trained weights, rounded to minutes.
+/// Assumes 16-bit weights and a 2 Gb/s connection.
 Seconds time_to_load_and_save(const WorkloadFacts& facts) {
   constexpr double kBytesPerWeight = 2, kBytesPerSecond = 250e6;
   const double bytes =

@@ -1,4 +1,5 @@
-// What a comparison assumes about a rental where neither the offer nor the user states it.
+// Default rental terms (setup time, minimum billed time and billing unit), used when neither the
+// offer nor the user specifies them.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +14,9 @@ namespace stepcast {
 /// on `gpus` GPUs. Values that are already set are kept.
 RunSettings as_rented(RunSettings run, const WorkloadFacts& facts, std::int64_t gpus);
 
-/// Returns the multiple in which `gpus` GPUs of `topology` are billed under `offer`: the stated
-/// one, or whole nodes if the job needs several.
+/// Returns the billing unit in GPUs: a rental of `gpus` GPUs is rounded up to a multiple of it. If
+/// neither `offer` nor `topology` specifies a unit, it is one node for a multi-node job on
+/// identical nodes, and one GPU otherwise.
 std::int64_t billing_unit(const Offer& offer, const Topology& topology, std::int64_t gpus);
 
 }  // namespace stepcast

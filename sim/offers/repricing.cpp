@@ -22,7 +22,8 @@ OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers) 
   comparison.fabrics.reset();
   for (PricedPlan& plan : comparison.plans) {
     if (!plan.refused.empty()) continue;
-    // A choice that the batch size limits must not appear to be limited by the GPUs on offer.
+    // Repricing drops `larger_batch`, which shows that the batch size limits this choice. Clear
+    // `max_gpus` in that case, so that the report does not blame the offer's GPU limit instead.
     const std::int64_t max_gpus = plan.larger_batch ? 0 : plan.max_gpus;
     plan = priced_plan(comparison, plan.offer, plan.answer);
     plan.max_gpus = max_gpus;

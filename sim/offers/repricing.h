@@ -1,5 +1,5 @@
-// Ranks the choices of a finished comparison at other prices. A step time does not depend on the
-// price, so this needs no simulation.
+// Re-ranks a finished comparison of offers after their prices have changed. Step times do not
+// depend on prices, so nothing is simulated again.
 #pragma once
 
 #include <string>
@@ -9,14 +9,14 @@
 
 namespace stepcast {
 
-/// Makes `offer` a rental at the firm, undated `price` that the user has given in `source`, a flag
-/// or a file.
+/// Turns `offer` into a rental at the user's `price`, and clears its market price range and its
+/// date. `source` names the flag or file that supplied the price.
 void set_quoted_price(Offer& offer, DollarsPerHour price, const std::string& source);
 
-/// Returns the choices of `comparison`, billed and ranked under `offers`, which replace its offers
-/// index by index. The result lacks the parts that need a search at those prices: the savings, the
-/// larger batches, the networks and the clusters that were left out. A new search may also find
-/// better GPU counts.
+/// Replaces each offer of `comparison` with the element of `offers` at the same index, and
+/// recomputes the costs and the ranking. Drops the results that would need a new search: the
+/// savings, the larger batches, the network comparison and the list of omitted clusters. The GPU
+/// counts are kept, although a new search might find better counts.
 OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers);
 
 }  // namespace stepcast

@@ -13,9 +13,11 @@
 namespace stepcast {
 namespace {
 
-constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;  // as standard scores
+// The z-scores of the 75th and 90th percentiles of a normal distribution.
+constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
 
-/// Returns the largest standard score at which `holds` is true. It must be false above that score.
+/// Returns the largest z-score for which `holds(z)` is true. The predicate must be monotonic: true
+/// up to some z-score and false above it.
 template <typename Holds>
 double last_score(const Holds& holds) {
   // Bisection covers probabilities from 1e-9 to 1 - 1e-9, and finds the score within 3e-9.
@@ -99,14 +101,16 @@ class BillOdds {
                    topology_.power_usage_effectiveness, data_);
   }
 
-  /// Returns the relative standard deviation that failures give the duration. A Poisson count with
-  /// the mean n varies by the fraction 1 / sqrt(n), and so does the time lost to failures.
+  /// Returns the relative standard deviation of the run's duration that is due to failures. A
+  /// Poisson count with mean n has a relative standard deviation of 1 / sqrt(n), and so does the
+  /// time lost to failures.
   double failure_sigma() const {
     const WholeRun& run = expected_.run;
     const double failures = run.time / run.between_failures;
     if (!run.ends || failures == 0) return 0;
-    // With fewer expected failures, over 90 % of runs have none, and the normal approximation would
-    // widen the interval for an outcome that lies outside it.
+    // Clamp the expected number of failures to at least 0.1. Below that, over 90 % of runs have no
+    // failure, and the normal approximation would widen the interval because of an event too rare
+    // to fall inside it.
     constexpr double kMinFailures = 0.1;
     return (run.repeated + run.restarts) / run.time / std::sqrt(std::max(failures, kMinFailures));
   }
@@ -139,7 +143,7 @@ class BillOdds {
 }  // namespace
 
 std::optional<std::int64_t> few_runs_on_gpu(const Report& report) {
-  constexpr std::int64_t kEnoughRuns = 10;  ///< a tuning choice
+  constexpr std::int64_t kEnoughRuns = 10;  ///< This threshold is a heuristic.
   const auto is_on_gpu = [&](const Observation& run) {
     return run.time_ratio > 0 && run.regime.gpu == report.regime.gpu;
   };
@@ -188,8 +192,8 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
                  .lacks_utilization = plan.lacks_utilization,
                  .objective = cautious_objective(comparison, plan),
                  .seconds = plan.bill.run.time.value()};
-  // Late runs rank by duration * cost^kCostExponent. Twice the cost must then make a run about
-  // kClearSpeedup times as fast, since 2^0.2 = 1.15.
+  // Runs that miss the deadline are ranked by duration * cost^kCostExponent. A run that costs twice
+  // as much therefore wins only if it is at least 2^0.2 = 1.15 (kClearSpeedup) times as fast.
   constexpr double kCostExponent = 0.2;
   if (plan.lateness > 1)
     key.lateness +=

@@ -19,23 +19,25 @@
 
 namespace stepcast {
 
-/// Orders choices: by the deadline, then by the budget, and those that meet both by their
-/// objective. The default value is that of a choice without a plan.
+/// The sort key of a choice (an offer with a GPU count and a plan); smaller is better. Choices are
+/// compared by how far they miss the deadline, then by how far they exceed the budget, and then by
+/// their objective. The default key sorts last and represents a choice without a plan.
 struct RankingKey {
   /// 1 if the deadline is met. Otherwise it grows with the duration and, weakly, with the cost.
   double lateness = std::numeric_limits<double>::infinity();
-  /// 1 if the budget is met. Otherwise it is the cost, with that of waiting, over the budget.
+  /// 1 if the budget is met. Otherwise (cost + cost of waiting) / budget; see with_days().
   double overspending = 1;
   bool lacks_utilization = false;  ///< The offer is a purchase without a stated utilization.
   double objective = 0;            ///< the value to minimize, from cautious_objective()
-  double seconds = 0;  ///< decides among choices that a commitment makes equally expensive
+  /// The run's duration, which breaks ties when a minimum commitment makes the costs equal.
+  double seconds = 0;
   auto operator<=>(const RankingKey&) const = default;
 };
 RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Unless the user says otherwise, a day of waiting counts as this much, which is 1 USD an hour, or
-/// as this share of the cost if that is more. Both are small on purpose: they decide between
-/// choices that cost almost the same, and leave the rest to the deadline.
+/// By default, each day of waiting for a run to finish is valued at the larger of kLeastValuePerDay
+/// (1 USD an hour) and kValuePerDayShare times the run's cost. Both are small on purpose, so that
+/// they only break near-ties in cost. The deadline is the main limit on the duration.
 inline constexpr Dollars kLeastValuePerDay(24);
 inline constexpr double kValuePerDayShare = 0.001;
 
@@ -55,17 +57,21 @@ double expected_objective(const OfferComparison& comparison, const PricedPlan& p
 /// ranks the choices.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns the number of measured runs on the GPU of `report`, if they are too few to vouch for it.
+/// Returns the number of measured runs on the GPU type of `report` if there are too few to validate
+/// the prediction. Returns nullopt if there are enough, or if the user has calibrated or measured
+/// this GPU.
 std::optional<std::int64_t> few_runs_on_gpu(const Report& report);
 
-/// Says in a clause why measured runs do not support a prediction, or returns "" if they do.
+/// Returns a phrase that explains why the prediction is not backed by measured runs, such as "no
+/// measured run is near it". Returns "" if the prediction is backed by them.
 std::string evidence_gap(const Report& report);
 
 /// Returns a copy without a deadline or budget, for which priced_plan() gives 90 % intervals. With
 /// limits, the intervals end at RunLimits::confidence instead.
 OfferComparison without_limits(OfferComparison comparison);
 
-/// Returns the offer number `offer`, with the multiple in which it bills the GPUs of `answer`.
+/// Returns a copy of `comparison.offers[offer]`. For a rental, its `rented_in` is set to the
+/// billing_unit() for the cluster and GPU count of `answer`.
 Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
                       const ClusterAnswer& answer);
 
@@ -73,17 +79,17 @@ Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
 /// terms of `comparison.offers[offer]`.
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
 
-/// Prices a run like that of `answer`, which must have a plan, but on `gpus` GPUs and with the step
-/// time `step`. Does not set the chance, nor the indices of the offer and the answer.
+/// Prices the run of `answer` as if it used `gpus` GPUs and had the step time `step`. `answer` must
+/// have a plan. The result's `chance`, `offer` and `answer` fields are not set.
 PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
                        const ClusterAnswer& answer, std::int64_t gpus, Seconds step);
 
-/// The purchase of the nodes that a choice would rent, on the terms kUsualOwnership.
+/// The cost of buying a run's nodes instead of renting them, assuming kUsualOwnership.
 struct Purchase {
   std::int64_t nodes = 0;
   Dollars capital;
-  DollarsPerHour price;   ///< per GPU, if it is always in use
-  double pays_above = 0;  ///< the utilization above which it is cheaper than the rent
+  DollarsPerHour price;   ///< the hourly cost of one GPU at 100 % utilization
+  double pays_above = 0;  ///< the utilization above which buying is cheaper than renting
 };
 /// Prices buying the nodes that `plan` would rent. Returns nothing if `plan` is a purchase itself,
 /// or if its topology has no purchase price.

@@ -17,8 +17,9 @@ class SavingSearch {
   SavingSearch(const OfferQuestion& question, const Library& library, OfferComparison& comparison)
       : question_(question), library_(library), comparison_(comparison) {}
 
-  /// Doubles the batch size of a choice while that clearly helps. If the choice misses the
-  /// deadline, its GPU count is doubled too.
+  /// Doubles the global batch size of `plan`, up to a factor of `max_growth`, until the run meets
+  /// its limits or a doubling gives less than kClearSpeedup. If `plan` misses the deadline, the GPU
+  /// count is doubled too. Returns the last batch size that helped, if any.
   std::optional<LargerBatch> larger_batch(const PricedPlan& plan, std::int64_t max_growth) {
     const ClusterAnswer& known = comparison_.answers[plan.answer];
     std::int64_t gpus = known.num_gpus;
@@ -102,7 +103,8 @@ void add_savings(const OfferQuestion& question, const Library& library,
   const PricedPlan* const first = comparison.first();
   if (!first) return;
   SavingSearch search(question, library, comparison);
-  // The largest factors on the batch size that are tried. They are tuning choices.
+  // Heuristic limits on how far the batch size is scaled up, for the top-ranked choice and for the
+  // other choices.
   constexpr std::int64_t kMaxGrowthOfFirst = 16, kMaxGrowthOfOthers = 2;
   for (PricedPlan& plan : comparison.plans)
     if (plan.refused.empty() && plan.max_gpus > 0 && (&plan == first || plan.lateness > 1))

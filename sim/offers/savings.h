@@ -1,5 +1,5 @@
-// Prices the changes to a question that the search may not make, because they affect the training
-// or the user's file: padding-free batches, FP8, packing and a larger batch.
+// Estimates the savings from padding-free batches, FP8, sequence packing and a larger batch. The
+// search does not apply these changes itself, because they affect the training or the user's file.
 #pragma once
 
 #include "sim/offers/compare_offers.h"
@@ -10,7 +10,8 @@ namespace stepcast {
 void add_savings(const OfferQuestion& question, const Library& library,
                  OfferComparison& comparison);
 
-/// Adds what the edits of a captured script save on the GPUs of the first choice.
+/// For a workload captured from a training script, computes the cost of the top-ranked choice with
+/// the suggested script edits applied, and adds it to `comparison.savings`.
 void add_saving_of_edits(OfferComparison& comparison);
 
 }  // namespace stepcast

@@ -27,14 +27,15 @@ void write_found(JsonWriter& json, const ClusterAnswer& answer) {
   json.end_object();
 }
 
-/// Searches the offers of one cluster. Returns JSON with the best count of each, and with all
-/// counts that have had a plan search.
+/// Searches all offers that use `topology`. Returns JSON with each offer's best GPU count and plan,
+/// and with the result for every GPU count that had a full plan search.
 std::string search_cluster(const OfferQuestion& question, const Library& library,
                            const RunSettings& run, const std::string& topology,
                            SharedPasses& shared) {
   OfferComparison comparison = empty_comparison(question, run);
   ClusterPlans clusters(question, library, comparison.answers, Depth::kQuick, &shared);
-  // Offers share answers, which a later offer's search can improve, so all are written last.
+  // Finish all searches before writing any JSON. Offers share the entries of `comparison.answers`,
+  // so the search for a later offer can improve the result of an earlier offer.
   std::map<std::size_t, SizeFindings> findings;
   for (std::size_t offer = 0; offer < comparison.offers.size(); ++offer)
     if (comparison.offers[offer].topology == topology)
@@ -95,7 +96,7 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
   std::vector<std::string> topologies;
   for (const Offer& offer : question.offers)
     if (std::ranges::count(topologies, offer.topology) == 0) topologies.push_back(offer.topology);
-  // An invalid scenario is reported before any search starts.
+  // Load each cluster once, so that an invalid scenario is reported before any search starts.
   for (const std::string& topology : topologies) clusters.load(topology, 1);
   comparison.plans.resize(question.offers.size());
   const auto findings = [&](const OfferQuestion& asked, std::size_t cluster) {
@@ -124,7 +125,8 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
   silent.now = {};
   WorkerPoolOptions options;
   options.finished = [&](std::size_t cluster, const WorkResult& result) {
-    // A failed search is repeated here, which throws its error with its kind and place.
+    // If the worker failed, repeat its search in this process, so that the original error is thrown
+    // with its kind and location.
     read_findings(cluster, result.ok() ? result.bytes : findings(question, cluster));
   };
   map_in_workers(
@@ -155,7 +157,8 @@ void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& c
     if (answer.best) comparison.plans.push_back(priced_plan(comparison, best.offer, index));
   }
   if (best_choice_of(comparison).answer == best.answer) return;
-  // A neighbor has won. Move max_gpus to it, since only an offer's best choice carries that value.
+  // A neighboring GPU count is now the best choice. Move max_gpus to that choice, because the field
+  // is set only on the best choice of each offer.
   for (PricedPlan& plan : comparison.plans)
     if (plan.offer == best.offer)
       plan.max_gpus = &plan == &best_choice_of(comparison) ? best.max_gpus : 0;

@@ -17,18 +17,19 @@ class SizeChoice {
   /// Keeps references to its arguments.
   SizeChoice(const Library& library, SharedPasses& shared) : library_(library), shared_(shared) {}
 
-  /// Adds the best choice of every offer of `question` to `comparison`, which has these offers and
-  /// no choices yet.
+  /// Finds the best GPU count and plan for every offer of `question`, and stores them in
+  /// `comparison.plans`. `comparison` must contain the same offers and no plans yet.
   void add_best(const OfferQuestion& question, OfferComparison& comparison);
 
-  /// Adds the next smaller and the next larger count of the best choice, each with a plan search.
-  /// If one of them is better, it adds that one's neighbors too. Leaves the choices unsorted.
+  /// Searches plans for the GPU counts just below and just above that of the best choice, and adds
+  /// them to `comparison.plans`. Repeats as long as a neighboring count becomes the new best
+  /// choice. Does not sort `comparison.plans`.
   void add_neighbors(const OfferQuestion& question, OfferComparison& comparison);
 
  private:
   const Library& library_;
   SharedPasses& shared_;
-  /// What the plan searches of add_best() have found, by topology and GPU count.
+  /// The results of the plan searches that add_best() ran, keyed by topology and GPU count.
   std::map<std::pair<std::string, std::int64_t>, JsonValue> searched_;
 };
 

@@ -13,43 +13,47 @@
 namespace stepcast {
 namespace {
 
-// These constants are tuning choices. They decide which counts are tried, and enter no prediction.
+// The following constants are heuristics. They decide which GPU counts are tried, and do not affect
+// any prediction.
 
-/// The work budget (ClusterPlans::work()) for full plan searches at GPU counts that might win but
-/// are not expected to. Beyond it, such counts only try the plans that won at other counts.
+/// Limits the work spent on GPU counts that might win but are not expected to. Once
+/// ClusterPlans::work() exceeds this value, such counts get no full plan search and are evaluated
+/// only with the plans that won at other counts.
 constexpr double kThoroughWork = 1.5e5;
 /// The search starts at the GPU count that would meet the deadline at this MFU.
 constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
-/// A full search might shorten the step of a similar plan by these factors: in general, and further
-/// if it can drop full recomputation or offload.
+/// Optimistic estimates of how much a full plan search can improve on a known plan, as multipliers
+/// of the step time. kHopeOfSearch is the base multiplier. The other two also apply if more GPUs
+/// might make full recomputation or offloading unnecessary.
 constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithoutOffload = 0.4;
 
-/// With fewer GPUs, a plan's idle time might vanish, but at least this fraction of its time
-/// remains.
+/// The optimistic estimate for a smaller GPU count subtracts the known plan's idle time from its
+/// step time, but keeps at least this fraction of the step time.
 constexpr double kMinBusyShare = 0.3;
 
-/// Returns whether the batch spreads over `gpus` with model-parallel sizes that are powers of two.
-/// The efficiency of such counts changes smoothly, whereas that of the others is erratic.
+/// Returns whether `gpus` is a data-parallel size that divides `batch`, times a power-of-two
+/// model-parallel size. Efficiency varies smoothly across such GPU counts, and erratically across
+/// other counts.
 bool is_regular(std::int64_t gpus, std::int64_t batch) {
   return std::has_single_bit(static_cast<std::uint64_t>(gpus / std::gcd(gpus, batch)));
 }
 
-/// Returns the counts that `offer` allows, of which there is at least one.
+/// Returns the candidate GPU counts that `offer` allows. The result is never empty.
 std::vector<std::int64_t> counts_of(const OfferComparison& comparison, const Offer& offer,
                                     const Topology& topology, std::int64_t batch) {
   const std::int64_t node = topology.node.installed_gpus();
   std::int64_t most = topology.num_gpus();
   if (offer.max_gpus > 0) most = std::min(most, offer.max_gpus - node * comparison.run.spare_nodes);
   std::vector<std::int64_t> counts = gpu_counts(node, std::max<std::int64_t>(most, 1), batch);
-  // A buyer pays for whole nodes, and a renter for whole units.
+  // Drop GPU counts below the smallest amount that can be paid for: one node for a purchase, or one
+  // billing unit for a rental.
   const std::int64_t least = offer.ownership ? node : billing_unit(offer, topology, 1);
   if (counts.back() >= least)
     std::erase_if(counts, [&](std::int64_t gpus) { return gpus < least; });
   return counts;
 }
 
-/// Returns the nearest GPU counts below and above `middle` that divide the batch well
-/// (is_regular()).
+/// Returns the nearest elements of `counts` below and above `middle` that satisfy is_regular().
 std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& counts,
                                           std::int64_t middle, std::int64_t batch) {
   std::vector<std::int64_t> found;
@@ -62,7 +66,9 @@ std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& count
   return found;
 }
 
-/// Returns whether `key` still beats `other` if its deciding value is half of kSearchMargin worse.
+/// Returns whether `key` ranks ahead of `other` even after a penalty of kSearchMargin / 2. The
+/// penalty applies to the first limit that `key` misses, or to its objective if it meets both
+/// limits.
 bool wins_clearly(RankingKey key, const RankingKey& other) {
   constexpr double kHandicap = 1 + kSearchMargin / 2;
   if (key.lateness > 1)
@@ -74,7 +80,8 @@ bool wins_clearly(RankingKey key, const RankingKey& other) {
   return key < other;
 }
 
-/// Returns the factor by which a full search on `gpus` GPUs might reduce the GPU time of `known`.
+/// Returns an optimistic estimate of the GPU time per step (GPU count * step time) that a full
+/// search on `gpus` GPUs could reach, as a fraction of the GPU time of `known`.
 double hope_for(std::int64_t gpus, const ClusterAnswer& known) {
   const FoundPlan& best = *known.best;
   if (gpus < known.num_gpus) {
@@ -104,8 +111,9 @@ class SizeSearch {
     screen_again();
     for (const Reach reach : {Reach::kRegular, Reach::kExpected, Reach::kHopeful, Reach::kExpected})
       refine(reach);
-    // If speed is ranked, fully search the next larger count. It may need more model parallelism
-    // than any known plan has, so screening would miss its best plan.
+    // If the ranking rewards speed (a budget without a deadline), run a full search on the next
+    // larger GPU count. That count may need more model parallelism than any known plan has, so
+    // reusing known plans would miss its best plan.
     for (std::int64_t last = 0; comparison_.limits.ranks_by_time() && last != best_choice().gpus;) {
       last = best_choice().gpus;
       for (const std::int64_t gpus : neighbors_among(counts_, last, batch_))
@@ -121,11 +129,11 @@ class SizeSearch {
     std::int64_t gpus = 0;  ///< 0 if there is no choice
     RankingKey key = {};
   };
-  /// The counts that refine() tries.
+  /// Selects which GPU counts refine() tries.
   enum class Reach : std::uint8_t {
     kRegular,   ///< counts that are expected to win and satisfy is_regular()
     kExpected,  ///< all counts that are expected to win; the winner always gets a full search
-    kHopeful,   ///< all counts that might win; once the work is spent, they are only screened
+    kHopeful,   ///< all counts that might win; no full searches after kThoroughWork is used up
   };
 
   const ClusterPlans::Visit* visit_of(std::int64_t gpus) const {
@@ -164,15 +172,16 @@ class SizeSearch {
     }
   }
 
-  /// Returns a GPU count whose memory holds the training state twice, and that might meet the
-  /// deadline.
+  /// Returns the GPU count at which the search starts: enough GPUs to hold twice the training state
+  /// in memory and, at an assumed MFU, to meet the deadline.
   double starting_count(const Scenario& scenario) const {
     if (terms_.has_fixed_size) return static_cast<double>(counts_.back());
     const WorkloadFacts facts = workload_facts(scenario);
     const double to_fit =
         2 * facts.checkpoint_bytes / static_cast<double>(memory_of_rank(scenario, 0).value());
     const FlopsPerSec peak = scenario.topology.device.peak(facts.precision);
-    // With eight samples for each GPU, most plans are still efficient.
+    // If the ranking rewards speed, start at eight samples per GPU, where most plans are still
+    // efficient.
     if (comparison_.limits.ranks_by_time())
       return std::max(to_fit, static_cast<double>(batch_) / 8);
     if (!comparison_.limits.deadline || peak == FlopsPerSec{}) return to_fit;
@@ -185,7 +194,8 @@ class SizeSearch {
     return std::max(to_fit, std::min(in_time, static_cast<double>(batch_)));
   }
 
-  /// Lists the offer's counts, and tries regular ones until one has a plan.
+  /// Initializes `batch_` and `counts_`, and searches the GPU counts that satisfy is_usual() until
+  /// it finds a feasible plan.
   void find_first_plan() {
     const auto& scenario = comparison_.answers[clusters_.load(terms_.topology, 1)].scenario;
     if (!scenario || !terms_.has_price()) return;
@@ -193,7 +203,8 @@ class SizeSearch {
     counts_ = counts_of(comparison_, terms_, scenario->topology, batch_);
     std::vector<std::int64_t> order = counts_;
     std::erase_if(order, [&](std::int64_t gpus) { return !is_usual(gpus); });
-    // The larger counts come first, and then the smaller ones in descending order.
+    // Try the GPU counts from the starting count upward, and then the smaller counts in descending
+    // order.
     const auto start =
         std::ranges::lower_bound(order, static_cast<std::int64_t>(starting_count(*scenario)));
     std::reverse(order.begin(), start);
@@ -205,8 +216,10 @@ class SizeSearch {
     }
   }
 
-  /// Returns whether `gpus` need not be tried: a larger count ran out of memory, or a smaller one
-  /// already exceeds the batch size and has no plan or no clear speedup over half its GPUs.
+  /// Returns whether an earlier search shows that `gpus` need not be tried. There are two cases:
+  /// - A larger GPU count ran out of memory.
+  /// - Scaling has already stopped at a smaller count that exceeds the batch size. That count has
+  ///   no plan, or is not clearly faster than half as many GPUs.
   bool is_ruled_out(std::int64_t gpus) const {
     return std::ranges::any_of(clusters_.visits(terms_.topology), [&](const auto& entry) {
       const auto& [other, visit] = entry;
@@ -221,7 +234,8 @@ class SizeSearch {
   RankingKey key_like(const ClusterAnswer& known, std::int64_t gpus, Seconds step) const {
     const PricedPlan plan = priced_like(comparison_, terms_, known, gpus, step);
     const std::int64_t most = terms_.max_gpus;
-    // Idle GPUs of a rack are billed, and may exceed the offer.
+    // Reject the plan if its billed GPUs, which include the idle GPUs of a rack, exceed the offer's
+    // limit.
     const bool is_too_large =
         most > 0 && gpus == known.num_gpus && plan.bill.gpus > static_cast<double>(most);
     return plan.bill.run.ends && !is_too_large ? ranking_key(comparison_, plan) : RankingKey{};
@@ -237,8 +251,8 @@ class SizeSearch {
     return best;
   }
 
-  /// Estimates the ranking on `gpus` GPUs from the GPU time per step of the nearest counts that
-  /// have a plan.
+  /// Estimates the ranking key for `gpus` GPUs by interpolating the GPU time per step (GPU count *
+  /// step time) between the nearest counts that have a plan.
   RankingKey estimate(std::int64_t gpus, Reach reach) const {
     const ClusterAnswer *below = nullptr, *above = nullptr;
     for (const std::int64_t other : counts_) {
@@ -248,9 +262,11 @@ class SizeSearch {
       if (other >= gpus && !above) above = known;
     }
     if (!below && !above) return {};
-    // Nothing is known about the efficiency far from these counts, or beyond one sample per GPU.
+    // Extrapolation is unreliable if `gpus` is more than a factor of 2 outside the known GPU
+    // counts.
     const bool is_far = !above ? gpus > 2 * below->num_gpus : !below && 2 * gpus < above->num_gpus;
-    // When speed is ranked, extrapolate by at most one doubling, because its gain is unknown.
+    // Give no estimate for such a count if the estimate would be optimistic (kHopeful), if the
+    // ranking rewards speed, or if it would scale up to more GPUs than the batch has samples.
     if (is_far && (reach == Reach::kHopeful || comparison_.limits.ranks_by_time() ||
                    (!above && gpus > batch_)))
       return {};
@@ -292,7 +308,8 @@ class SizeSearch {
     }
   }
 
-  /// Returns the answer that best explains why an offer has no choice.
+  /// For an offer without a feasible plan, returns the index of the result with the most useful
+  /// failure reason. Out-of-memory failures are preferred.
   std::size_t failed_answer() const {
     std::size_t answer = visit_of(1)->answer;
     for (const std::int64_t gpus : counts_)

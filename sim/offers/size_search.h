@@ -15,20 +15,22 @@
 
 namespace stepcast {
 
-/// Returns the GPU counts up to `most` that are considered for nodes of `node_gpus` GPUs and the
-/// global batch size `batch`, in ascending order: parts of a node, then whole nodes in steps of at
-/// most a quarter, and those that divide the batch. A rack counts as nodes of eight GPUs.
+/// Returns the candidate GPU counts up to `most`, in ascending order, for nodes of `node_gpus`
+/// GPUs. The candidates are every count below one node, node counts of 1, 3, 5 or 7 times a power
+/// of two, and multiples of the node size that divide the global batch size `batch`. A rack-scale
+/// node is treated as several nodes of eight GPUs.
 std::vector<std::int64_t> gpu_counts(std::int64_t node_gpus, std::int64_t most, std::int64_t batch);
 
-/// Returns the next smaller and the next larger count than that of `answer` under `offer`, among
-/// those that divide the batch well.
+/// Returns the nearest GPU counts below and above `answer.num_gpus` that `offer` allows. Considers
+/// only counts that are a divisor of the global batch size times a power of two.
 std::vector<std::int64_t> neighboring_counts(const OfferComparison& comparison, const Offer& offer,
                                              const ClusterAnswer& answer);
 
 struct SizeFindings {
-  /// The index of the answer with the best count. If no count has a plan, that answer says why.
+  /// The index in OfferComparison::answers of the result for the best GPU count. If no count has a
+  /// feasible plan, the indexed result holds the reason.
   std::size_t answer = 0;
-  std::int64_t max_gpus = 0;  ///< the largest count that the offer allows
+  std::int64_t max_gpus = 0;  ///< the largest GPU count that the offer allows
 };
 
 /// Finds the best GPU count for `comparison.offers[offer]`. `clusters` must store its results in

@@ -90,8 +90,8 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"c_proj", ProjectionKind::kDown},
     {"c_fc", ProjectionKind::kUp},
     {"gate_up_proj", ProjectionKind::kGateUp},
-    // The module names of vision towers and projectors. Each such model part lists the names that
-    // it has.
+    // The module names of vision towers and projectors. They match only in a tower or projector
+    // that lists the name in its `modules`.
     {"qkv", ProjectionKind::kQkv, kAllSections, kTower},
     {"proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
     {"out_proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
@@ -152,7 +152,8 @@ std::vector<LinearModule> modules_named(std::string_view name, const OperatorGra
   return modules;
 }
 
-/// Returns whether an entry of `targets` can mean nothing but routed experts.
+/// Returns whether the target `name` explicitly refers to routed experts, by the "experts." prefix
+/// or by one of Mixtral's expert module names.
 bool names_routed_experts(std::string_view name) {
   return name.starts_with(kRoutedPrefix) ||
          std::ranges::any_of(kAdapterTargets, [&](const AdapterTarget& target) {
@@ -323,8 +324,8 @@ std::vector<LinearModule> quantized_modules(const Adapters& adapters, const Oper
   if (adapters.base_weights == BaseWeights::kUnquantized ||
       op.projection.kind == ProjectionKind::kSharedGate)
     return {};
-  // Routed experts that do not count as linear modules stay unquantized, except in a GPTQ
-  // checkpoint, where they are already quantized.
+  // Without `on_experts`, routed experts are not treated as linear modules and stay unquantized.
+  // The exception is a GPTQ checkpoint, in which they are already quantized.
   if (op.projection.routed && !adapters.on_experts &&
       adapters.base_weights != BaseWeights::kGptqInt4)
     return {};
@@ -376,7 +377,8 @@ std::int64_t trainable_parameters(const Model& model, const Training& training) 
   const WholeModel whole(model);
   const std::vector<bool> frozen = frozen_parts(model, training);
   std::int64_t sum = 0;
-  bool has_words = false;  // A tied word embedding counts in the first graph that reads it.
+  // Whether the word embedding has been seen, so that a tied embedding is counted only once.
+  bool has_words = false;
   for (std::size_t part = 0; part < whole.order.size(); ++part) {
     const OperatorGraph& graph = whole.kinds[whole.order[part]];
     for (WeightId id = 0; id < graph.weights.size(); ++id) {

@@ -1,5 +1,5 @@
-// What LoRA does to a model: which modules get an adapter, which weights are trained or quantized,
-// and the parameters and FLOPs that follow.
+// Applies LoRA to a model: determines which modules get an adapter and which weights are trained or
+// quantized, and computes the resulting parameter and FLOP counts.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,8 @@
 
 namespace stepcast {
 
-/// A range of the outputs of a linear operator that is one module in PyTorch, such as `k_proj`.
+/// The slice of a possibly fused linear operator that corresponds to one PyTorch module, such as
+/// `k_proj` within the QKV projection.
 struct LinearModule {
   std::string_view name;
   std::int64_t first = 0, count = 0;  ///< the range of output features on this rank
@@ -24,8 +25,9 @@ struct LinearModule {
 std::vector<LinearModule> adapted_modules(const Adapters& adapters, const OperatorGraph& graph,
                                           const Operator& op);
 
-/// Returns the modules of `op` that are stored quantized: none, or those of `all_linear`.
-/// Routers, gates of shared experts and the output matrix are never quantized.
+/// Returns the modules of `op` whose weights are stored quantized. With quantized base weights,
+/// these are the modules that the target `all_linear` selects. Routers, gates of shared experts and
+/// the output matrix are never quantized.
 std::vector<LinearModule> quantized_modules(const Adapters& adapters, const OperatorGraph& graph,
                                             const Operator& op);
 
@@ -33,15 +35,16 @@ std::vector<LinearModule> quantized_modules(const Adapters& adapters, const Oper
 bool is_also_trained(const Adapters& adapters, const Model& model, const OperatorGraph& graph,
                      WeightId weight);
 
-/// Returns the bytes of a matrix, or of one for each expert, in a quantized format with its scales.
+/// Returns the size of a weight of `shape` in the quantized `format`, including its scales. For an
+/// MoE weight, the size covers the matrices of all experts in `shape`.
 Bytes quantized_size(BaseWeights format, const WeightShape& shape);
 
-/// Returns the number of parameters that the optimizer updates: those of adapters and of the
-/// modules that are trained with them, or all that are not frozen.
+/// Returns the number of parameters that the optimizer updates. With LoRA, it counts the adapters
+/// and the modules in `also_trained`. Otherwise it counts all parameters that are not frozen.
 std::int64_t trainable_parameters(const Model& model, const Training& training);
 
-/// Returns the size of a checkpoint: the weights, or with adapters only the trained ones, and the
-/// optimizer's state.
+/// Returns the size in bytes of a checkpoint, which holds the weights and the optimizer state. A
+/// LoRA checkpoint includes only the trained weights.
 double checkpoint_bytes(const Model& model, const Training& training, const Traits& traits);
 
 /// Returns the FLOPs per sequence that LoRA saves relative to full training, which costs three

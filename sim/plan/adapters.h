@@ -20,17 +20,20 @@ enum class BaseWeights : std::uint8_t {
 };
 
 struct Adapters {
-  std::int64_t rank = 0;  ///< 0: no adapters
-  double alpha = 0;       ///< An adapter's output is scaled by alpha / rank; 0: alpha is the rank.
-  double dropout = 0;     ///< probability, applied to the adapter's input
-  /// The adapted modules, by the names of PEFT or Megatron-LM, or the single name "all_linear".
+  std::int64_t rank = 0;  ///< the LoRA rank, or 0 if LoRA is not used
+  /// An adapter's output is scaled by alpha / rank. The value 0 selects alpha = rank.
+  double alpha = 0;
+  double dropout = 0;  ///< probability, applied to the adapter's input
+  /// The PEFT or Megatron-LM names of the modules that get an adapter, or the single name
+  /// "all_linear".
   std::vector<std::string> targets = {"q_proj", "v_proj"};
-  /// The modules whose own weights are trained too: "embedding", "head", or parts of the model.
+  /// The modules that are trained in full in addition to the adapters: "embedding", "head", or the
+  /// names of model components such as a vision encoder.
   std::vector<std::string> also_trained = {};
   /// The dtype of the adapters' weights. If unset, the training framework's default applies.
   std::optional<StateDtype> dtype = {};
-  /// Frozen weights that are not quantized are stored in fp32, as after PEFT's
-  /// prepare_model_for_kbit_training(). The residual stream is then in fp32, too.
+  /// If true, unquantized frozen weights are stored in fp32, as after PEFT's
+  /// prepare_model_for_kbit_training(). The residual stream is then also in fp32.
   bool upcast_frozen = false;
   /// Whether routed experts count as linear modules. If false, as in Transformers 5, bitsandbytes
   /// does not quantize them, and they get adapters only from a target that names experts.

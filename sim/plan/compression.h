@@ -7,10 +7,11 @@
 namespace stepcast {
 
 struct GradientCompression {
-  std::string method;          ///< name of a method in compressors.cpp; empty: none
-  std::int64_t rank = 4;       ///< for power_sgd: the rank of the low-rank factors
-  double density = 0.001;      ///< for top_k: the fraction of elements that is sent
-  bool error_feedback = true;  ///< the compression error is added to the next gradient
+  std::string method;      ///< the name of a method in compressors.cpp, or empty for no compression
+  std::int64_t rank = 4;   ///< for power_sgd: the rank of the low-rank factors
+  double density = 0.001;  ///< for top_k: the fraction of elements that is sent
+  /// Whether the compression error is added to the next step's gradient.
+  bool error_feedback = true;
   /// First training step with compression; earlier steps, if any, reduce uncompressed gradients.
   std::int64_t from_step = 0;
 

@@ -1,6 +1,10 @@
-// Experts use a second process grid over the ranks of a stage: etp * ep * edp = tp * cp * dp, per
-// site (Megatron-LM's parallel_state.py). With ranks ordered by tp, then cp, then dp, adjacent
-// ranks shard one expert, ep such groups hold all experts, and the following ranks replicate them.
+// The process grid of MoE experts. As in Megatron-LM's parallel_state.py, the ranks of a pipeline
+// stage are regrouped for expert layers so that etp * ep * edp = tp * cp * dp. With several sites,
+// each site has its own grid.
+//
+// Number the ranks with tp varying fastest, then cp, then dp. Each group of etp consecutive ranks
+// then shards the same experts, ep consecutive groups hold all experts, and this pattern repeats
+// edp times.
 #pragma once
 
 #include "sim/plan/rank_grid.h"
@@ -14,8 +18,9 @@ struct ExpertGrid {
   std::int64_t tensor_ranks = 1;  ///< etp: ranks that shard each expert
   std::int64_t ranks = 1;         ///< ep: ranks that partition the experts
   std::int64_t copies = 1;        ///< edp: replicas of each expert
-  std::int64_t sharers = 1;       ///< replicas of each expert within one shard group
-  /// Expert-parallel ranks on one node (ExpertPlan::node_gpus).
+  /// The number of replicas of each expert within one ZeRO or HSDP shard group.
+  std::int64_t sharers = 1;
+  /// The number of ranks of an expert-parallel group that share a node (see ExpertPlan::node_gpus).
   std::int64_t near = 1;
   /// Whether experts use this separate process grid; if false, they are placed like all other
   /// weights.

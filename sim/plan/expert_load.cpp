@@ -25,7 +25,7 @@ constexpr double kSkewOfFewExperts = 0.074, kSkewOfManyExperts = 0.7, kSkewOfRan
 constexpr std::int64_t kMaxOfFewExperts = 16;
 constexpr std::int64_t kSampledLayers = 8;
 
-/// Returns the skew at which one expert gets every token.
+/// Returns the largest possible skew, which occurs when one expert receives every token.
 double largest_skew(const Experts& experts) {
   return static_cast<double>(experts.count) / static_cast<double>(experts.per_token) - 1;
 }

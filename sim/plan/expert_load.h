@@ -25,11 +25,12 @@ struct ExpertLoad {
   /// experts' loads are sampled from `seed`.
   double skew = 0;
   std::int64_t seed = 0;
-  std::vector<double> tokens = {};    ///< measured count per expert; replaces the sampled load
-  std::optional<Router> router = {};  ///< replaces `skew` and `seed`
+  /// Measured token counts, one per expert. If not empty, they are used instead of random loads.
+  std::vector<double> tokens = {};
+  std::optional<Router> router = {};  ///< if set, this preset overrides `skew` and `seed`
 };
 
-/// The names of Router in a scenario.
+/// The JSON names of the ExpertLoad::Router values.
 inline constexpr std::array<std::string_view, 4> kRouterNames = {"balanced", "trained", "untrained",
                                                                  "round_robin"};
 
@@ -37,34 +38,37 @@ inline constexpr std::array<std::string_view, 4> kRouterNames = {"balanced", "tr
 /// {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
 ExpertLoad read_expert_load(const JsonValue& value, Problems& problems);
 
-/// Returns the load of each expert relative to a balanced load, so the average is 1. Sampled shares
-/// are log-normal. The load must have passed check_expert_load().
+/// Returns each expert's token count divided by the mean over all experts. Without measured counts,
+/// the values are sampled from a log-normal distribution. `load` must have passed
+/// check_expert_load().
 std::vector<double> expert_shares(const ExpertLoad& load, std::int64_t experts);
 
-/// Returns the relative load of the most loaded of `ranks` ranks, which hold equal, contiguous
-/// ranges of experts. Returns 1 if `load` is null. With a positive `capacity_factor`, experts drop
-/// the tokens beyond it.
+/// Returns the token count of the most loaded rank, relative to perfectly balanced routing. The
+/// experts are split into equal, contiguous ranges over `ranks` ranks. A positive `capacity_factor`
+/// caps each expert's relative load. Returns 1 if `load` is null.
 double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t ranks,
                     double capacity_factor = 0);
 
-/// Returns the relative load of the most loaded rank in an average layer of a model. That differs
-/// from the function above for a `router`, whose layers each have their own sample of the load.
+/// Like the overload above, but also supports the `router` presets. With a trained or untrained
+/// router, each layer has its own random load, so the result is averaged over several sampled
+/// layers.
 double fullest_rank(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                     double capacity_factor = 0);
 
-/// Returns the relative load of the rank that is most loaded on average over `layers` layers.
+/// Returns the highest load of any rank after averaging each rank's load over `layers` layers,
+/// relative to perfectly balanced routing.
 double fullest_rank_of_layers(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                               double capacity_factor, std::int64_t layers);
 
-/// Returns whether `load` is the preset of a trained or an untrained router, whose imbalance is an
-/// estimate, unlike that of forced balance.
+/// Returns whether `load` uses the preset kTrained or kUntrained. These presets do not force
+/// balanced routing, so their imbalance is an estimate.
 inline bool is_natural_routing(const ExpertLoad* load) {
   return load != nullptr && (load->router == ExpertLoad::Router::kTrained ||
                              load->router == ExpertLoad::Router::kUntrained);
 }
 
-/// Returns the reasons why the given distribution of tokens over experts does not fit the model or
-/// the plan; none if `load` is null.
+/// Checks that `load` is consistent with the model's experts and with the plan, and returns the
+/// problems found. A null `load` is valid.
 std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& experts,
                                        const ExpertPlan& plan);
 

@@ -18,14 +18,14 @@ struct ExpertPlan {
   std::int64_t ranks = 1;         ///< "ep": ranks that partition the experts of a layer
   std::int64_t tensor_ranks = 0;  ///< "etp": ranks that shard each expert; 0: the plan's tp
   Dispatcher dispatcher = Dispatcher::kAllToAll;
-  std::int64_t node_gpus = 0;  ///< with kByNode: ranks on a node of the cluster
+  std::int64_t node_gpus = 0;  ///< GPUs per node; used only with kByNode
   /// The MoE capacity factor: an expert accepts this multiple of its even share of a rank's tokens
   /// and drops the rest. 0 means dropless.
   double capacity_factor = 0;
   bool overlap = false;         ///< dispatch and combine overlap with another microbatch's compute
   bool shared_overlap = false;  ///< dispatch and combine overlap with the shared experts
-  bool pads = true;             ///< Every expert is padded to its capacity.
-  bool fp8_dispatch = false;    ///< With kByNode, tokens go to their experts in FP8.
+  bool pads = true;             ///< whether each expert's input is padded to its capacity
+  bool fp8_dispatch = false;    ///< whether kByNode dispatches tokens in FP8
 
   /// Returns whether the number of input rows of every MoE expert is fixed in advance, because each
   /// expert is padded to its capacity.

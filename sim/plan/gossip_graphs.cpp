@@ -189,7 +189,7 @@ GossipSpeed gossip_speed(const GossipGraph& graph, std::int64_t sites) {
   const std::vector<Peers> turns = graph.turns(sites);
   const double squared = left_after_all_turns(graph, sites, turns);
   GossipSpeed speed{.left = 0, .exchanges_to_all = exchanges_to_all(graph, sites, turns)};
-  // A smaller value is only rounding error: the graph then averages exactly, and `left` stays 0.
+  // Treat values up to 1e-24 as rounding error: the graph averages exactly, so `left` stays 0.
   if (squared > 1e-24)
     speed.left = exponential(natural_log(squared) / (2 * static_cast<double>(turns.size())));
   return speed;

@@ -1,6 +1,7 @@
-// The table of gossip graphs, which define the sites that average weights with each other. All
-// graphs are symmetric: a neighbor is at a fixed offset on a ring of all sites or on a q x q torus.
-// One eigenvalue per frequency therefore gives the rate of convergence.
+// The table of gossip graphs, which define which sites (groups of replicas) average their weights
+// with each other. Every site has its peers at the same offsets on a ring or a q x q torus. The
+// eigenvectors of the mixing matrix are therefore Fourier modes, which makes the convergence rate
+// easy to compute.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +15,8 @@
 
 namespace stepcast {
 
-/// A neighbor in gossip averaging, given as an offset on a ring or torus of sites (groups of
-/// replicas). A site sends to this offset and receives from the opposite one.
+/// A peer in gossip averaging, given as an offset on a ring or torus of sites (groups of replicas).
+/// Site i sends to site i + offset and receives from site i - offset.
 struct GossipPeer {
   std::int64_t down = 0;   ///< offset in rows of the torus; 0 on a ring
   std::int64_t right = 0;  ///< offset in columns, wrapping around
@@ -37,8 +38,8 @@ std::span<const GossipGraph> gossip_graph_table();
 /// Returns the gossip topology called `name`. Throws Error(kInput), listing the valid names, if
 /// there is none.
 const GossipGraph& find_gossip_graph(std::string_view name);
-/// Returns the gossip topology of `rule`: one built from the peer offsets `rule.distances` if there
-/// are any, or else the one that `rule.graph` names.
+/// Returns the gossip topology that `rule` specifies. Uses the explicit peer offsets in
+/// `rule.distances` if there are any, and otherwise looks up `rule.graph` by name.
 GossipGraph gossip_graph_of(const BetweenSites& rule);
 
 /// Returns the distinct peers with which a site (a group of replicas) averages over a full cycle of
@@ -51,9 +52,10 @@ std::int64_t site_at(const GossipGraph& graph, std::int64_t sites, std::int64_t 
 
 /// How fast gossip averaging makes the weights of different groups of replicas (sites) converge.
 struct GossipSpeed {
-  /// The worst-case fraction of the difference between the weights of replica groups that remains
-  /// after one gossip exchange: the second largest eigenvalue of the mixing matrix, or the
-  /// geometric mean over the cycle of a time-varying graph. The spectral gap is 1 minus this value.
+  /// The worst-case fraction of the weight difference between sites that remains after one gossip
+  /// exchange. It equals the modulus of the mixing matrix's second largest eigenvalue, so the
+  /// spectral gap is 1 minus this value. For a time-varying graph, it is the geometric mean over
+  /// one cycle.
   double left = 0;
   /// The number of gossip exchanges until information from every group of replicas (site) has
   /// reached every other group.

@@ -1,5 +1,5 @@
-// A plan's choices within a layer: how the ranks that shard it exchange tensors, and which
-// activations the backward pass recomputes instead of saving.
+// The plan options that apply within a layer: how tensor- and context-parallel ranks communicate,
+// and which activations the backward pass recomputes instead of saving.
 #pragma once
 
 #include <cstdint>
@@ -19,15 +19,15 @@ enum class ContextExchange : std::uint8_t {
   kAllGather,  ///< all-gather before attention [Llama Team 2024, section 3.3.2]
   kRing,       ///< ring attention: one hop per attention step [Liu et al. 2023]
   kUlysses,    ///< each rank gets all tokens of some heads [Jacobs et al. 2023]
-  kTwoLevel,   ///< Ulysses among neighbors (Plan::head_ranks()), and a ring of such groups
+  kTwoLevel,   ///< Ulysses within groups of Plan::head_ranks() ranks, a ring across the groups
 };
 
 /// Which tensor-parallel collectives overlap with GEMMs. Each level includes the previous ones.
 enum class TensorOverlap : std::uint8_t {
   kNone,
-  kBulk,       ///< backward: whole collectives overlap with whole GEMMs
-  kPipelined,  ///< forward: each output chunk is reduced during the next chunk's GEMM
-  kRing,       ///< input chunks move along a ring, each during the previous chunk's GEMM
+  kBulk,       ///< in the backward pass, each collective overlaps with an entire GEMM
+  kPipelined,  ///< in the forward pass, each output chunk is reduced during the next GEMM chunk
+  kRing,       ///< each input chunk is sent along a ring during the GEMM on the previous chunk
 };
 
 enum class Recompute : std::uint8_t {
@@ -36,7 +36,7 @@ enum class Recompute : std::uint8_t {
   kFull,        ///< recomputes every layer from its input
   kModules,     ///< recomputes some modules of every layer
   kBlock,       ///< recomputes only each virtual stage's first N layers from their inputs
-  kToFit,       ///< kBlock with the smallest N that fits in memory; the scenario resolves N
+  kToFit,       ///< becomes kBlock with the smallest N for which the plan fits in memory
   kByOperator,  ///< recomputes cheap operators and every second GEMM of a layer (torchtitan)
   kEvery,       ///< recomputes every Nth layer from its input, the others not at all
   kUniform,     ///< recomputes groups of N layers from each group's input (Megatron-LM)
@@ -70,7 +70,7 @@ struct RecomputeDetail {
   /// The number of layers N in the activation recomputation modes that take one (kBlock, kEvery and
   /// kUniform), as in "first N" or "every N". Layers are counted within a virtual stage.
   std::int64_t layers = 1;
-  Bytes budget{0};  ///< kToFit: GPU memory that a rank may use; 0: all of it
+  Bytes budget{0};  ///< for kToFit: the memory limit per rank, or 0 for all GPU memory
 
   bool operator==(const RecomputeDetail&) const = default;
 };

@@ -1,4 +1,4 @@
-// Writes the layers of pipeline stages in the syntax of Megatron-LM's layouts.
+// Formats the assignment of layers to pipeline stages as a Megatron-LM pipeline layout string.
 #pragma once
 
 #include <cstdint>

@@ -49,7 +49,7 @@ LengthBins log_normal_bins(double mean, double sd, double limit) {
   return bins;
 }
 
-/// Returns the length above which `bins` have at most the probability `tail`.
+/// Returns the smallest length L in `bins` for which P(length > L) <= `tail`.
 double length_with_tail(const LengthBins& bins, double tail) {
   std::size_t bin = bins.size() - 1;
   for (double above = bins[bin].probability; bin > 0 && above <= tail;)
@@ -57,8 +57,9 @@ double length_with_tail(const LengthBins& bins, double tail) {
   return bins[bin].tokens;
 }
 
-/// Returns the distribution of the sum of two lengths on a grid of 256 points. Each sum is shared
-/// between the two nearest points, which preserves the mean.
+/// Returns the distribution of the sum of independent lengths from `a` and `b`, on a grid of 256
+/// points. The probability of each sum is split between the two nearest grid points, which
+/// preserves the mean.
 LengthBins sum_of_lengths(const LengthBins& a, const LengthBins& b) {
   constexpr std::size_t kPoints = 256;
   const double least = a.front().tokens + b.front().tokens;
@@ -142,7 +143,8 @@ double LengthDistribution::largest_sum(std::int64_t count, double sequences, dou
   const auto most = static_cast<double>(longest(sequences));
   const auto others = static_cast<double>(count - 1);
   if (count == 1) return most;
-  // Every epoch reads the same samples, so none is longer than the longest of the data set.
+  // Cap the lengths at the longest sequence of the data set. Every epoch reads the same samples, so
+  // more epochs cannot produce a longer sequence.
   LengthBins one = bins_;
   for (Bin& bin : one) bin.tokens = std::min(bin.tokens, most);
   const LengthBins none = {{0, 1}};

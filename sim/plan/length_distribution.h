@@ -1,4 +1,5 @@
-// The distribution of the lengths of a data set's sequences, after seq_len has been applied.
+// The distribution of a data set's sequence lengths, after samples longer than seq_len have been
+// truncated, dropped or split.
 #pragma once
 
 #include <cstdint>
@@ -11,13 +12,14 @@ namespace stepcast {
 
 class LengthDistribution {
  public:
-  /// Applies `lengths.too_long` to samples of more than `limit` tokens.
+  /// Builds the distribution. Samples of more than `limit` tokens are truncated, dropped or split,
+  /// as `lengths.too_long` specifies.
   LengthDistribution(const SequenceLengths& lengths, std::int64_t limit);
 
-  /// Returns the sequences that a sample yields on average: less than 1 if some samples are
-  /// dropped, more if some are split. If it is 0, the functions below must not be called.
+  /// Returns the average number of sequences per sample: less than 1 if some samples are dropped,
+  /// and more than 1 if some are split. If it is 0, the functions below must not be called.
   double yield() const { return yield_; }
-  /// Returns the share of the samples that exceed the limit.
+  /// Returns the fraction of samples that are longer than `limit`.
   double too_long_share() const { return too_long_share_; }
   double mean() const { return mean_; }
   /// Returns the token-weighted mean of the sequence lengths: mean + sd^2 / mean.
@@ -40,7 +42,7 @@ class LengthDistribution {
   };
 
  private:
-  std::vector<Bin> bins_;  ///< in ascending order of their integer lengths
+  std::vector<Bin> bins_;  ///< the histogram of lengths, sorted by length
   bool is_listed_;
   double yield_ = 0, too_long_share_ = 0, mean_ = 0, mean_by_token_ = 0;
 };

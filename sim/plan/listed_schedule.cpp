@@ -31,7 +31,8 @@ std::string text_of(const ListedPass& pass) {
   return std::to_string(pass.part) + pass.what + std::to_string(pass.microbatch);
 }
 
-/// Takes a number off the front of `text`.
+/// Parses the number at the start of `text` and removes it from `text`. Returns nullopt if `text`
+/// does not start with a number.
 std::optional<std::uint32_t> take_number(std::string_view& text) {
   std::uint32_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -87,7 +88,8 @@ class Checker {
   }
 
  private:
-  using Key = std::tuple<std::uint32_t, std::uint32_t, char>;  // part, microbatch, pass
+  // Virtual stage, microbatch, pass type.
+  using Key = std::tuple<std::uint32_t, std::uint32_t, char>;
   struct Place {
     std::uint32_t stage = 0, index = 0;
   };

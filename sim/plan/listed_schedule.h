@@ -47,7 +47,8 @@ ListedSchedule read_schedule_file(const std::string& file);
 /// of read_schedule_file(). `file` names the text in error messages.
 ListedSchedule read_schedule(const std::string& file, const std::string& text);
 
-/// Returns the reasons why the plan cannot run with its schedule file, if any.
+/// Checks that the schedule file has the same numbers of stages, virtual stages and microbatches as
+/// the plan, and returns a problem for each mismatch.
 std::vector<Problem> check_listed(const ListedSchedule& listed, const Plan& plan,
                                   std::int64_t microbatches);
 

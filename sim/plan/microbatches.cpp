@@ -16,11 +16,12 @@
 namespace stepcast {
 namespace {
 
-/// These limit the number of drawn microbatches, and of the samples in them.
+/// Limits for the random sampling of microbatches: how many microbatches are drawn, and how many
+/// samples they may contain.
 constexpr std::int64_t kDrawnMicrobatches = 4096, kDrawnSamples = 1 << 17;
 constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMaxSamplesOfMicrobatch = 1 << 16;
 
-/// The means over the sequences of a microbatch.
+/// Per-sequence statistics, averaged over the sequences of a microbatch.
 struct SequenceMeans {
   double seq_len = 0;  ///< the sequence length, including padding
   double tokens = 0;   ///< the tokens of a sequence, excluding padding
@@ -41,10 +42,11 @@ struct DrawnMicrobatches {
 
 }  // namespace
 
-/// The cached results. A search requests the same few entries for thousands of plans.
+/// Cached length distributions and sampled microbatches. A search requests the same few entries for
+/// thousands of plans.
 struct LengthCache::Entries {
   std::mutex mutex;
-  /// Keyed by seq_len.
+  /// The length distributions, keyed by seq_len.
   std::map<std::int64_t, std::shared_ptr<const LengthDistribution>> distributions;
   /// The sampled microbatches, by seq_len and microbatch size.
   std::map<std::pair<std::int64_t, std::int64_t>, DrawnMicrobatches> microbatches;
@@ -64,9 +66,9 @@ SequenceMeans sequence_of(std::int64_t length) {
   return {.seq_len = tokens, .tokens = tokens, .squares = tokens * tokens};
 }
 
-/// Packs samples by best-fit decreasing, 1,000 at a time, as TRL does. Short samples are packed in
-/// larger batches, so that the last, partly filled sequence of each batch does not distort the
-/// result. Returns the sequences in random order.
+/// Packs samples into sequences of `seq_len` tokens, and returns the sequences in random order. As
+/// in TRL, it applies best-fit decreasing to groups of 1,000 samples. For short samples the groups
+/// are larger, so that the last, partly filled sequence of each group does not distort the result.
 std::vector<SequenceMeans> packed_sequences(const LengthDistribution& distribution,
                                             std::int64_t seq_len, RandomDraws& random) {
   const double of_sequence = static_cast<double>(seq_len) / distribution.mean();
@@ -155,7 +157,8 @@ const DrawnMicrobatches& drawn_microbatches(const Training& training,
   return cache.microbatches[key];
 }
 
-/// Returns `seq_len` padded so that the ranks of `plan` can shard it.
+/// Rounds `seq_len` up so that context and sequence parallelism in `plan` can split it evenly. The
+/// result is at most training.seq_len.
 std::int64_t padded_for(const Plan& plan, const Training& training, double seq_len) {
   std::int64_t multiple = plan.cp * (plan.sequence_parallel ? plan.tp : 1);
   if (plan.tp_overlap >= TensorOverlap::kPipelined) multiple *= 4;
@@ -188,7 +191,8 @@ class SequenceWork {
     const auto flops = [&](std::int64_t seq_len) {
       return forward_flops_per_sequence(model, seq_len, AttentionFlops::kCausal).value();
     };
-    // The work of a vision tower is the same in every microbatch.
+    // Exclude the FLOPs of a vision tower, which do not depend on the sequence length.
+    // Extrapolating to a length of 0 isolates them.
     const double fixed = embeds_images(model) ? 2 * flops(1) - flops(2) : 0;
     const auto tokens = static_cast<double>(training.seq_len);
     per_token_ = flops(1) - fixed;
@@ -205,14 +209,16 @@ class SequenceWork {
   double per_token_ = 0, per_square_ = 0;
 };
 
-/// Returns the microbatches at a few quantiles of `sorted`, without those that are close to
-/// another. The quantiles are dense among the long microbatches, for which replicas wait.
+/// Picks representative microbatches at a few quantiles of `sorted`, which is ordered by FLOPs. A
+/// quantile is skipped if its FLOPs are within 15 % of another pick. The quantiles are closer
+/// together at the upper end, because all replicas wait for the longest microbatch.
 std::vector<SequenceMeans> representatives(const std::vector<SequenceMeans>& sorted,
                                            const SequenceWork& work) {
   constexpr double kLeastRatio = 1.15;
   std::vector<SequenceMeans> chosen = {sorted.front()};
   for (const double quantile : {0.1, 0.3, 0.5, 0.7, 0.9, 0.98}) {
-    // Microbatches of equal FLOPs can differ in shape, so neighbors are averaged.
+    // Average the microbatches within one percentile of the quantile, because microbatches with
+    // equal FLOPs can differ in shape.
     const auto middle = static_cast<std::size_t>(quantile * static_cast<double>(sorted.size()));
     const std::size_t reach = sorted.size() / 100;
     SequenceMeans mean;

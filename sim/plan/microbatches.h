@@ -1,6 +1,8 @@
-// The microbatches that a data loader forms from samples of unequal length (training.lengths).
-// Programs have one shape for all microbatches. By default it is the largest of the run, which
-// decides memory; the time of a step is interpolated between the few shapes of a MicrobatchMix.
+// Models the microbatches that a data loader forms from variable-length samples (training.lengths).
+//
+// A simulated program uses the same shape for all of its microbatches. By default this is the
+// largest shape of the run, which determines peak memory. The step time is interpolated from a few
+// representative shapes (MicrobatchMix).
 #pragma once
 
 #include <memory>
@@ -13,31 +15,33 @@
 namespace stepcast {
 
 bool has_lengths(const Training& training);
-/// Returns whether the microbatches of `training` can differ in their work, so that simulating the
-/// programs that lower() builds for it does not give the step time.
+/// Returns whether the amount of work can vary between the microbatches of `training`. If so, one
+/// simulation does not give the step time, because lower() builds programs for a single shape.
 bool microbatches_differ(const Training& training);
 
-/// Returns the distribution of the sequences of `training`, which must have lengths.
+/// Returns the distribution of sequence lengths. `training.lengths` must be set.
 std::shared_ptr<const LengthDistribution> length_distribution(const Training& training);
 
-/// Returns the rules that the lengths of `training` break. The functions below require that there
-/// are none.
+/// Validates `training.lengths` and returns the problems found. The functions below may be called
+/// only if there are no problems.
 std::vector<Problem> check_lengths(const Plan& plan, const Training& training);
 
-/// The average content of one sequence of a batch.
+/// Averages that describe one sequence (row) of a batch.
 struct SequenceContent {
-  double samples = 1;   ///< samples read from the data set, including dropped ones
-  double tokens = 0;    ///< the number of tokens, without padding
-  double attended = 0;  ///< the length of the sample or sequence within which a real token attends
+  double samples = 1;  ///< the number of data set samples consumed, including dropped samples
+  double tokens = 0;   ///< the number of tokens, without padding
+  /// The length of the sample or sequence that a non-padding token attends over.
+  double attended = 0;
 };
 SequenceContent sequence_content(const Training& training);
 
-/// Returns the shape for which lower() builds the programs of `training`.
+/// Returns the microbatch shape that lower() uses when it builds the programs for `training`.
 MicrobatchShape lowered_shape(const Plan& plan, const Training& training);
 /// Returns `training` with microbatches that all have `shape`.
 Training with_shape(Training training, const MicrobatchShape& shape);
-/// Returns `training` with microbatches that are somewhat smaller than the mean one under any plan.
-/// Time is about convex in a microbatch's work, so their step time is a lower bound.
+/// Returns a copy of `training` whose microbatch shape is slightly smaller than the mean shape
+/// under any plan. Run time is approximately convex in a microbatch's work, so simulating the copy
+/// gives a lower bound on the step time.
 Training with_lower_bound_shapes(Training training);
 
 /// A few representative microbatch shapes. The time of any microbatch of the run is interpolated
@@ -51,7 +55,8 @@ struct MicrobatchMix {
   };
 
   std::vector<MicrobatchShape> shapes;  ///< in ascending order of their FLOPs
-  std::vector<double> shares;           ///< the mean weight of each shape; they add up to 1
+  /// Each shape's interpolation weight, averaged over `drawn`; the weights sum to 1.
+  std::vector<double> shares;
   std::vector<Drawn> drawn;
   double mean_seq_len = 0;  ///< the mean sequence length, including padding
 };

@@ -14,20 +14,22 @@ enum class StateDtype : std::uint8_t { kFp32, kBf16 };
 
 struct NumberFormats {
   ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< scaling recipe for FP8 and FP4 training
-  /// Weights are stored and all-gathered in low precision, without a 16-bit copy.
+  /// If true, weights are stored and all-gathered in FP8 or FP4, without a 16-bit copy.
   bool low_precision_gather = false;
   std::int64_t full_precision_layers = 0;  ///< layers at each end of the model that stay in 16 bits
-  /// Tensors with per-tensor scales also have a transposed copy, because the tensor cores support
-  /// only one layout (Hopper). The scenario sets this from the device.
+  /// Whether FP8 tensors with per-tensor scales also need a transposed copy, because the tensor
+  /// cores support only one layout, as on Hopper. It is derived from the scenario's GPU.
   bool transposed_copies = true;
   bool fp8_activation_input = false;  ///< The MLP's activation function saves its input in FP8.
-  bool master_weights = true;         ///< The optimizer updates 16-bit weights in fp32.
+  bool master_weights = true;         ///< whether the optimizer keeps fp32 master weights
   /// The dtype of the gradients. If unset, it is the training framework's default, or 16 bits
   /// without master weights.
   std::optional<StateDtype> gradients = {};
   /// The dtype of the optimizer's moments. If unset, it is fp32, or 16 bits without master weights.
   std::optional<StateDtype> moments = {};
-  bool master_remainders = false;  ///< The master copy has only the lower 16 bits.
+  /// If true, a master weight stores only the low 16 bits of its fp32 value, and the bf16 weight
+  /// supplies the high 16 bits.
+  bool master_remainders = false;
 
   /// Returns the bytes of the master copy of a 16-bit weight.
   std::int64_t master_bytes() const { return !master_weights ? 0 : master_remainders ? 2 : 4; }

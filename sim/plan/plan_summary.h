@@ -1,4 +1,5 @@
-// Describes a plan in the words of its framework's users. to_text(Plan) has every field.
+// Short descriptions of a plan that use the training framework's terms, such as "FSDP". Use
+// to_text(Plan) for a detailed description.
 #pragma once
 
 #include <string>
@@ -12,7 +13,7 @@ namespace stepcast {
 /// "FSDP".
 std::string plan_settings_text(const Plan& plan, bool under_deepspeed = false);
 
-/// Returns "TP 4, PP 8, DP 8, ZeRO-1", without the degrees that are 1.
+/// Returns a one-line summary such as "TP 4, PP 8, DP 8, ZeRO-1". Parallel sizes of 1 are omitted.
 std::string plan_summary(const Plan& plan, bool under_deepspeed = false);
 
 }  // namespace stepcast

@@ -34,19 +34,20 @@ enum class Offload : std::uint8_t {
 };
 
 struct ReplicaPlan {
-  /// Number of ranks that shard one copy of the weights (HSDP). Gradients are all-reduced between
-  /// such groups. 0 means all ranks that train the same weights.
+  /// The number of ranks that shard one copy of the weights (HSDP). Gradients are all-reduced
+  /// between such groups. The value 0 disables HSDP: all ranks that train the same weights form one
+  /// group.
   std::int64_t shard_group = 0;
   GradReduction grad_reduction = GradReduction::kReduceScatter;
   std::int64_t bucket_elements = 0;  ///< elements per gradient bucket; 0: use Plan::bucket_size
   GradBuckets grad_buckets = GradBuckets::kEveryChunk;
-  /// Updated weights are all-gathered bucket by bucket during the first forward pass, instead of
-  /// right after the optimizer step.
+  /// If true, updated weights are all-gathered bucket by bucket during the next step's first
+  /// forward pass, instead of right after the optimizer step.
   bool overlap_param_gather = false;
   // The next six settings apply to sharded weights (FSDP).
   bool reshard_after_forward = true;  ///< if false, weights stay gathered until their backward pass
   bool reshard_root = true;           ///< reshard_after_forward for the embedding and the head
-  std::int64_t prefetch = 1;          ///< layers whose weights are all-gathered ahead
+  std::int64_t prefetch = 1;          ///< the number of layers to all-gather in advance
   /// Whether FSDP limits how many layers' weights are all-gathered ahead. If false, the weights of
   /// all layers of a pass are prefetched.
   bool limit_all_gathers = true;
@@ -59,11 +60,12 @@ struct ReplicaPlan {
   /// Whether HSDP all-reduces gradients across shard groups only once a step, after the last
   /// microbatch.
   bool all_reduce_last_microbatch = false;
-  /// With sharded gradients (ZeRO-2 or 3): whether gradients accumulate unsharded and are reduced
-  /// only in the last microbatch. If unset, Step::defers_grad_sync() chooses.
+  /// Whether ZeRO-2 and ZeRO-3 accumulate gradients unsharded and reduce them only in the last
+  /// microbatch. If unset, Step::defers_grad_sync() provides the default.
   std::optional<bool> defer_grad_sync = {};
   /// Whether FSDP frees the gathered weights after each backward pass. If false, they stay gathered
-  /// from the first microbatch to the last. If unset, Step::keeps_weights_gathered() chooses.
+  /// from the first microbatch to the last. If unset, Step::keeps_weights_gathered() provides the
+  /// default.
   std::optional<bool> reshard_after_backward = {};
   /// The submodules whose saved inputs `offload_activations` offloads; empty means all tensors.
   EnumSet<Submodule> offload_modules = {};

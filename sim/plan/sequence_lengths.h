@@ -11,14 +11,15 @@ namespace stepcast {
 /// How samples of unequal length form a microbatch. Batch sizes count samples, except with kPacked
 /// and kConcatenated, where they count sequences of seq_len tokens.
 enum class Batching : std::uint8_t {
-  kPadded,        ///< Samples are padded to the longest of their microbatch.
+  kPadded,        ///< Samples are padded to the longest sample of their microbatch.
   kPaddedToMax,   ///< Samples are padded to seq_len.
-  kPaddingFree,   ///< The samples of a microbatch are joined, and attention stops at their ends.
-  kPacked,        ///< Whole samples fill sequences of seq_len, and attention stops at their ends.
-  kConcatenated,  ///< Samples are joined and split every seq_len; attention crosses their ends.
+  kPaddingFree,   ///< A microbatch's samples are concatenated, with a document mask.
+  kPacked,        ///< Whole samples are packed into sequences of seq_len, with a document mask.
+  kConcatenated,  ///< Samples are concatenated and cut every seq_len tokens; no document mask.
 };
 
-/// What happens to a sample of more than seq_len tokens.
+/// Whether a sample of more than seq_len tokens is truncated, dropped or split into several
+/// sequences.
 enum class TooLong : std::uint8_t { kCut, kDrop, kSplit };
 
 /// The shape of a microbatch in the simulation: micro_batch_size sequences of equal length. A
@@ -26,13 +27,14 @@ enum class TooLong : std::uint8_t { kCut, kDrop, kSplit };
 /// same work.
 struct MicrobatchShape {
   std::int64_t seq_len = 0;
-  std::int64_t document = 0;  ///< the length of a document under a document mask; 0: no such mask
+  std::int64_t document = 0;  ///< the document length under a document mask, or 0 without a mask
 
   bool operator==(const MicrobatchShape&) const = default;
 };
 
-/// Caches the length distributions and sampled microbatches that microbatches.cpp computes. A copy
-/// starts empty, because the settings that were copied with it may then be modified.
+/// Caches the length distributions and sampled microbatches that microbatches.cpp computes. Copying
+/// a LengthCache gives an empty cache, because changes to the copied SequenceLengths would make the
+/// entries stale. Call share() to keep the entries.
 class LengthCache {
  public:
   struct Entries;
@@ -51,27 +53,32 @@ class LengthCache {
 struct SequenceLengths {
   /// The mean and standard deviation of a log-normal distribution, in tokens.
   double mean = 0, sd = 0;
-  std::vector<std::int64_t> listed = {};  ///< lengths of the data set, instead of a distribution
+  /// The actual sample lengths of the data set. If not empty, they are used instead of `mean` and
+  /// `sd`.
+  std::vector<std::int64_t> listed = {};
   std::int64_t seed = 0;
   Batching batching = Batching::kPadded;
   TooLong too_long = TooLong::kCut;
   bool attention_skips_padding = false;
-  /// The size of the run, which decides how long its longest microbatch is. The reader of a
-  /// scenario copies run.samples and run.epochs.
+  /// The number of samples in the data set and the number of epochs, copied from run.samples and
+  /// run.epochs when the scenario is loaded. They are used to estimate the longest microbatch of
+  /// the run.
   double samples = 100'000, epochs = 1;
   /// The tokens that a sample's images add to the length of its text. The scenario's reader sets
   /// this from training.images.
   std::int64_t image_tokens = 0;
 
-  /// Programs are lowered for the largest microbatch of the run, unless one of these two is set
-  /// (see with_shape() and with_lower_bound_shapes() in microbatches.h).
+  /// By default, programs are lowered for the largest microbatch of the run. `shape` selects a
+  /// specific shape instead, and `lowers_lower_bound` selects a shape slightly below the mean. See
+  /// with_shape() and with_lower_bound_shapes() in microbatches.h.
   std::optional<MicrobatchShape> shape = {};
   bool lowers_lower_bound = false;
   LengthCache cache = {};
 
   bool is_used() const { return mean > 0 || !listed.empty(); }
   bool pads() const { return batching == Batching::kPadded || batching == Batching::kPaddedToMax; }
-  /// Returns whether attention stops at the ends of samples.
+  /// Returns whether attention uses a document mask, so that a token attends only within its own
+  /// sample.
   bool masks_documents() const {
     return pads() ? attention_skips_padding : batching != Batching::kConcatenated;
   }

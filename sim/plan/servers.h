@@ -8,12 +8,13 @@
 namespace stepcast {
 
 struct ParameterServers {
-  std::int64_t count = 0;  ///< dedicated machines without GPUs on the cluster's network
-  /// Bandwidth of each dedicated server, per direction; 0 means that of a GPU node.
+  std::int64_t count = 0;  ///< the number of dedicated server machines, which have no GPUs
+  /// The NIC bandwidth of each dedicated server, per direction. The value 0 selects the total NIC
+  /// bandwidth of a GPU node.
   BytesPerSec nic_bandwidth{};
-  bool on_workers = false;  ///< GPU nodes are servers too
-  bool hashed = false;      ///< shards are assigned to servers by a hash; otherwise evenly
-  bool waits = true;        ///< synchronous; if false, replicas do not wait for each other
+  bool on_workers = false;  ///< whether the GPU nodes also act as parameter servers
+  bool hashed = false;      ///< whether shards are assigned to servers by hash instead of evenly
+  bool waits = true;        ///< true for synchronous training, false for asynchronous training
 
   bool are_used() const { return count > 0 || on_workers; }
 };

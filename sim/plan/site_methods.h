@@ -1,4 +1,5 @@
-// Published methods for synchronizing sites, by name. Each sets the defaults of BetweenSites.
+// Named presets for published methods of synchronizing sites (groups of replicas), such as DiLoCo.
+// Each preset provides default values for BetweenSites.
 #pragma once
 
 #include <span>

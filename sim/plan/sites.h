@@ -31,8 +31,8 @@ struct BetweenSites {
   /// A custom gossip topology that replaces `graph`. For each successive exchange, it lists the
   /// peers of a site (a group of replicas) as offsets from that site's index.
   std::vector<std::vector<std::int64_t>> distances = {};
-  std::int64_t period = 1;  ///< steps from one exchange to the next
-  std::int64_t delay = 0;   ///< steps that a message may be in flight before it is applied
+  std::int64_t period = 1;  ///< the number of training steps between exchanges
+  std::int64_t delay = 0;   ///< the number of steps between sending an update and applying it
   /// With kAllReduce: the number of fragments into which the weights are split (Streaming DiLoCo).
   /// Their exchanges are evenly spaced within a period.
   std::int64_t fragments = 1;

@@ -22,7 +22,7 @@ struct PartLayers {
 };
 
 /// A named component of a model, such as a vision encoder, that gets `stages` dedicated pipeline
-/// stages. The components before it that have no stages of their own run there too.
+/// stages. Preceding components that are not listed as towers also run on these stages.
 struct Tower {
   std::string part;
   std::int64_t stages = 1;
@@ -42,8 +42,9 @@ struct StagePlan {
 
   /// Microbatches per group in the interleaved schedule; 0 means pp.
   std::int64_t microbatch_group_size = 0;
-  /// The optimizer steps before the global gradient norm is known, and rolls back if necessary (Qi
-  /// et al. 2023, section 4), so each stage begins the next step as soon as it finishes this one.
+  /// If true, the optimizer steps before the global gradient norm is known, and rolls back if
+  /// necessary (Qi et al. 2023, section 4). Each stage can then begin the next training step
+  /// without waiting for the other stages.
   bool post_validation = false;
   /// The pipeline schedule read from a file, if Plan::schedule is a path (listed_schedule.h).
   std::shared_ptr<const ListedSchedule> schedule;

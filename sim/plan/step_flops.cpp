@@ -56,8 +56,8 @@ FlopsByMask reference_flops(const Model& model, const Training& training) {
                      static_cast<double>(training.global_batch_size));
 }
 
-/// Returns `training` with its unequal lengths replaced by the one length that gives the same FLOPs
-/// per token.
+/// Returns a copy of `training` that uses a fixed seq_len instead of variable-length samples. The
+/// length is chosen to give the same FLOPs per token.
 Training with_equal_lengths(Training training) {
   if (!has_lengths(training)) return training;
   training.seq_len = std::llround(sequence_content(training).attended);
@@ -73,7 +73,8 @@ FlopsByMask step_flops_by_mask(const Model& model, const Training& training) {
     const double share = step_tokens(model, training) / step_tokens(model, equal);
     const FlopsByMask scaled = flops_times(step_flops_by_mask(model, equal), share);
     if (is_text_decoder(model)) return scaled;
-    // The work on a sample's image or audio clip does not depend on the length of its text.
+    // The FLOPs for a sample's image or audio clip do not depend on the text length, so undo the
+    // scaling for them. They are approximated by the FLOPs of a step with seq_len = 1.
     Training shortest = equal;
     shortest.seq_len = 1;
     return flops_sum(scaled, flops_times(step_flops_by_mask(model, shortest), 1 - share));

@@ -17,8 +17,9 @@ struct Teacher {
   /// gradients or optimizer state.
   Model model;
   double temperature = 1;  ///< softmax temperature, which divides both models' logits
-  /// Whether the teacher runs on dedicated pipeline stages, those without student layers. Its last
-  /// hidden state is sent to the student's loss, where its logits are computed.
+  /// Whether the teacher runs on dedicated pipeline stages, which hold no student layers. The
+  /// teacher's last hidden state is then sent to the stage with the student's loss, and the
+  /// teacher's logits are computed there.
   bool own_ranks = false;
   /// The loss weight of the squared error between the teacher's and the student's last hidden
   /// states; 0 disables that term.

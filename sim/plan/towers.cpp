@@ -77,8 +77,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
       return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
                     " stages, but it can be split into " + std::to_string(pieces) +
                     " at most; give it fewer");
-    // A tower's first and last subgraphs are small, so the remainder of the division goes to its
-    // first and last stages.
+    // If the subgraphs do not divide evenly, give the extra subgraphs to the stages at both ends of
+    // the tower, because a tower's first and last subgraphs are small.
     const std::int64_t left = pieces % tower->stages;
     for (std::int64_t i = 0; i < tower->stages; ++i) {
       const bool takes_more = i < (left + 1) / 2 || i >= tower->stages - left / 2;

@@ -26,18 +26,18 @@ struct FakeQuantization {
 struct WeightOptions {
   /// Freezes the word and position embeddings, and a tied output matrix.
   bool frozen_embedding = false;
-  std::int64_t frozen_layers = 0;  ///< number of frozen layers, from the first
+  std::int64_t frozen_layers = 0;  ///< the number of frozen layers at the start of the model
   FakeQuantization rounding = {};
   /// 2:4 sparsity: two of every four weights of a layer's GEMMs are pruned in each forward pass.
   bool sparse = false;
 };
 
-/// Returns whether the model or the training freezes any weights. Unlike frozen_parts(), it builds
-/// no graph.
+/// Returns whether the model or the training settings freeze any weights. This is cheaper than
+/// frozen_parts(), because it builds no operator graph.
 bool has_frozen_weights(const Model& model, const Training& training);
 
-/// Returns, for the embedding, each layer and the head in forward order, whether the model or the
-/// training freezes its weights.
+/// Returns one flag each for the embedding, every layer and the head, in forward order. A flag is
+/// true if the model or the training settings freeze that module's weights.
 std::vector<bool> frozen_parts(const Model& model, const Training& training);
 
 /// Returns every reason why the training's freezing, fake quantization or 2:4 sparsity cannot be

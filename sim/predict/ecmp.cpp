@@ -9,7 +9,9 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
   const std::int64_t gpus = first.num_gpus();
   if (first.has_hashed_cables() && options.fidelity == Fidelity::kMessage &&
       !topology.seeded_hashing) {
-    topology.seeded_hashing = true;  // Every chunk needs a route.
+    // Message-level simulation needs a concrete route for every chunk, so use seeded hashing
+    // instead of the expected collisions.
+    topology.seeded_hashing = true;
     return simulate_draws(topology, job, Fabric(topology, gpus), costs, options);
   }
   const int draws = first.num_route_draws();

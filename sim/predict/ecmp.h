@@ -1,6 +1,7 @@
-// With hashed routing (ECMP), the step time depends on the hash seed. Fat trees and rails use the
-// expected collisions (sim/network/collisions.h). Where a seed pins the routes, a prediction
-// simulates several seeds and reports the median.
+// Simulates a step on a network with ECMP routing, where the step time depends on the hash seed.
+// Fat trees and rail networks are simulated with the expected number of hash collisions
+// (sim/network/collisions.h). If routes are instead chosen with a concrete seed, several seeds are
+// simulated and the median is reported.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +14,7 @@ namespace stepcast {
 
 /// The simulated step times for several ECMP hash seeds, with their median and percentiles.
 struct Draws {
-  std::vector<std::pair<Seconds, int>> sorted;  ///< each time with its seed
+  std::vector<std::pair<Seconds, int>> sorted;  ///< (step time, seed) pairs, fastest first
   explicit Draws(std::vector<std::pair<Seconds, int>> values) : sorted(std::move(values)) {
     std::ranges::sort(sorted);
   }
@@ -22,7 +23,8 @@ struct Draws {
   Seconds to() const { return sorted[sorted.size() - 1 - sorted.size() / 10].first; }
 };
 
-/// Simulates `job` with the expected collisions or the median seed. `first` is the fabric of
+/// Simulates `job` on `topology`. If the routes depend on an ECMP seed, tries several seeds and
+/// returns the simulation with the median step time. `first` must be the Fabric built from
 /// `topology` with seed 0.
 Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first,
                           const JobCosts& costs, const SimulateOptions& options);

@@ -1,4 +1,5 @@
-// Returns the StepFacts of a scenario, whether it has a model and a plan or a recorded step.
+// Computes the StepFacts (batch size, parameter count, FLOPs and so on) of any scenario, whether it
+// is described by a model and a plan or captured from a training script.
 #pragma once
 
 #include <memory>
@@ -8,12 +9,14 @@
 
 namespace stepcast {
 
-/// Returns the facts that do not depend on the plan, which may be missing or infeasible.
+/// Returns the facts that do not depend on the plan. The scenario's plan may be missing or
+/// infeasible.
 WorkloadFacts workload_facts(const Scenario& scenario);
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario);
 
-/// Returns a Regime, the features by which runs are compared, with the name `model` and the
-/// scenario's software, cluster and source. The caller adds the features of the workload.
+/// Returns a partly filled Regime (the features used to find similar measured runs). Sets the model
+/// name to `model`, and takes the software, cluster and source from `scenario`. The caller fills in
+/// the workload's features.
 Regime cluster_regime(const Scenario& scenario, const std::string& model);
 
 }  // namespace stepcast

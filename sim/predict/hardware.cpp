@@ -11,8 +11,9 @@
 namespace stepcast {
 namespace {
 
-/// Limits how much collectives slow down the kernels that overlap them. Over PCIe, NCCL opens few
-/// channels, and so takes few SMs. Ranks that share a GPU are time-sliced, so nothing overlaps.
+/// Caps the SMs and memory bandwidth that collectives take from overlapping compute kernels. The
+/// cap is half of the GPU's SMs in general, and 4 SMs over PCIe, where NCCL opens few channels. It
+/// is 0 if ranks share a GPU, because they are time-sliced and nothing overlaps.
 void limit_overlap_costs(StackProfile& stack, const Topology& topology, const Device& device) {
   if (stack.collective_sms == 0 || !stack.kernel_library.empty()) return;
   constexpr double kPcieChannels = 4;

@@ -8,12 +8,12 @@
 
 namespace stepcast {
 
-/// Returns the host speed that is available to one rank. If several node types have `device`, uses
-/// the slowest.
+/// Returns the CPU speed, host link bandwidth and host memory bandwidth available to one rank. If
+/// several node types contain `device`, each value is the minimum over them.
 HostSpeed host_speed(const Topology& topology, const Device& device);
 /// Returns one cost model for each device type of `scenario`, indexed by Program::device.
 std::vector<CostModel> cost_models(const Scenario& scenario);
-/// Returns the ranks of the scenario's job, without any parameter servers.
+/// Returns the number of ranks in the scenario's job, not counting parameter servers.
 std::int64_t num_ranks(const Scenario& scenario);
 /// Builds the network that connects the GPUs of the scenario's plan, including any dedicated
 /// parameter servers.
@@ -22,7 +22,8 @@ Fabric build_fabric(const Scenario& scenario);
 /// Returns the scenario's topology with the parameter servers that its plan adds.
 Topology topology_with_servers(const Scenario& scenario);
 
-/// Returns the lowest grade among the profiles that timed `simulation`.
+/// Returns the lowest calibration grade among the device, stack and network profiles that
+/// `simulation` used.
 Grade prediction_grade(const Scenario& scenario, const Simulation& simulation);
 
 }  // namespace stepcast

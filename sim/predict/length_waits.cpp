@@ -34,7 +34,8 @@ std::set<Channel> channels_of_every_microbatch(const Program& program, std::size
   return channels;
 }
 
-/// Returns the number of replicas that run their microbatches in lockstep with the first one.
+/// Returns the number of replicas that synchronize with replica 0 in every microbatch, including
+/// replica 0 itself.
 std::size_t replicas_in_lockstep(const Job& job, std::size_t replicas, std::size_t microbatches) {
   std::vector<std::set<Channel>> channels;
   for (const Program& program : job.programs)
@@ -87,8 +88,9 @@ LengthWaits length_waits(const Scenario& scenario, const Job& job, const Microba
   const std::size_t in_lockstep = replicas_in_lockstep(job, replicas, count);
   const std::size_t steps = (kDealtMicrobatches + replicas * count - 1) / (replicas * count);
   RandomDraws random(static_cast<std::uint64_t>(training.lengths->seed));
-  // Each wait is the difference of two of these sums. They use the same random samples, so most of
-  // the sampling noise cancels.
+  // Sums of the step time without any waits (`computing`), with pipeline waits (`alone`), and also
+  // with waits for other replicas (`together`). All three use the same random samples, so most of
+  // the sampling noise cancels in their differences.
   double computing = 0, alone = 0, together = 0;
   std::vector<double> own(count), longest(count);
   for (std::size_t step = 0; step < steps; ++step) {

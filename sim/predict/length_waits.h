@@ -12,17 +12,18 @@ namespace stepcast {
 /// The waiting time per step that microbatches of unequal length cause. It is added to the mean of
 /// the step times that are simulated for each microbatch shape.
 struct LengthWaits {
-  Seconds bubble;    ///< Pipeline stages wait for a longer microbatch on another stage.
-  Seconds replicas;  ///< Replicas wait for the slowest one.
+  Seconds bubble;    ///< the time that stages wait for a longer microbatch on another stage
+  Seconds replicas;  ///< the time that replicas wait for the slowest replica
 
   Seconds all() const { return bubble + replicas; }
 };
 
-/// Deals the microbatches of `mix` out to the replicas at random, and returns the mean waits of
-/// many steps. `step_times` has the step time for each shape of the mix. Replicas that share a
-/// collective of every microbatch of `job`, as under ZeRO-3 and expert parallelism, wait for each
-/// other in every microbatch; the others wait at the end of the step. Pipelines follow the calls of
-/// `job`.
+/// Estimates the mean waits by sampling many steps, each of which assigns random microbatches of
+/// `mix` to the replicas. `step_times[i]` is the step time for `mix.shapes[i]`.
+///
+/// Replicas that run a collective together in every microbatch, as under ZeRO-3 or expert
+/// parallelism, wait for each other in every microbatch. Other replicas wait only at the end of the
+/// step. Pipeline waits are found by replaying the schedule of `job`.
 LengthWaits length_waits(const Scenario& scenario, const Job& job, const MicrobatchMix& mix,
                          std::span<const Seconds> step_times);
 

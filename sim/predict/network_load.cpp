@@ -26,13 +26,14 @@ NetworkLoad network_load(const Scenario& scenario, const Job& job, const Report&
   for (const auto& [kind, peak] : peaks) {
     const std::string_view place = place_of(kind);
     if (peak == 0 && std::ranges::count(report.hot_links, place, &HotLink::place) == 0) continue;
-    // The up and down links of a tier are adjacent in LinkKind, so they share one entry.
+    // Merge the uplinks and downlinks of a tier into one entry. They are adjacent in LinkKind, so
+    // it is enough to compare with the last entry.
     if (load.levels.empty() || load.levels.back().place != place)
       load.levels.push_back({.place = std::string(place), .lost = Seconds(0)});
     load.levels.back().peak = std::max(load.levels.back().peak, peak);
   }
-  // Remove the limits of the tiers cumulatively. Removing only one would gain nothing if the next
-  // tier has the same capacity.
+  // Give the tiers unlimited bandwidth cumulatively, starting with the outermost. Lifting the limit
+  // of a single tier would show no gain if the next tier had the same capacity.
   Seconds step = simulate_mix(scenario, job, options).step_time();
   Scenario unlimited = scenario;
   for (auto level = load.levels.rbegin(); level != load.levels.rend(); ++level) {

@@ -1,4 +1,5 @@
-// Where the network limits a step: the peak demand on each link, and the time lost at each level.
+// Finds the network bottlenecks of a step: the peak demand on each link, and the time lost at each
+// network tier.
 #pragma once
 
 #include <string>
@@ -10,9 +11,10 @@ namespace stepcast {
 
 struct LevelLoad {
   std::string place;  ///< the network tier, as place_of() names it: "nic", "leaf"
-  double peak = 0;    ///< the highest demand on one of its links; 0 inside nodes
-  /// The time that the step saves if this tier has unlimited bandwidth, in addition to the tiers
-  /// above it. The times of all tiers can be summed.
+  /// The highest demand / capacity of any link in the tier; 0 for intra-node tiers.
+  double peak = 0;
+  /// The step time saved by giving this tier unlimited bandwidth when all tiers above it are
+  /// already unlimited. With this definition, the values of all tiers can be summed.
   Seconds lost;
 };
 
@@ -23,8 +25,8 @@ struct NetworkLoad {
   std::vector<LevelLoad> levels;  ///< the tiers that carry traffic, from the GPUs outward
 };
 
-/// Simulates the step once more for each level. `report` is the prediction of `job`, and `options`
-/// are those that it was made with.
+/// Computes the network load of `job`, which takes an extra simulation for each network tier.
+/// `report` must be the prediction of `job`, and `options` the options used for that prediction.
 NetworkLoad network_load(const Scenario& scenario, const Job& job, const Report& report,
                          SimulateOptions options);
 

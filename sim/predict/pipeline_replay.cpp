@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// The parts of a block that a replay needs.
+/// A summary of a program block for the replay: its kernel time in seconds, the events that it
+/// waits for, and its sends and receives.
 struct BlockOutline {
   double work = 0;
   std::set<EventId> awaited;
@@ -38,10 +39,11 @@ struct ReplayedRank {
   std::vector<BlockOutline> blocks;
   std::size_t next_call = 0;
   std::uint32_t last_node = kNone;
-  /// By channel: the node that produced each message sent so far.
+  /// For each channel, the index of the graph node that produced each message sent so far.
   std::map<Channel, std::vector<std::uint32_t>> sent;
   std::map<Channel, std::size_t> num_received;
-  /// By event and microbatch: the channel and number of a message that no call has waited for yet.
+  /// The posted receives that no call has waited for yet. Maps (event, microbatch) to (channel,
+  /// index of the message on that channel).
   std::map<std::pair<EventId, std::uint32_t>, std::pair<Channel, std::size_t>> pending;
 };
 
@@ -68,7 +70,8 @@ std::map<Rank, ReplayedRank> pipeline_ranks(const Job& job, std::span<const Cost
 
 PipelineReplay::PipelineReplay(const Job& job, std::span<const CostModel> models) {
   std::map<Rank, ReplayedRank> ranks = pipeline_ranks(job, models);
-  // Adds the rank's next call, unless it waits for a message that has not been sent yet.
+  // Adds the rank's next call to the graph. Returns false if the rank has no calls left, or if the
+  // call needs a message that has not been sent yet.
   const auto advance = [&](const RankPlace& place, ReplayedRank& rank) {
     const Program& program = job.programs[place.program];
     if (rank.next_call == program.calls.size()) return false;

@@ -1,6 +1,6 @@
-// Replays a pipeline's calls with a different duration for each microbatch. It keeps only the order
-// of the passes on each stage and the messages between stages, so a step takes microseconds and
-// thousands of random steps can be averaged.
+// A fast, simplified pipeline simulation in which each microbatch can have a different duration. It
+// models only the order of the passes on each stage and the dependencies between stages. Replaying
+// a step takes microseconds, so thousands of random steps can be averaged.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,8 @@ namespace stepcast {
 
 class PipelineReplay {
  public:
-  /// Takes the pipeline that rank 0 belongs to. `models` is indexed by Program::device.
+  /// Builds the dependency graph of the pipeline that contains rank 0. `models` is indexed by
+  /// Program::device.
   PipelineReplay(const Job& job, std::span<const CostModel> models);
 
   /// Returns the time of a step with unequal microbatches. `times[i]` is the step time if all
@@ -22,18 +23,19 @@ class PipelineReplay {
   double step_time(std::span<const double> times);
 
  private:
-  /// A call that runs forward or backward kernels.
+  /// A node of the dependency graph: one program call, typically a forward or backward pass.
   struct Node {
     double work = 0;  ///< kernel time in seconds
     std::uint32_t microbatch = 0;
-    /// The end of this node's range in `inputs_`; the previous node's end is its start.
+    /// The end of this node's dependencies in `inputs_`. They start at the previous node's
+    /// `inputs_end`.
     std::uint32_t inputs_end = 0;
   };
 
   double makespan(std::span<const double> scales);
 
   std::vector<Node> nodes_;            // in topological order
-  std::vector<std::uint32_t> inputs_;  // indices of the nodes that a node waits for
+  std::vector<std::uint32_t> inputs_;  // each node's dependencies, as indices into `nodes_`
   std::vector<double> ends_;           // the finish time of each node
   double even_makespan_ = 0;
 };

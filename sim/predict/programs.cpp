@@ -27,8 +27,9 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use) {
     rows.without_operands = use == ProgramUse::kUnverifiedTiming || rows.without_allocations;
     const Plan plan = with_least_recompute(scenario, scenario.plan);
     Traits traits = scenario.traits;
-    // The live kernels for padded experts need the experts' output, so the routing weights cannot
-    // be fused into the activation.
+    // When the programs will really be executed, do not fuse the routing weights into the
+    // activation of padded experts. The executable kernels need the experts' output, which the
+    // fusion does not save.
     if (use == ProgramUse::kExecution && plan.experts.has_static_shapes())
       traits.routing_weights_in_activation = false;
     Job job = lower(scenario.model, plan, scenario.training, traits, rows);

@@ -1,4 +1,4 @@
-// The first step of a prediction: from a scenario to the programs of its ranks.
+// Lowers a scenario to the programs that its ranks run. This is the first step of a prediction.
 #pragma once
 
 #include <cstdint>
@@ -9,14 +9,16 @@
 
 namespace stepcast {
 
-/// The purpose for which programs are built. sim/stepcast.h describes the first three, under
-/// build_programs(), build_timed_programs() and write_programs(). kMemory needs no kernel times.
-/// kTimeOnly is like kUnverifiedTiming, but its programs omit allocations, so memory cannot be
-/// computed from them.
+/// The purpose for which programs are built:
+/// - kExecution: as in build_programs() of sim/stepcast.h.
+/// - kTiming: as in build_timed_programs().
+/// - kUnverifiedTiming: as in write_programs().
+/// - kMemory: for computing memory use only, which needs no kernel times.
+/// - kTimeOnly: like kUnverifiedTiming, but without allocations, so memory cannot be computed.
 enum class ProgramUse : std::uint8_t { kExecution, kTiming, kUnverifiedTiming, kMemory, kTimeOnly };
 
-/// Checks the scenario's plan and builds its programs, or returns the recorded ones. Throws the
-/// errors of build_programs().
+/// Checks the scenario's plan and builds its programs. For a captured scenario, returns the
+/// recorded programs instead. Throws the errors of build_programs().
 Job lower_scenario(const Scenario& scenario, ProgramUse use);
 
 /// Throws Error(kUnsupported) if the scenario's microbatches differ in length and `job` differs
@@ -24,8 +26,8 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use);
 /// it would silently ignore the caller's changes to `job`.
 void require_own_job(const Scenario& scenario, const Job& job);
 
-/// Returns the result of `work`. Lowering and the engine do not know the file that their input came
-/// from, so this adds the scenario's file to their errors.
+/// Calls `work` and returns its result. If it throws an Error, fills in the scenario's file name
+/// and rethrows, because lowering and the engine do not know which file their input came from.
 template <typename Work>
 auto naming_file(const Scenario& scenario, Work work) {
   try {

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// The programs of all jobs, of which any subset can be simulated.
+/// Holds the programs of all jobs on a shared cluster, and simulates any subset of the jobs.
 class ClusterJobs {
  public:
   ClusterJobs(const SharedCluster& cluster, Fabric fabric)
@@ -31,7 +31,7 @@ class ClusterJobs {
     Simulation simulation;
   };
 
-  /// Simulates the jobs with these indices. The GPUs of the others are idle.
+  /// Simulates the jobs whose indices are in `selected`. The GPUs of the other jobs stay idle.
   Run run(const std::vector<std::size_t>& selected, const SimulateOptions& options) const {
     Run run;
     with(selected, options, [&](Job& job, const auto&... rest) {
@@ -40,7 +40,7 @@ class ClusterJobs {
     });
     return run;
   }
-  /// Throws what run() would throw.
+  /// Validates the selected jobs without simulating them. Throws the same errors as run().
   void check(const std::vector<std::size_t>& selected) const {
     with(selected, {}, check_simulation);
   }
@@ -55,7 +55,8 @@ class ClusterJobs {
   }
 
  private:
-  /// Calls `act` with the selected jobs merged into one, and the other arguments of simulate().
+  /// Merges the selected jobs into one Job, and calls `act(job, fabric, costs, options)`, which
+  /// takes the same arguments as simulate().
   template <typename Act>
   void with(const std::vector<std::size_t>& selected, SimulateOptions options, Act act) const {
     std::vector<PlacedJob> placed;
@@ -80,13 +81,14 @@ class ClusterJobs {
         with_sharing(std::move(options), cluster_.topology, cluster_.num_gpus()));
   }
 
-  /// Makes links report their load by job instead of by communicator.
+  /// Labels every channel of `program` with the name `job`, so that link loads are reported by job
+  /// instead of by communicator.
   static void name_channels(Program& program, const std::string& job) {
     for (ChannelRow& channel : program.channels) channel.report_key = channel.report_line = job;
   }
 
-  /// Adds the cost models of the devices in use. An unused device must not limit a link's
-  /// efficiency.
+  /// Adds the cost models of the device types that `job` uses. Unused types are skipped so that
+  /// they cannot affect the link efficiency.
   void add_models(const Scenario& scenario, const Job& job) {
     const std::vector<CostModel> all = cost_models(scenario);
     std::vector<std::uint32_t>& numbers = model_of_.emplace_back(all.size(), kNone);
@@ -108,10 +110,12 @@ class ClusterJobs {
   Fabric fabric_;
   std::vector<Job> jobs_;
   std::vector<CostModel> models_;
-  std::vector<std::vector<std::uint32_t>> model_of_;  // index in models_, by job and device
+  // model_of_[job][device] is an index into models_.
+  std::vector<std::vector<std::uint32_t>> model_of_;
 };
 
-/// Returns the links' loads, where each job's bytes count relative to its own run time.
+/// Returns the links sorted by descending utilization. Each job contributes its transfer time on
+/// the link divided by its own run time.
 std::vector<HotLink> hot_links(const SharedCluster& cluster, const SharedPrediction& prediction) {
   std::vector<HotLink> links;
   for (const LinkUse& use : prediction.together.links) {
@@ -164,7 +168,8 @@ Seconds sum_of_steps(const SharedPrediction& prediction) {
 
 SharedPrediction simulate_median_draw(const SharedCluster& cluster,
                                       const SimulateOptions& options) {
-  // Simulate concrete ECMP seeds, because the estimate of collisions omits those between jobs.
+  // Simulate concrete ECMP seeds, because the analytic estimate of hash collisions ignores
+  // collisions between different jobs.
   Topology topology = cluster.topology;
   topology.seeded_hashing = true;
   const Fabric first(topology, cluster.num_gpus());

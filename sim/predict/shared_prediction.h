@@ -10,10 +10,11 @@ namespace stepcast {
 
 /// The effect of sharing a cluster on one job.
 struct JobOutcome {
-  Seconds step_time_alone;  ///< mean over the job's steps, with the other jobs' GPUs idle
-  Seconds step_time;        ///< mean over the job's steps, with all jobs running
+  Seconds step_time_alone;  ///< the mean step time while the other jobs' GPUs are idle
+  Seconds step_time;        ///< the mean step time while all jobs are running
   Grade grade{};
-  /// The two times above, with the correction and the lower bounds of the job's own prediction.
+  /// `step_time_alone` and `step_time` after the correction from measured runs (see
+  /// Report::expected_time_of()).
   Seconds expected_step_time_alone{}, expected_step_time{};
   /// Returns the ratio of the shared to the exclusive step time.
   double slowdown() const { return step_time / step_time_alone; }
@@ -25,18 +26,21 @@ struct SharedPrediction {
   Job job;                       ///< all jobs merged into one; rank g runs on GPU g
   /// The simulation of `job`.
   Simulation together;
-  /// The busiest links, in descending order; filled only with SimulateOptions::attribute. Loads are
-  /// broken down by job, and `busy` is a fraction of the jobs' step times.
+  /// The busiest links, in descending order of utilization. Filled only if
+  /// SimulateOptions::attribute is set. HotLink::loads has one entry per job, and HotLink::busy
+  /// sums each job's transfer time divided by that job's run time.
   std::vector<HotLink> hot_links;
 };
 
-/// Predicts how the jobs of `cluster` slow each other down: simulates each job alone, then all of
-/// them together.
+/// Predicts how the jobs of `cluster` slow each other down, by simulating each job alone and then
+/// all jobs together.
 ///
-/// Each job reaches the link efficiency of its own stack. A link's total throughput is limited by
-/// the most efficient of the jobs' stacks, both alone and together. Where a seed pins hashed routes
-/// (ECMP), times are medians over several seeds, and `together` is the simulation of the median
-/// seed. `options` apply to the joint simulation; their `slowdown` and `start` must be empty.
+/// Each job's transfers use the link efficiency of that job's software stack. In all simulations, a
+/// link's total throughput is capped at the highest efficiency of any job.
+///
+/// If routes depend on an ECMP seed, the times are medians over several seeds, and `together` is
+/// the simulation with the median seed. `options` applies to the joint simulation, and its
+/// `slowdown` and `start` must be empty.
 ///
 /// Throws the errors of build_programs() and simulate().
 SharedPrediction predict(const SharedCluster& cluster, const SimulateOptions& options = {});

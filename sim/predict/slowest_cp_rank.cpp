@@ -28,8 +28,9 @@ std::optional<std::int64_t> slowest_cp_rank(const Scenario& scenario) {
   if (sharers == 1) return {};
   const CostModel costs(scenario.topology.device, scenario.device_profile, scenario.network_profile,
                         scenario.stack);
-  // In ring attention, each rank runs one more kernel of one shape and one fewer of the other than
-  // the previous rank. The time is thus linear in the rank, and the first or last is the slowest.
+  // With the all-gather exchange, check every rank. Otherwise it is enough to check the first and
+  // the last. Ring attention uses two kernel shapes, and each successive rank replaces one kernel
+  // of the first shape with one of the second, so the time is linear in the rank index.
   const std::int64_t stride =
       scenario.plan.cp_exchange == ContextExchange::kAllGather ? 1 : sharers - 1;
   std::int64_t slowest = 0;

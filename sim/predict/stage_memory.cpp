@@ -23,17 +23,18 @@ bool routes_varying_sizes(const Plan& plan) {
   return plan.experts.ranks > 1 && !plan.experts.has_static_shapes();
 }
 
-/// Returns the number of kinds of parallelism that have a process group of their own.
+/// Returns the number of NCCL communicators per rank, counting one for each parallel size above 1.
 std::int64_t num_communicators(const Plan& plan) {
   return std::ranges::count_if(
       std::array{plan.dp, plan.tp, plan.pp, plan.cp, plan.experts.ranks, plan.experts.tensor_ranks},
       [](std::int64_t ranks) { return ranks > 1; });
 }
 
-/// Returns NCCL's buffers for the all-to-alls of `ranks` ranks that are `stride` GPUs apart. Unlike
-/// a ring, they connect every NVLink peer, with 12 MiB for each channel: 32 channels inside an
-/// NVLink domain, and 2 if the network limits them (ncclTopoComputeP2pChannels, NCCL 2.30). A large
-/// domain is assumed to need no more than a node of eight.
+/// Returns the size of NCCL's buffers for all-to-alls among `ranks` ranks that are `stride` GPUs
+/// apart. Unlike a ring, an all-to-all connects to every NVLink peer, and needs 12 MiB per peer and
+/// channel. There are 32 channels if the group is within one NVLink domain, and 2 if it crosses the
+/// network (ncclTopoComputeP2pChannels, NCCL 2.30). Larger domains are assumed to need no more
+/// memory than a node of eight GPUs.
 Bytes all_to_all_buffers(std::int64_t ranks, std::int64_t stride, std::int64_t nvlink_gpus) {
   constexpr std::int64_t kPerChannel = 12 << 20, kMaxPeers = 7;
   const std::int64_t local = std::clamp<std::int64_t>(nvlink_gpus / stride, 1, ranks);
@@ -71,8 +72,8 @@ Fit verdict_on(const StageMemory& stage) {
   return stage.share() > kTightFrom || stage.releases_cache ? Fit::kTight : Fit::kFits;
 }
 
-/// Sets the memory interval of `stage`, and corrects it by the user's measurements. No corrected
-/// figure is less than the size of the weights.
+/// Corrects the memory use of `stage` using the user's measured runs, and sets its 90 % interval.
+/// Corrected sizes are clamped to at least the size of the weights.
 StageMemory with_evidence(StageMemory stage, Regime regime, const Software& software) {
   regime.transient_memory = stage.transient_share();
   const Correction correction = memory_correction(regime, software.measured_runs);
@@ -104,8 +105,9 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
            Bytes(static_cast<std::int64_t>(static_cast<double>(moving.value()) * factor));
   };
   const Bytes moving = stage.peak.total - stage.peak.resident_total;
-  // Compute the memory that remains after the allocator has released its cache. It cannot release
-  // the pool of a CUDA graph, or a freed block (a hole) that a smaller tensor has split.
+  // Compute the memory that stays reserved after the allocator has released its cache. This
+  // includes a CUDA graph's memory pool and "holes" (freed blocks that a smaller tensor partly
+  // occupies), because neither can be released.
   Bytes needed = fragmented(moving, sizes_vary && stack.captured);
   if (const Bytes holes = peak_of_pool(program, Pool::kHole); holes > Bytes(0))
     needed = std::max(needed, fragmented(peak_of_pool(program, Pool::kCompute), false) + holes);
@@ -116,7 +118,8 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
   if (in_other_pools > Bytes(0))
     cached = std::max(
         cached, fragmented(peak_of_pool(program, Pool::kCompute), sizes_vary) + in_other_pools);
-  // The allocator releases the free blocks of FSDP2's pools before it runs out of memory.
+  // Count the cached blocks only if they fit, because the allocator releases the free blocks of
+  // FSDP2's pools before it runs out of memory.
   const Bytes available = capacity - context;
   stage.releases_cache = needed <= available && cached > available;
   stage.held = std::max(needed, std::min(cached, available));
@@ -131,8 +134,8 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
 
 std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
   std::vector<std::string> savings;
-  // A step that runs as a CUDA graph gets no such allowance: the graph's memory pool is not modeled
-  // either, and is larger than the savings.
+  // List no savings if the step runs as a CUDA graph. The graph's memory pool is not modeled
+  // either, and it costs more memory than partial recomputation saves.
   if (!scenario.recorded && scenario.stack.partial_recompute && !scenario.plan.says_recompute &&
       !scenario.stack.captured)
     savings.emplace_back("recomputing some modules only");
@@ -166,7 +169,8 @@ std::string place_in_file(const ListedSchedule& file, const Program& program, st
   return "the end of " + file.file;
 }
 
-/// Returns the memory of a rank whose allocations were recorded.
+/// Returns the memory use of a captured rank, by replaying its allocation `log` through a model of
+/// the caching allocator.
 StageMemory replayed_stage(const Scenario& scenario, const Program& program,
                            const AllocationLog& log) {
   std::set<std::string_view> parallelisms;

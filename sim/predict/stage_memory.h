@@ -15,9 +15,10 @@
 
 namespace stepcast {
 
-/// Whether a rank fits in GPU memory. kTight begins at kTightFrom of the capacity. kMayFit means
-/// that the rank fits only if the software uses memory optimizations that the scenario does not
-/// mention, or that it is too large by no more than kUncertainExcess.
+/// Whether a rank fits in GPU memory. kTight means that it uses more than the fraction kTightFrom
+/// of the capacity, or that the allocator must release its cache. kMayFit means that it exceeds the
+/// capacity, but either by at most kUncertainExcess, or by an amount that the optimizations in
+/// unmodelled_savings() could save.
 enum class Fit : std::uint8_t { kFits, kTight, kMayFit, kDoesNotFit };
 constexpr std::string_view name_of(Fit fit) {
   constexpr std::string_view kNames[] = {"fits", "tight", "may fit", "does not fit"};
@@ -28,8 +29,9 @@ constexpr std::string_view name_of(Fit fit) {
 struct StageMemory {
   std::string name;  ///< the name of the stage's program
   PeakMemory peak;
-  /// What the allocator and the CUDA context hold at the peak. It includes the cached blocks of
-  /// FSDP2's streams only if the GPU has space for them. The user's measured runs correct it.
+  /// The peak GPU memory of the caching allocator plus the CUDA context, corrected using the user's
+  /// measured runs. Blocks cached for FSDP2's streams are included only if the GPU has space for
+  /// them.
   Bytes reserved;
   /// The 90 % interval of `reserved`. Only the overload of assess_memory() for a job sets it.
   Bytes reserved_low, reserved_high;
@@ -37,15 +39,18 @@ struct StageMemory {
   Bytes capacity;       ///< device memory available to a rank
   Bytes on_host;        ///< host memory used by a rank
   Bytes host_capacity;  ///< host memory available to a rank
-  /// The rank fits only because the allocator releases its cached blocks, which stalls the GPU.
+  /// True if the rank fits only after the allocator releases its cached blocks, which stalls the
+  /// GPU.
   bool releases_cache = false;
   Fit fit = Fit::kFits;
 
   double share() const { return reserved / capacity; }
-  /// Returns the fraction of the capacity that is not free at the peak. Cached blocks fill a GPU
-  /// before they are released.
+  /// Returns the fraction of the capacity that is in use at the peak, including cached blocks. It
+  /// is 1 if `releases_cache` is set, because the allocator releases its cache only when the GPU is
+  /// full.
   double occupied_share() const { return releases_cache ? 1 : share(); }
-  /// Returns the share of `reserved` that is not resident between the passes.
+  /// Returns the fraction of `reserved` that is not taken by resident tensors, which stay allocated
+  /// between passes.
   double transient_share() const { return std::max(1 - peak.resident_total / reserved, 0.0); }
   bool peaks_without_activations() const {
     return peak.at_peak[static_cast<std::size_t>(BufferCategory::kActivations)] == Bytes(0);
@@ -53,23 +58,26 @@ struct StageMemory {
   bool fits_on_host() const { return on_host <= host_capacity; }
 };
 
-/// Fractions of device memory (reserved / capacity) from which a rank counts as tight, and as out
-/// of memory. From 2,752 training runs of a published sweep of which half ran out of memory: below
-/// 0.85 hardly any did, above 1.1 nearly all (tools/manual/refitting.md).
+/// Thresholds on reserved / capacity above which a rank counts as tight and as out of memory. They
+/// are based on a published sweep of 2,752 training runs, half of which ran out of memory. Almost
+/// no run below 0.85 failed, and nearly every run above 1.1 did (tools/manual/refitting.md).
 inline constexpr double kTightFrom = 0.85;
 inline constexpr double kDoesNotFitFrom = 1.0;
-/// The prediction is not exact enough to rule out a rank that exceeds its capacity by this share.
+/// A rank that exceeds its capacity by at most this fraction is reported as "may fit", because the
+/// excess is within the prediction's error.
 inline constexpr double kUncertainExcess = 0.01;
 
 /// Returns the memory use of `program`. `capacity` and `host_capacity` are the device and host
-/// memory available to one rank. `plan` decides the communicators and the fragmentation by experts,
-/// and `nvlink_gpus` is the size of the NVLink domain, or 0.
+/// memory available to one rank. `plan` determines the NCCL buffers and the extra fragmentation
+/// from MoE routing. `nvlink_gpus` is the number of GPUs in the NVLink domain, or 0 without an
+/// NVSwitch.
 StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
                           Bytes host_capacity = Bytes(0), const Plan& plan = {},
                           std::int64_t nvlink_gpus = 0);
 
-/// Returns the unmodeled optimizations by which the scenario's software may need less memory than
-/// predicted. They reduce transient memory, not resident memory. Usually empty.
+/// Returns descriptions of memory optimizations that the scenario's software may apply but that the
+/// prediction omits. They reduce only transient memory, not resident memory. The list is usually
+/// empty.
 std::vector<std::string> unmodelled_savings(const Scenario& scenario);
 
 /// Returns the memory use of each pipeline stage's program in `job`. A stage that is too large gets
@@ -80,9 +88,9 @@ std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job)
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
                                        const Regime& regime);
 
-/// Returns the factor by which the user's measured runs correct a lower bound on the memory of
-/// `plan`, so that the result is still a lower bound. `transient_share` is the fraction of the
-/// bound that is not resident.
+/// Returns the memory correction factor from the user's measured runs, to be applied to a lower
+/// bound on the memory of `plan`. The factor is chosen conservatively, so that the product is still
+/// a lower bound. `transient_share` is the fraction of the bound that is not resident.
 double least_memory_correction(const Scenario& scenario, const Plan& plan, double transient_share);
 
 /// Returns `plan` with activation recomputation enabled for the Megatron-LM modules that have no
@@ -94,9 +102,9 @@ Plan with_cheap_recompute(const Scenario& scenario, Plan plan);
 /// parallelism. One rank suffices, because all need the same memory.
 std::optional<std::int64_t> memory_cp_rank(const Plan& plan);
 
-/// Returns whether every stage fits if the scenario uses `plan`. With several device types, the
-/// smallest memory counts. A nonzero `budget` sets a limit below the device memory. `plan` must
-/// pass check_plan(). Throws what lower() throws.
+/// Returns whether every stage fits in memory if the scenario uses `plan`. With several device
+/// types, uses the smallest GPU memory. A nonzero `budget` further limits the memory per rank.
+/// `plan` must pass check_plan(). Throws the errors of lower().
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget = Bytes(0));
 
 }  // namespace stepcast

@@ -7,8 +7,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the expected maximum of `count` standard normal numbers, interpolated between powers of
-/// two [Harter 1961]. It stays constant beyond 4,096, where real GPUs have no such tail.
+/// Returns the expected maximum of `count` standard normal variables, interpolated from a table for
+/// powers of two [Harter 1961]. The result stops growing at a count of 4,096, because real GPU
+/// speeds do not have such long tails.
 double expected_maximum(std::int64_t count) {
   constexpr std::array kByPower = {0.0,  0.56, 1.03, 1.42, 1.77, 2.07, 2.34,
                                    2.59, 2.83, 3.04, 3.24, 3.43, 3.61};

@@ -6,12 +6,13 @@
 
 namespace stepcast {
 
-/// Returns the factor by which the kernels of the job's slowest GPU are expected to take longer
-/// than those of an average one, given Scenario::gpu_speed_variation. All ranks wait for that GPU.
+/// Returns the expected kernel time on the job's slowest GPU relative to an average GPU, given
+/// Scenario::gpu_speed_variation. All ranks wait for the slowest GPU.
 double slowest_gpu_factor(const Scenario& scenario);
 
-/// Returns the time in which the data loaders of the job's nodes deliver `samples`, or zero
-/// if the scenario has no `data_loader`. Loaders prefetch, so this is a lower limit of the step.
+/// Returns the time that the data loaders on the job's nodes need to deliver `samples` samples, or
+/// zero if the scenario has no `data_loader`. Loaders prefetch, so this time is a lower bound on
+/// the step time rather than an addition to it.
 Seconds data_loading_time(const Scenario& scenario, double samples);
 
 }  // namespace stepcast

@@ -22,9 +22,10 @@ namespace {
 /// total.
 constexpr double kStepsOfMix = 1 << 24;
 
-/// Returns the scenario's fabric with the channels of earlier jobs on it. Fits, sweeps and the
-/// shapes of a mix predict one rank grid many times, so the latest cluster is kept. The caller
-/// shares it, since a progress callback may predict another cluster.
+/// Returns the scenario's network, with the communication channels that earlier simulations set up
+/// on it. The most recent network is cached, because fits, sweeps and variable-length microbatches
+/// simulate the same ranks many times. The result is a shared_ptr because a progress callback may
+/// predict another cluster, which replaces the cache entry.
 std::shared_ptr<KnownChannels> network_of(const Scenario& scenario) {
   struct Cluster {
     Topology topology;
@@ -41,7 +42,8 @@ std::shared_ptr<KnownChannels> network_of(const Scenario& scenario) {
   return latest.network;
 }
 
-/// Calls `act` with the job and the other arguments of simulate(), and returns its result.
+/// Builds the scenario's cost models and returns `act(job, fabric, costs, options)`. `act` takes
+/// the same arguments as simulate().
 template <typename Act>
 auto on_cluster(const Scenario& scenario, const Job& job, const Fabric& fabric,
                 const SimulateOptions& options, Act act) {

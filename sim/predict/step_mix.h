@@ -1,5 +1,6 @@
-// Simulates the kinds of step that a prediction averages. There are several if sites synchronize
-// only every few steps, or if microbatches differ in length.
+// Simulates each variant of the training step, so that a prediction can average them. A scenario
+// has several variants if sites (groups of replicas) synchronize only every few steps, or if
+// microbatches differ in length.
 #pragma once
 
 #include <functional>
@@ -14,19 +15,20 @@ namespace stepcast {
 /// The load and the staleness in training with parameter servers.
 struct ServersReport {
   double fullest = 1;  ///< the bytes of the most loaded server divided by the mean
-  /// For asynchronous training: the worker steps per second, and the mean number of other workers'
-  /// updates between a worker's reading the weights and pushing its own update.
+  /// For asynchronous training only. `updates_per_s` is the number of worker steps per second.
+  /// `staleness` is the mean number of updates that other workers push while one worker computes
+  /// its own update.
   double updates_per_s = 0, staleness = 0;
 };
 
 /// The simulation of one variant of the training step, such as a step with a given microbatch
 /// shape, or one in which sites synchronize.
 struct SimulatedStep {
-  /// The programs of this step, if they differ from the job that all steps share. Jobs that differ
-  /// only in their microbatch shape are not stored, except for the step that traces show.
+  /// The programs of this step, if they differ from the job that all steps share. If steps differ
+  /// only in microbatch shape, this is set only for the step StepMix::shown.
   std::optional<Job> job;
   Simulation simulation;
-  std::int64_t times = 1;  ///< occurrences of this step in a period
+  std::int64_t times = 1;  ///< the relative frequency of this step, used as its weight in averages
   std::optional<ServersReport> servers = {};
   Flops executed = {};  ///< the step's FLOPs; set only if microbatches differ in length
 
@@ -36,20 +38,23 @@ struct SimulatedStep {
 struct StepMix {
   std::vector<SimulatedStep> steps;
   LengthWaits waits = {};
-  /// The step that traces show: the slowest one, of the most common microbatch shape.
+  /// The index in `steps` of the step that traces show: the slowest step with the most common
+  /// microbatch shape.
   std::size_t shown = 0;
 
   /// Returns the mean step time, as make_report() does, but without the wait for the data loader.
   Seconds step_time() const;
 };
 
-/// Simulates every kind of step of a job.
+/// A callback that simulates every variant of a job's training step.
 using SimulateJob = std::function<std::vector<SimulatedStep>(const Job&, const SimulateOptions&)>;
 
-/// Simulates `job`, which was built from `scenario`. If its microbatches differ in length, `job`
-/// has the largest one only, so a job is built and simulated for each of a few shapes. A caller
-/// that keeps a network between plans passes its own `simulate_job`; the shown step's job then
-/// lacks its allocations.
+/// Simulates all variants of the step of `job`, which was built from `scenario`. If microbatches
+/// differ in length, `job` covers only the largest shape, so a separate job is built and simulated
+/// for each of a few representative shapes.
+///
+/// `simulate_job` replaces the default simulation, for callers that reuse a network across plans.
+/// If it is given, all per-shape jobs are built without memory allocations.
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job = {});
 

@@ -20,9 +20,9 @@ constexpr EmbeddedFile kCaptureProbeScript[] = {
 
 constexpr std::string_view kTargetRecord = "target.capture.gz";
 
-/// Returns the captured command as shell arguments. If the record has redacted or truncated it,
-/// returns the path of the target scenario instead, which works on the machine that made the
-/// capture.
+/// Returns the captured command as shell arguments for run.sh. If the recorded command was redacted
+/// or truncated, returns the path of the target scenario instead. That fallback works only on the
+/// machine that made the capture.
 std::string captured_command(const std::string& command, const CaptureContext& context) {
   const std::vector<std::string> words = split_at(command, " ");
   if (words.empty() || !context.hidden_names.empty() ||
@@ -33,7 +33,8 @@ std::string captured_command(const std::string& command, const CaptureContext& c
   return text;
 }
 
-/// Returns the lines that set the command's variables, unless the caller of run.sh has set them.
+/// Returns shell lines for run.sh that export the captured command's environment variables.
+/// Variables that are already set keep their values.
 std::string variable_lines(const RankRecord& rank, const CaptureContext& context) {
   std::vector<std::string> variables(context.variables.rbegin(), context.variables.rend());
   if (rank.memory.has_expandable_segments &&
@@ -71,8 +72,8 @@ std::vector<JobFile> capture_probe_files(const Scenario& target, const std::stri
                                          const CaptureContext& context, std::int64_t gpus) {
   const std::string& record = target.recorded->origin.file;
   const JsonValue root = parse_json(text, target.file).root();
-  // The folder will be copied to another machine, so the scenario must refer to a copy of the
-  // record in it.
+  // Point the scenario at a copy of the capture file inside the probe folder, because the folder
+  // will be moved to another machine.
   const std::string moved = root.member("capture")->member("file")->document_with(
       "\"" + std::string(kTargetRecord) + "\"");
   JsonWriter topology(JsonWriter::Layout::kOneLine);

@@ -1,4 +1,5 @@
-// The probe of a captured script: its operators on one GPU, and a short real run on one node.
+// Generates the probes (short measurements on real hardware) for a captured training script: a
+// profile of its operators on one GPU, and a short training run on one node.
 #pragma once
 
 #include <cstdint>
@@ -12,14 +13,14 @@ namespace stepcast {
 
 /// The details of a `stepcast capture` command line that the recorded step does not store.
 struct CaptureContext {
-  /// Environment variables without secrets, as NAME=VALUE.
+  /// The environment variables that contain no secrets, as NAME=VALUE.
   std::vector<std::string> variables = {};
-  std::vector<std::string> hidden_names = {};  ///< the names of the other variables
+  std::vector<std::string> hidden_names = {};  ///< names of the variables that may hold secrets
   std::vector<std::string> options = {};       ///< options to pass to `stepcast capture`
 };
 
-/// Returns the files of a probe folder for `target`, a captured scenario with the JSON `text`,
-/// whose real run has `gpus` GPUs.
+/// Returns the files to write into the probe folder for the captured scenario `target`. `text` is
+/// the scenario's JSON, and `gpus` is the number of GPUs for the probe's training run.
 std::vector<JobFile> capture_probe_files(const Scenario& target, const std::string& text,
                                          const CaptureContext& context, std::int64_t gpus);
 

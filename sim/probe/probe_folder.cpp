@@ -19,11 +19,11 @@ constexpr EmbeddedFile kProbeScript[] = {
 };
 
 constexpr Seconds kProfileDuration(90), kCollectiveSweepDuration(30);
-/// A probe times out after this multiple of its predicted duration, since one failed rank hangs the
-/// others.
+/// A probe is stopped after this multiple of its predicted duration. Without a timeout, one failed
+/// rank would leave the other ranks hanging.
 constexpr double kProbeTimeLimit = 10;
 
-/// Returns the lines that say how to prepare a node for the probes of `target`.
+/// Returns instructions for the user on how to set up a node to run the probes of `target`.
 std::string setup_advice(const Scenario& target) {
   const Framework framework = target.software.framework;
   std::string advice;
@@ -41,13 +41,13 @@ std::string setup_advice(const Scenario& target) {
   return advice;
 }
 
-/// Returns the GPUs on each host of the probe that has the most GPUs.
+/// Returns the number of GPUs on each host for the probe that uses the most GPUs.
 std::vector<std::int64_t> widest_hosts(const ProbePlan& plan) {
   const auto gpus = [](const Probe& probe) { return probe.scenario.num_gpus; };
   return gpus_of_hosts(std::ranges::max_element(plan.probes, {}, gpus)->scenario);
 }
 
-/// Returns the program of nccl-tests for `kind`.
+/// Returns the name of the nccl-tests executable for `kind`, such as "all_reduce_perf".
 std::string nccl_tests_program(CollectiveKind kind) {
   std::string name(name_of(kind));
   if (kind == CollectiveKind::kAllToAll || kind == CollectiveKind::kSendRecv) std::erase(name, '_');
@@ -101,7 +101,8 @@ std::vector<ToolRun> tool_runs(const ProbePlan& plan) {
          .duration = kProfileDuration});
   };
   const bool on_cpus = runs_on_cpus(plan.target);
-  // The CPU profiler times stepcast's own kernels, which no framework runs.
+  // Skip the device profile on CPUs. There the profiler times stepcast's own kernels, which no
+  // training framework uses.
   if (!on_cpus && plan.target.further_devices.empty())
     add_profiler(kDeviceProfileName, "the target's kernels, with stepcast profile",
                  "profile --for \"$here/" + std::string(kProbeTargetFile) + "\" -o");

@@ -19,11 +19,11 @@ inline constexpr std::string_view kOutOfMemoryExtension = ".oom", kFailureExtens
 /// NAME.log exists.
 inline constexpr std::string_view kDeviceProfileName = "device-profile",
                                   kNetworkProfileName = "network-profile";
-/// The name of a run of nccl-tests is this prefix and its operation.
+/// An nccl-tests measurement is named with this prefix followed by the name of its collective.
 inline constexpr std::string_view kNcclTestsPrefix = "nccl-";
 
-/// A measurement with another program than the training framework. It is skipped on a machine that
-/// lacks the program.
+/// A measurement that uses a benchmark program, such as nccl-tests, instead of the training
+/// framework. run.sh skips it if the program is not installed.
 struct ToolRun {
   std::string name;
   std::string description;
@@ -34,10 +34,11 @@ struct ToolRun {
 /// Returns the kernel and network benchmarks that suit the GPUs of `plan`.
 std::vector<ToolRun> tool_runs(const ProbePlan& plan);
 
-/// Returns the time that run.sh takes with all tools.
+/// Returns the estimated running time of run.sh if all benchmark programs are installed.
 Seconds total_duration(const ProbePlan& plan);
 
-/// Returns the target, each probe's scenario and launch script, and run.sh.
+/// Returns the files of the probe folder: the target scenario, each probe's scenario and launch
+/// script, and run.sh.
 std::vector<JobFile> probe_files(const ProbePlan& plan);
 
 }  // namespace stepcast

@@ -21,8 +21,9 @@ namespace {
 
 /// At least three probes are planned, so that two remain if one fails.
 constexpr std::size_t kFewestProbes = 3, kMaxProbes = 6;
-/// Limits on a probe's length. The log reader drops up to ten warm-up steps. A minimum duration
-/// lets GPU clocks settle, and keeps a short disturbance from moving the median step time.
+/// Limits on a probe's length. It needs at least kFewestProbeSteps steps because the log reader
+/// drops up to ten warm-up steps. Running for kShortestProbe lets the GPU clocks settle, and keeps
+/// a short disturbance from shifting the median step time.
 constexpr double kFewestProbeSteps = 20, kMaxProbeSteps = 200;
 constexpr Seconds kShortestProbe(15);
 /// Another probe is added only if it lowers the prediction's standard deviation by this fraction.
@@ -30,12 +31,14 @@ constexpr double kLeastProbeGain = 0.01;
 /// The assumed time to start a job, build its model and compile its kernels.
 constexpr Seconds kGpuJobStart(90), kCpuJobStart(15);
 
-/// Simulates each shape once, and remembers why a shape cannot be a probe.
+/// The set of candidate probes. Each ProbeShape is simulated once, and either the resulting Probe
+/// or its error is stored.
 class ProbeCandidates {
  public:
   ProbeCandidates(const ProbePlan& plan, const Library& library) : plan_(plan), library_(library) {}
 
-  /// Adds the probes for `gpus` GPUs.
+  /// Adds candidate probes for `gpus` GPUs, reducing the number of layers until a candidate can
+  /// run.
   void add(std::int64_t gpus) {
     for (ProbeShape shape : probe_layouts(plan_.target, gpus)) {
       while (!is_probe(shape) && with_fewer_layers(shape, plan_.target) != shape)
@@ -202,8 +205,9 @@ ProbePlan plan_probes(std::string target_text, Scenario target, std::int64_t gpu
   ProbeCandidates candidates(plan, library);
   const std::int64_t node = plan.target.topology.node.gpus;
   candidates.add(gpus);
-  // Probes on fewer GPUs separate kernel time from communication time. They keep two replicas,
-  // since frameworks take a different code path without data parallelism.
+  // Also consider probes on fewer GPUs, which help to separate kernel time from communication time.
+  // 2 * tp GPUs still allow two replicas, which matters because frameworks take a different code
+  // path without data parallelism.
   for (const std::int64_t fewer : {node, 2 * plan.target.plan.tp})
     if (fewer < gpus) candidates.add(fewer);
   if (candidates.within(gpus).empty()) candidates.reject();

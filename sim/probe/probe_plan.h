@@ -1,5 +1,6 @@
-// Chooses the short training runs on a few GPUs that narrow the interval of a prediction most.
-// tools/manual/probes.md describes the method.
+// Plans probes: short training runs on a few GPUs whose measurements improve the prediction of a
+// larger run, the target. It selects the probes that narrow the prediction's uncertainty interval
+// the most. tools/manual/probes.md describes the method.
 #pragma once
 
 #include <cstdint>
@@ -12,13 +13,13 @@
 namespace stepcast {
 
 struct Probe {
-  std::string name;  ///< "probe-1", the stem of its files
+  std::string name;  ///< the base name of the probe's files, such as "probe-1"
   std::string text;  ///< the scenario as JSON
   Scenario scenario;
   Report report;
   std::string script;  ///< the launch script
-  /// The running time, including the job's startup, if steps take the upper end of their predicted
-  /// interval.
+  /// A pessimistic estimate of the running time, including the job's startup. It uses the upper end
+  /// of the step time's 90 % interval.
   Seconds duration;
 };
 
@@ -31,23 +32,24 @@ struct ProbeReach {
 };
 
 struct ProbePlan {
-  std::string target_text;  ///< the target as JSON
+  std::string target_text;  ///< the JSON of `target`, the full-size scenario
   Scenario target;
   Report before;
   std::vector<Probe> probes;
   ProbeReach reach;
-  /// What probes on one whole node and on two nodes would achieve. A size is listed if it exceeds
-  /// `reach.gpus` and the target has that many GPUs.
+  /// The intervals that probes on one full node and on two nodes would achieve. The GPU counts are
+  /// capped at the target's count, and only counts above `reach.gpus` are listed.
   std::vector<ProbeReach> larger;
-  std::vector<CollectiveKind> collectives;  ///< the kinds that the target uses
-  /// Features of the target that no probe runs, as noun phrases.
+  std::vector<CollectiveKind> collectives;  ///< the kinds of collective that the target uses
+  /// Descriptions of the target's features that no probe exercises, such as "multi-token
+  /// prediction".
   std::vector<std::string> unmeasured;
 };
 
-/// Plans probes of `target` on at most `gpus` GPUs of its cluster. `target_text` is its JSON, from
-/// which the probes are derived. Runs that the target's stack lists count as measured. Throws the
-/// errors of predict() for the target, and that of a probe if none can be launched or fits in
-/// memory.
+/// Plans probes for `target` that use at most `gpus` GPUs of its cluster. The probes are derived
+/// from `target_text`, the target's JSON. Measured runs that are already listed in the target's
+/// stack are taken into account. Throws the errors of predict(target). If no candidate probe can be
+/// launched and fits in memory, throws the error of one candidate.
 ProbePlan plan_probes(std::string target_text, Scenario target, std::int64_t gpus,
                       const Library& library);
 

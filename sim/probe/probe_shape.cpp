@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// More layers or microbatches only repeat the same work.
+/// Limits on a probe's size. More layers or microbatches would only repeat the same work.
 constexpr std::int64_t kMaxProbeLayers = 8, kMaxProbeMicrobatches = 8;
 constexpr std::int64_t kShortestProbeSequence = 64;
 
@@ -21,7 +21,8 @@ std::int64_t largest_divisor(std::int64_t number, std::int64_t at_most) {
   return divisor;
 }
 
-/// Returns the number of which the layers of `shape` must be a multiple.
+/// Returns the granularity of the probe's layer count: `shape.layers` must be a multiple of the
+/// result.
 std::int64_t layer_multiple(const ProbeShape& shape, const Scenario& target) {
   const Plan& plan = target.plan;
   const bool is_periodic =
@@ -31,14 +32,15 @@ std::int64_t layer_multiple(const ProbeShape& shape, const Scenario& target) {
                   chunks * (is_periodic ? plan.recompute_detail.layers : 1));
 }
 
-/// Returns whether the probe must use samples of one length. Logs are summarized by their median
-/// step time, which equals the mean only if all steps do the same work.
+/// Returns whether the probe must replace variable-length samples with a fixed length. A probe's
+/// log is summarized by its median step time, which matches the predicted mean only if all steps do
+/// the same work.
 bool needs_equal_lengths(const Training& training) {
   return has_lengths(training) && training.lengths->varies_tokens();
 }
 
-/// Returns a probe of `target` with `stages` pipeline stages on at most `gpus` GPUs, of which it
-/// reserves enough for `replicas` data-parallel replicas.
+/// Returns the shape of a probe of `target` with `stages` pipeline stages on at most `gpus` GPUs.
+/// tp and cp are reduced as needed to leave room for `replicas` data-parallel replicas.
 ProbeShape probe_layout(const Scenario& target, std::int64_t gpus, std::int64_t stages,
                         std::int64_t replicas = 1) {
   const Plan& plan = target.plan;
@@ -62,7 +64,8 @@ ProbeShape probe_layout(const Scenario& target, std::int64_t gpus, std::int64_t 
   return shape;
 }
 
-/// Recomputes the same share of the layers as the target does.
+/// Returns the probe's plan.recompute value. "first N" is scaled so that the probe recomputes the
+/// same fraction of its layers as the target.
 std::string scaled_recompute(const ProbeShape& shape, const Scenario& target) {
   const Plan& plan = target.plan;
   if (plan.recompute != Recompute::kBlock)
@@ -156,12 +159,14 @@ std::vector<ProbeShape> probe_variations(const ProbeShape& shape, const Scenario
   const auto vary = [&](std::int64_t ProbeShape::*size, std::int64_t value) {
     shapes.emplace_back(shape).*size = value;
   };
-  // A step of few microbatches is mostly gradient communication and the optimizer.
+  // Vary the number of microbatches to isolate gradient communication and the optimizer, which
+  // dominate a step with few microbatches.
   vary(&ProbeShape::microbatches, shape.microbatches > shape.pp ? shape.pp : 2 * shape.pp);
   vary(&ProbeShape::micro_batch_size, 2 * shape.micro_batch_size);
   if (shape.micro_batch_size > 1) vary(&ProbeShape::micro_batch_size, shape.micro_batch_size / 2);
   if (shape.seq_len >= 2 * kShortestProbeSequence) vary(&ProbeShape::seq_len, shape.seq_len / 2);
-  // Without the target's context parallelism, only a longer sequence restores attention's share.
+  // A probe with less context parallelism than the target has shorter sequences, so attention takes
+  // a smaller fraction of its step. Add a variant with longer sequences to compensate.
   if (shape.seq_len < target.training.seq_len)
     vary(&ProbeShape::seq_len, std::min(4 * shape.seq_len, target.training.seq_len));
   return shapes;

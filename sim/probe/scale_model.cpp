@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// A vocabulary is a multiple of this, which suits every tensor-parallel size. The test tokenizers
-/// of the frameworks need two such blocks.
+/// The scaled vocabulary size is rounded to a multiple of this value, so that tensor parallelism
+/// can shard it. The minimum is twice this value, which the frameworks' test tokenizers require.
 constexpr std::int64_t kVocabularyBlock = 1024;
 
 std::int64_t scaled_count(std::int64_t count, double share) {
@@ -20,7 +20,8 @@ std::int64_t scaled_count(std::int64_t count, double share) {
 void scale_experts(Experts& experts, double share) {
   const std::int64_t all = experts.count;
   experts.count = std::max<std::int64_t>(scaled_count(all, share), 1);
-  // Keep at least twice as many experts as the router selects for a token, if the model has them.
+  // Keep at least twice as many experts as the router selects per token, but no more than the
+  // original model has.
   while (experts.count < std::min(2 * experts.per_token, all))
     experts.count = std::min(2 * experts.count, all);
   const bool keeps_groups =

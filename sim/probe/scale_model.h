@@ -1,5 +1,6 @@
-// Shrinks a model for a probe. Its layers keep their shapes, and its parts keep their shares of the
-// step, so that the error of its simulation is that of the full model.
+// Shrinks a model for a probe (a short training run on a few GPUs). Layer shapes are unchanged, and
+// each component keeps its fraction of the step time, so that the simulation error of the small
+// model carries over to the full model.
 #pragma once
 
 #include <cstdint>
@@ -8,13 +9,14 @@
 
 namespace stepcast {
 
-/// Returns the fewest leading layers that include every kind of layer of `model`, apart from the
-/// dense layers at the start of an MoE model.
+/// Returns the smallest N such that the first N layers of `model` include every kind of layer. The
+/// dense layers at the start of an MoE model are not treated as a separate kind.
 std::int64_t layers_of_all_kinds(const Model& model);
 
-/// Returns `model` with its first `layers` layers. The vocabulary and the leading dense layers
-/// shrink in proportion, and multi-token prediction is removed. The experts shrink by
-/// `expert_share`, so that a smaller expert-parallel group has as many of them on each rank.
+/// Returns `model` reduced to its first `layers` layers. The vocabulary and the number of leading
+/// dense layers shrink in proportion, and multi-token prediction is removed. The number of experts
+/// is multiplied by `expert_share`, so that a smaller expert-parallel group keeps the same number
+/// of experts per rank.
 Model scale_model(Model model, std::int64_t layers, double expert_share);
 
 }  // namespace stepcast

@@ -16,7 +16,8 @@ class InOrderRank {
   InOrderRank(const Job& job, Rank rank)
       : rank_(rank), place_(job.ranks[rank]), program_(job.programs[place_.program]) {}
 
-  /// Prepares the run with the ranks of `pipeline`, which must not move afterwards.
+  /// Finds this rank's communication partners in `pipeline`. It stores pointers into the elements
+  /// of `pipeline`, so they must not be moved afterwards.
   void connect(std::span<const InOrderRank> pipeline) {
     for (std::size_t c = 0; c < program_.channels.size(); ++c) {
       const ChannelRow& row = program_.channels[c];
@@ -32,7 +33,7 @@ class InOrderRank {
     list_steps();
   }
 
-  /// Issues ops until one must wait. Returns whether a transfer was among them.
+  /// Issues ops until one has to wait for a transfer. Returns whether it issued any transfer.
   [[gnu::noinline]] bool advance() {
     bool has_issued = false;
     const std::vector<Step>* const of_block = steps_.data();
@@ -59,12 +60,14 @@ class InOrderRank {
 
  private:
   using ChannelBits = std::uint32_t;
-  /// Waits for all transfers on some channels, and then issues at most one transfer.
+  /// A condensed run of ops: wait for all transfers on the channels in `awaited`, and then issue
+  /// one transfer on the channel in `issued`, if that is nonzero.
   struct Step {
     ChannelBits awaited = 0, issued = 0;
   };
 
-  /// Returns the channel of an op that has partners in the pipeline, and 0 for any other op.
+  /// Returns a mask with the bit of the op's channel set, or 0 if the op does not communicate with
+  /// a rank of this pipeline.
   ChannelBits channel_bit(const Op& op) const {
     const auto channel = channel_of(op.what);
     const bool meets = channel && !partners_[static_cast<std::size_t>(*channel)].empty();
@@ -86,9 +89,9 @@ class InOrderRank {
       for (const Op& op : block.ops) {
         for (const EventId event : op.waits_for) step.awaited |= signalling[event];
         step.issued = channel_bit(op);
-        // Only a transfer, a signal or a host wait must wait for the transfers on its stream; any
-        // other op delays nothing but that stream. The op's own channel is exempt, because its
-        // transfers finish in order.
+        // Make a transfer, an event signal or a host wait block on the earlier transfers of its
+        // stream. Other ops need not block, because they affect only their own stream. The op's own
+        // channel is excluded, because transfers on one channel finish in order anyway.
         if (step.issued != 0 || op.signals != kNone || std::holds_alternative<HostWait>(op.what))
           step.awaited |= on_stream[static_cast<std::size_t>(op.stream)] & ~step.issued;
         if (step.issued != 0) steps.push_back(std::exchange(step, {}));
@@ -110,11 +113,12 @@ class InOrderRank {
   Rank rank_;
   const RankPlace& place_;
   const Program& program_;
-  std::array<std::uint32_t, kMaxChannels> issued_{};  // transfers by channel
+  // The number of transfers issued so far on each channel.
+  std::array<std::uint32_t, kMaxChannels> issued_{};
   // For each channel, pointers to the other participants' counters in `issued_`.
   std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;
   ChannelBits unfinished_ = 0;
-  std::vector<std::vector<Step>> steps_;  // indexed by block
+  std::vector<std::vector<Step>> steps_;  // the steps of each block
   std::vector<Call>::const_iterator call_ = program_.calls.begin();
   std::ptrdiff_t step_ = 0;
 };

@@ -1,7 +1,10 @@
-// The happens-before order of a program's ops, tracked with vector clocks that count the finished
-// ops of each stream. Each block (op sequence) is analyzed once, however often it is called:
-// BlockOrder records, for each op, which ops of its call have finished and which clocks from before
-// the call also apply. IssueOrder maintains those clocks as the calls are issued in sequence.
+// Computes the happens-before order of a program's ops. It uses vector clocks, each of which holds
+// the number of finished ops on every stream.
+//
+// A program is a list of calls, and each call executes a block (a reusable sequence of ops). Each
+// block is analyzed only once. For each op, its BlockOrder records which ops of the same call have
+// finished, and which clocks from before the call it inherits. IssueOrder then steps through the
+// calls and maintains those clocks.
 #pragma once
 
 #include <algorithm>
@@ -19,31 +22,30 @@
 
 namespace stepcast {
 
-/// The ops that are guaranteed to have finished at one point during the execution of a block (a
-/// reusable sequence of ops). It is one entry of a happens-before analysis.
+/// The set of ops that are guaranteed to have finished at some point during one call of a block.
 template <int kStreams>
 struct Past {
-  StreamClock<kStreams> ended;  ///< number of this call's finished ops, per stream
-  /// A bit mask of streams. A stream's bit is set if all ops that were issued on it before this
-  /// execution of the op sequence have finished.
+  StreamClock<kStreams> ended;  ///< the number of finished ops of this call, per stream
+  /// A bit mask of streams. A stream's bit is set if all ops that earlier calls issued on that
+  /// stream have finished.
   std::uint32_t whole = 0;
-  /// The ops that finished before this op sequence began, as an index into BlockOrder::known. That
-  /// entry lists the vector clocks (counts of finished ops per stream) to merge.
+  /// Identifies the finished ops of earlier calls. It indexes a set of vector clocks in
+  /// BlockOrder::known, and the elementwise maximum of those clocks counts the finished ops.
   std::uint32_t known = 0;
 
-  /// Returns whether the `number`-th op that this op sequence issues on `stream`, counted from 1,
-  /// has finished.
+  /// Returns whether the `number`-th op that this call issues on `stream`, counted from 1, has
+  /// finished.
   bool has(Stream stream, std::uint32_t number) const {
     return is_whole(stream) && ended[stream] >= number;
   }
   bool is_whole(Stream stream) const { return whole >> static_cast<unsigned>(stream) & 1; }
 };
 
-/// Distinct sorted sets of clock indices, numbered in the order in which they were added.
+/// Interns sorted sets of vector clock indices: each distinct set gets a consecutive ID.
 class ClockSets {
  public:
   ClockSets() = default;
-  /// Starts with the sets {0} to {clocks - 1}.
+  /// Creates the single-element sets {0} to {clocks - 1}. Set {i} has the ID i.
   explicit ClockSets(std::uint32_t clocks)
       : singles_(clocks), members_(clocks), begin_(clocks + 1) {
     std::iota(members_.begin(), members_.end(), 0);
@@ -53,7 +55,8 @@ class ClockSets {
   std::span<const std::uint32_t> operator[](std::uint32_t set) const {
     return {members_.data() + begin_[set], members_.data() + begin_[set + 1]};
   }
-  /// Returns the number of a set that is not among the initial ones, and adds it if it is new.
+  /// Returns the ID of the sorted set `members`, and adds the set if it is new. `members` must not
+  /// be one of the sets that the constructor created.
   std::uint32_t number_of(std::span<const std::uint32_t> members) {
     const auto count = static_cast<std::uint32_t>(begin_.size() - 1);
     for (std::uint32_t set = count; set-- > singles_;)
@@ -72,7 +75,7 @@ class ClockSets {
 template <int kStreams>
 struct BlockOrder {
   struct OpPlace {
-    std::uint32_t past = 0;    ///< index into `pasts`: what has finished when the op starts
+    std::uint32_t past = 0;    ///< index in `pasts` of the ops that finish before this op starts
     std::uint32_t number = 0;  ///< 1-based position among the block's ops on its stream
   };
   struct Signal {
@@ -82,20 +85,24 @@ struct BlockOrder {
 
   std::vector<OpPlace> ops;  ///< one entry per op of the block, in order
   std::vector<Past<kStreams>> pasts;
-  /// The distinct sets of earlier vector clocks (counts of finished ops per stream) that the ops of
-  /// this sequence depend on. A set lists clock indices: first come the streams' clocks, then the
-  /// CPU's (kHost), then those of the events in `awaited`.
+  /// The sets of vector clocks from before the call that this block's ops depend on. The clocks are
+  /// numbered as follows: one for each stream, then kHost for the CPU, then one for each event in
+  /// `awaited`.
   ClockSets known;
-  std::vector<EventId> awaited;  ///< events that the block waits for before it signals them itself
-  std::vector<Signal> signals;   ///< the last signal of each event that a later call waits for
-  /// The ops that are known to have finished at the end of this op sequence, as seen by each stream
-  /// and, in the last entry, by the CPU.
+  /// The events that an earlier call must signal, because the block waits for them without having
+  /// signaled them itself.
+  std::vector<EventId> awaited;
+  /// The block's last signal of each event, for the events that other calls wait for.
+  std::vector<Signal> signals;
+  /// The ops that are known to have finished at the end of the block, as seen by each stream and,
+  /// at index kHost, by the CPU.
   std::array<Past<kStreams>, kStreams + 1> left;
-  std::vector<std::uint32_t> held_back;  ///< indices of the `left` clocks that the block advances
+  /// Indices of the entries of `left` that the block changes.
+  std::vector<std::uint32_t> held_back;
   StreamClock<kStreams> issued;
 
-  /// The index of the CPU's vector clock, after those of the streams. An op that the CPU has waited
-  /// for has finished before any later op is issued.
+  /// The index of the CPU's vector clock, which follows the streams' clocks. It counts the ops that
+  /// the CPU has waited for. Those ops happen before every later op on any stream.
   static constexpr std::uint32_t kHost = kStreams;
 
   const Past<kStreams>& before(std::uint32_t op) const { return pasts[ops[op].past]; }
@@ -150,7 +157,8 @@ class BlockOrderFinder {
     join(clock, order_.left[kHost]);
     return clock;
   }
-  /// Returns the ops that are known to have finished once all ops issued so far on `stream` have.
+  /// Returns the ops that are known to have finished when the last op issued so far on `stream`
+  /// completes.
   Clock drained(Stream stream) {
     Clock clock = now(stream);
     clock.whole |= 1u << static_cast<unsigned>(stream);
@@ -195,7 +203,7 @@ class BlockOrderFinder {
   /// For each stream, a cache of the ops that have finished when its next op starts, as an index
   /// into `order_.pasts`. It is kNone if a wait has made the entry stale.
   std::array<std::uint32_t, kStreams> past_of_{};
-  std::vector<std::uint32_t> signal_of_;  // by event: index into the block's signals
+  std::vector<std::uint32_t> signal_of_;  // each event's index in order_.signals, or kNone
 };
 
 /// The happens-before order (BlockOrder) within each block (reusable op sequence) of a program. The
@@ -224,16 +232,14 @@ struct ProgramOrder {
     Scope scope{};
   };
   std::vector<BlockOrder<kStreams>> blocks;
-  /// The events that cross op sequences: one sequence may wait for them after an earlier one has
-  /// signaled them.
+  /// The events that one call signals and a later call waits for.
   std::vector<Awaited> awaited;
-  std::vector<std::uint32_t> event_of;  ///< by event: index into `awaited`
+  std::vector<std::uint32_t> event_of;  ///< each event's index in `awaited`, or kNone
 };
 
-/// Tracks which ops have finished while the caller steps through a program in issue order. A
-/// program is a list of calls, each of which executes one op sequence. For each call, use enter(),
-/// then the queries, then leave(). Positions are 1-based and count the ops of a stream over the
-/// whole training step.
+/// Tracks which ops have finished while the caller steps through a program's calls in issue order.
+/// For each call, invoke enter(), then any of the query methods, then leave(). An op's position is
+/// its 1-based index on its stream, counted over the whole training step.
 template <int kStreams>
 class IssueOrder {
  public:
@@ -260,8 +266,7 @@ class IssueOrder {
     effect_ = &effects_[call.block];
     microbatch_ = call.microbatch;
   }
-  /// Returns whether earlier op sequences have signaled every event that the sequence passed to
-  /// enter() needs from them.
+  /// Returns whether earlier calls have signaled every event that the current call needs from them.
   bool finds_signals() {
     for (const Place& event : effect_->awaited)
       if (!is_signalled_[event.at(microbatch_)]) return false;
@@ -269,7 +274,7 @@ class IssueOrder {
   }
 
   /// Returns how many ops of `stream`, counted from the start of the training step, have finished
-  /// at the point `past` of the op sequence passed to enter().
+  /// at the point `past` of the current call.
   std::uint32_t ended(const Past<kStreams>& past, Stream stream) const {
     if (past.is_whole(stream)) return position(stream, past.ended[stream]);
     std::uint32_t ended = 0;
@@ -282,8 +287,8 @@ class IssueOrder {
     for (const std::uint32_t source : block().known[past.known]) clock.join(clock_of(source));
     return OwnOps(past).added_to(clock, issued_);
   }
-  /// Converts an op's position on `stream` from `number`, which counts within the op sequence
-  /// passed to enter(), to a position that counts from the start of the training step.
+  /// Converts `number`, an op's 1-based index on `stream` within the current call, to its position
+  /// within the whole training step.
   std::uint32_t position(Stream stream, std::uint32_t number) const {
     return issued_[stream] + number;
   }
@@ -293,7 +298,8 @@ class IssueOrder {
     Clock* const clocks = clocks_.data();
     const std::size_t microbatch = microbatch_;
     const Clock issued = issued_;
-    // All new clocks derive from those before the call, so they are merged first.
+    // Compute all merges before updating any clock, because the merges must read the clock values
+    // from before the call.
     Clock* merged = merged_.data();
     for (const std::vector<Place>& sources : effect_->merges) {
       Clock clock = clocks[sources.front().at(microbatch)];
@@ -306,7 +312,8 @@ class IssueOrder {
       clocks[target] = update.own.added_to(merged_[update.merge], issued);
       is_signalled_[target] = 1;
     }
-    const Clock more = block().issued;  // A copy cannot alias `issued_`.
+    // Make a local copy, so that the compiler knows that it does not alias `issued_` in the loop.
+    const Clock more = block().issued;
 #pragma GCC unroll 5
     for (int s = 0; s < kStreams; ++s) issued_.ended[s] = issued.ended[s] + more.ended[s];
   }
@@ -314,12 +321,14 @@ class IssueOrder {
  private:
   static constexpr std::size_t kFirstEvent = kStreams + 1;
 
-  /// An index into `clocks_`, which depends on the microbatch for some events.
+  /// Locates a clock in `clocks_`. `stride` is nonzero for an event that has a separate clock for
+  /// each microbatch.
   struct Place {
     std::size_t first = 0, stride = 0;
     std::size_t at(std::size_t microbatch) const { return first + stride * microbatch; }
   };
-  /// The finished ops of the current call, in a form that needs only a few vector instructions.
+  /// The finished ops of the current call, stored as per-stream counts and masks so that added_to()
+  /// compiles to a few SIMD instructions.
   struct OwnOps {
     explicit OwnOps(const Past<kStreams>& past) : count(past.ended) {
       for (int s = 0; s < kStreams; ++s)
@@ -341,8 +350,9 @@ class IssueOrder {
   /// The precomputed updates of the vector clocks that one execution of a block causes.
   struct Effect {
     const BlockOrder<kStreams>* block = nullptr;
-    std::vector<Place> awaited = {};              ///< the clocks of BlockOrder::awaited
-    std::vector<std::vector<Place>> merges = {};  ///< sets of clocks whose maximum is needed
+    std::vector<Place> awaited = {};  ///< the clocks of BlockOrder::awaited
+    /// The sets of clocks to combine by taking their elementwise maximum.
+    std::vector<std::vector<Place>> merges = {};
     std::vector<Update> updates = {};
 
     /// Returns the position in `clocks_` of `source`, a member of a set in BlockOrder::known.
@@ -354,7 +364,7 @@ class IssueOrder {
   static Effect effect_of(const BlockOrder<kStreams>& block, auto place_of) {
     Effect effect{.block = &block};
     for (const EventId event : block.awaited) effect.awaited.push_back(place_of(event));
-    std::vector<std::uint32_t> sets;  // by merge: the index into BlockOrder::known
+    std::vector<std::uint32_t> sets;  // each merge's index in BlockOrder::known
     const auto update = [&](Place target, const Past<kStreams>& past) {
       const auto merge =
           static_cast<std::size_t>(std::ranges::find(sets, past.known) - sets.begin());

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// The short step keeps at least this many periods, and one more than any microbatch spans.
+/// The minimum number of steady-state periods to keep. The short step also keeps at least one
+/// period more than the lifetime of any microbatch.
 constexpr std::size_t kLeastPeriods = 3;
 
 /// The positions of the first and last call of a microbatch, and the number of its calls.
@@ -36,11 +37,13 @@ struct OmittedPeriods {
   std::size_t count = 0;
 };
 
-/// Looks for a steady state around the middle call. `lifetime` is the most calls that a microbatch
-/// spans.
+/// Looks for a repeating sequence of calls around the middle of the step, and returns the periods
+/// that can be omitted. `lifetime` is the largest distance between the first and the last call of
+/// any microbatch.
 std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::size_t lifetime) {
   const std::size_t middle = calls.size() / 2;
-  std::size_t compared = 0;  // Limiting the comparisons keeps the search linear.
+  // The number of calls compared so far, which is capped to keep the search linear.
+  std::size_t compared = 0;
   for (std::size_t length = 1; compared < calls.size(); ++length) {
     const std::size_t kept = std::max(lifetime + length, kLeastPeriods * length);
     if (kept + length > calls.size()) break;
@@ -64,8 +67,8 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
   return std::nullopt;
 }
 
-/// Returns whether each microbatch maps to one of the short step with equally many calls. That
-/// fails if the renumbering has merged two microbatches.
+/// Returns whether every microbatch of the full step maps to a microbatch in `kept` that has the
+/// same number of calls. This is false if renumbering gave two microbatches the same number.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
                       const OmittedPeriods& omitted) {
   std::vector<std::uint32_t> counts(microbatches.size());

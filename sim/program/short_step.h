@@ -1,15 +1,22 @@
-// Shortens the steady state of a step, for analyses of order and of buffer lifetimes.
+// Shortens a step by dropping most of its steady state, which speeds up the analyses of op ordering
+// and buffer lifetimes.
 //
-// Between warm-up and cool-down, a schedule repeats one period of calls with ever higher
-// microbatches. The short step omits most of these periods, and renumbers the microbatches after
-// the cut. Whatever is wrong or unordered in the whole step is so in the short one:
-//  - Whether one op ends before another begins depends only on the calls from the first to the
-//    second, because streams, events and host waits all refer to earlier ops.
-//  - For every microbatch, the short step has one with the same calls, and the same other calls
-//    between them. So its buffers and events have the same history.
-//  - A buffer or event of the whole step is in the same state after every period but the first.
-//  - A chain of waits across the short steady state also crosses the long one: it follows a stream
-//    from an op to a later repetition of that op.
+// Between warm-up and cool-down, a schedule repeats the same period of calls with increasing
+// microbatch numbers. The short step omits most of these periods and renumbers the later
+// microbatches. Any error or missing ordering in the full step also appears in the short step, for
+// four reasons:
+//
+// 1. Whether op A ends before op B begins depends only on the calls from A to B, because streams,
+// events and host waits all refer to earlier ops.
+//
+// 2. Every microbatch has a counterpart in the short step with the same calls, interleaved with the
+// same other calls. Per-microbatch buffers and events therefore have the same history.
+//
+// 3. A buffer or event that lives for the whole step is in the same state after every period except
+// the first.
+//
+// 4. A dependency chain across the shortened steady state also exists across the full steady state,
+// because stream order links an op to its later repetitions.
 #pragma once
 
 #include <cstdint>

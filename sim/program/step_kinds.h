@@ -1,6 +1,6 @@
 // Handles training steps that differ because some blocks of ops run only every N steps
-// (Block::period). A program then represents all steps of a period, and these functions select one
-// of them.
+// (Block::period). Such a program contains the blocks of all steps, and these functions extract the
+// program of a single step.
 #pragma once
 
 #include <cstdint>
@@ -23,14 +23,13 @@ struct AlikeSteps {
   std::int64_t times = 1;  ///< number of steps of the class in one period
 };
 
-/// Groups the job's training steps by the op sequences (blocks) that they run, and returns the
-/// groups in the order of their first steps; there is one group if all steps are identical. Only
-/// the steady state counts: steps before every block has had its first step (Block::first) are
-/// excluded.
+/// Groups the job's training steps by the set of blocks that they run, and returns the groups
+/// ordered by their first step. There is one group if all steps are identical. Initial steps are
+/// ignored until every block has become active (Block::first).
 std::vector<AlikeSteps> kinds_of_steps(const Job& job);
 
-/// These two functions return the program or the job that runs in training step `step`: the
-/// periodic op sequences that this step skips are no longer executed.
+/// These two functions return the program or the job for training step `step`, by removing the
+/// calls of periodic blocks that do not run in that step.
 Program program_of_step(Program program, std::int64_t step);
 Job job_of_step(Job job, std::int64_t step);
 /// Returns the job that runs in training step `step`, by emptying the periodic op sequences

@@ -1,6 +1,6 @@
-// The bytes that a rank sends in a step, by channel. Collectives are counted as ring algorithms,
-// whichever algorithm is chosen, as a measure of the demand on the network [nccl-tests,
-// doc/PERFORMANCE.md, "Bus Bandwidth"].
+// Computes the bytes that a rank sends in a step, by channel. To measure the demand on the network,
+// every collective is counted as if it used the ring algorithm [nccl-tests, doc/PERFORMANCE.md,
+// "Bus Bandwidth"].
 #pragma once
 
 #include <vector>
@@ -13,8 +13,8 @@ namespace stepcast {
 /// op does not communicate.
 double bytes_sent(const What& what, std::size_t members);
 
-/// Returns the size of the process group in which the rank at `place` runs the op `what`, or 1 if
-/// the op does not communicate.
+/// Returns the size of the process group in which the rank at `place` runs the collective `what`.
+/// Returns 1 if `what` is not a collective.
 std::size_t members_of(const Job& job, const RankPlace& place, const What& what);
 
 /// Returns the bytes that `rank` sends per training step on each communicator (Channel). If steps

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// What an op does to a buffer.
+/// One allocation, free, read or write of a buffer by an op.
 struct Touch {
   enum class Kind : std::uint8_t { kAlloc, kFree, kRead, kWrite };
   Kind kind{};
@@ -23,7 +23,8 @@ struct Touch {
   BufferId buffer = kNone;
 };
 
-/// Calls act(Touch) in the order in which an op touches buffers: it reads before it writes.
+/// Calls act(Touch) for each buffer access of `op`, with all reads before the writes. `position` is
+/// the op's index in its block.
 template <typename Act>
 void for_each_touch(const Op& op, std::uint32_t position, Act act) {
   using enum Touch::Kind;
@@ -64,7 +65,8 @@ void for_each_touch(const Op& op, std::uint32_t position, Act act) {
   std::visit(Visitor{touch, part}, op.what);
 }
 
-/// Compares the buffer accesses of two ops of one kind: every field that for_each_touch() uses.
+/// A visitor that returns whether an op accesses buffers exactly as `other` does. Both ops must
+/// have the same type. It must compare every field that for_each_touch() reads.
 struct SameTouches {
   const What& other;
 
@@ -124,7 +126,8 @@ struct LifeStep {
     return kind == other.kind && are_same(columns, other.columns);
   }
 };
-/// The accesses of one block to one buffer, in order and without redundant ones.
+/// One block's accesses to one buffer, in order. Accesses that an earlier access already covers are
+/// omitted.
 using LifeSteps = std::vector<LifeStep>;
 
 void add_step(LifeSteps& steps, const LifeStep& step) {
@@ -138,8 +141,9 @@ void add_step(LifeSteps& steps, const LifeStep& step) {
   steps.push_back(step);
 }
 
-/// A state machine for buffers. A state says whether a buffer is allocated and which columns are
-/// written, and a block's list of accesses is a transition. Transitions are cached on first use.
+/// A state machine that checks buffer lifetimes. A state records whether a buffer is allocated and
+/// which of its columns have been written. A block's list of accesses to the buffer is a
+/// transition. Transitions are computed on first use and cached.
 class Lives {
  public:
   using State = std::uint32_t;
@@ -216,24 +220,27 @@ bool all_of(std::uint32_t streams, Holds holds) {
   return true;
 }
 
-/// Summarizes a block's accesses to one buffer: those that must be ordered after earlier calls, and
-/// the last write and reads, after which later calls must be ordered.
+/// Summarizes one block's accesses to one buffer, for detecting races between calls. `demands`
+/// lists the accesses that may conflict with earlier calls. The other fields describe the last
+/// write and the reads after it, which may conflict with later calls.
 template <int kStreams>
 struct OrderedUse {
-  /// An access on `stream` that no allocation or write of the buffer precedes in this block.
+  /// An access on `stream` that must be ordered after earlier calls, because this block has not yet
+  /// allocated or written the buffer.
   struct Demand {
     Stream stream{};
     const Past<kStreams>* past = nullptr;
-    bool of_readers = false;  ///< The access is a write, so earlier reads must have finished too.
+    bool of_readers = false;  ///< true for a write, which must also wait for earlier reads
   };
   std::vector<Demand> demands;
-  /// The block allocates or writes the buffer, so later calls can ignore earlier readers.
+  /// True if the block allocates or writes the buffer. Later calls then need not be checked against
+  /// accesses from before this block.
   bool starts_anew = false;
   bool is_written = false;
   Stream writer{};
   std::uint32_t written_at = 0;  ///< position of the last write among its stream's ops
   std::uint32_t readers = 0;     ///< bit mask of the streams that have read since that write
-  StreamClock<kStreams> read;    ///< position of the last read on each of these streams
+  StreamClock<kStreams> read;    ///< position of the last read on each stream in `readers`
 
   void start_anew() {
     starts_anew = true;
@@ -274,15 +281,17 @@ class CallsCheck {
  private:
   using Order = OrderedUse<kStreams>;
 
-  /// What the calls of a block do to a buffer.
+  /// The effect of one block on one buffer: its lifetime transition and its ordering requirements.
   struct BufferUse {
     BlockId block = 0;
     Lives::List life = 0;
-    std::uint32_t order = kNone;  ///< index into orders_
+    /// Index into orders_, or kNone if only one stream uses the buffer.
+    std::uint32_t order = kNone;
     bool operator==(const BufferUse&) const = default;
     auto operator<=>(const BufferUse&) const = default;
   };
-  /// A class of buffers that every block accesses identically, so that one state tracks them all.
+  /// A group of buffers that every block accesses in the same way. They always have the same state,
+  /// so the check tracks one state for the whole group.
   struct BufferClass {
     Scope scope{};
     Lives::State at_start = Lives::kDead;
@@ -297,7 +306,7 @@ class CallsCheck {
   struct Users {
     Stream writer{};
     std::uint32_t written_at = 0;
-    std::uint32_t readers = 0;  ///< streams, as bits, that have read it since
+    std::uint32_t readers = 0;  ///< bit mask of the streams that have read since that write
   };
 
   void find_streams() {
@@ -453,7 +462,7 @@ class CallsCheck {
       }
       order.leave();
     }
-    // All other buffers must have been freed.
+    // Check that every non-resident buffer has been freed by the end of the step.
     for_each_resident([](const BufferClass&, Lives::State& state) { state = Lives::kDead; });
     return std::ranges::count(states, Lives::kDead) == std::ssize(states);
   }
@@ -486,12 +495,15 @@ class CallsCheck {
   const ProgramOrder<kStreams> order_;
   Lives lives_;
   std::vector<std::uint32_t> streams_;  // for each buffer, a bit mask of the streams that access it
-  std::vector<std::vector<BufferUse>> uses_of_;  // by buffer, in the order of blocks
+  std::vector<std::vector<BufferUse>> uses_of_;  // each buffer's uses, sorted by block
   std::vector<Order> orders_;
   std::vector<BufferClass> classes_;
-  std::vector<std::vector<ClassUse>> uses_;  // indexed by block
+  std::vector<std::vector<ClassUse>> uses_;  // for each block, its uses of the buffer classes
   // Scratch space of look_at().
-  std::vector<std::uint32_t> next_touch_;  // by buffer; zero between calls
+  // The counting sort's table, indexed by buffer. An entry first counts the buffer's accesses, and
+  // then holds its next slot in `by_buffer_`. look_at() resets the entries to zero when it
+  // succeeds.
+  std::vector<std::uint32_t> next_touch_;
   std::vector<Touch> touches_, by_buffer_;
   LifeSteps steps_;
 };

@@ -1,7 +1,7 @@
-// The fast path of verify(Program). Steps repeat a few blocks many times, so each block is analyzed
-// once: buffer accesses within the block are checked there, and each call only checks a short
-// summary against the calls before it. The op-by-op check runs only if this one fails, to produce
-// the messages.
+// The fast path of verify(Program). A step calls a few blocks many times, so the buffer accesses
+// within each block are checked only once. For each call, only a short summary of its block is
+// checked against the earlier calls. The slower op-by-op check, which produces the error messages,
+// runs only if the fast path fails.
 #pragma once
 
 #include <span>
@@ -11,11 +11,12 @@
 namespace stepcast {
 
 /// Quickly checks a program's buffer accesses and events. Returns true only if the op-by-op check
-/// (verify_ops.h) would find no error. False may be a false alarm, because only that check can tell
-/// that ops access different rows of one buffer. All ids in the program must be in range.
+/// (verify_ops.h) would find no error. A result of false is inconclusive, because this check treats
+/// accesses to different rows of one buffer as conflicts. All IDs in the program must be in range.
 bool calls_are_sound(const Program& program);
-/// Returns calls_are_sound() of all programs. Consecutive programs whose blocks access buffers in
-/// the same way, as the middle stages of a pipeline do, share the analysis of their blocks.
+/// Returns whether calls_are_sound() is true for every program. Consecutive programs with the same
+/// buffer access pattern, such as the middle stages of a pipeline, share the analysis of their
+/// blocks.
 bool calls_are_sound(std::span<const Program> programs);
 
 }  // namespace stepcast

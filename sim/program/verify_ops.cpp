@@ -165,15 +165,16 @@ class ProgramWalk {
     state.written.add(columns);
   }
 
-  /// Records an access, and reports a race unless each earlier overlapping access has finished or
-  /// both are reads.
+  /// Records an access to `piece`. Reports a race with each earlier overlapping access that is not
+  /// ordered before it, if at least one of the two accesses is a write.
   void touch(BufferId id, BufferState& state, const Piece& piece, bool writes) {
     for (const PieceTouch& before : state.touches)
       if ((writes || before.writes) && before.piece.meets(piece) &&
           !order_.ordered(before.stream, before.position, stream_))
         add_race(id, writes ? "is overwritten" : "is read",
                  before.writes ? "was written" : "may still be read", before.stream);
-    // Drop the accesses that this one supersedes: an op that is ordered after it follows them too.
+    // Forget the earlier accesses that the new access covers. Any later op that is ordered after
+    // the new access is also ordered after them.
     std::erase_if(state.touches, [&](const PieceTouch& before) {
       return piece.holds(before.piece) && (writes || (!before.writes && before.stream == stream_));
     });

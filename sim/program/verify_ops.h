@@ -1,5 +1,5 @@
-// The slow path of verify(Program), which checks every op of every call in order. It is the
-// reference for verify_calls.h and produces the error messages.
+// The slow path of verify(Program), which checks every op of every call in order. It produces the
+// error messages, and is the reference implementation for the fast path in verify_calls.h.
 #pragma once
 
 #include "sim/program/findings.h"

@@ -1,5 +1,5 @@
-// Collects the defaults that are chosen for a question, and lists them as equivalent command-line
-// flags.
+// A base class that collects defaults for the settings that the user did not specify, and formats
+// them as a note that lists the equivalent command-line flags.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +17,8 @@ class AssumedValues {
   /// Keeps a reference to `given`.
   explicit AssumedValues(const Changes& given) : given_(given) {}
 
-  /// Sets the field `path` to a default unless the user has set it. The note for the user shows the
-  /// default as `flag`, or omits it if `flag` is empty.
+  /// Sets the field `path` to the default `value`, unless the user has set that field. The default
+  /// is listed in the note as "`flag` `value`", or not listed if `flag` is empty.
   void assume(std::string_view flag, const std::string& path, const std::string& value) {
     if (value_set(given_, path)) return;
     changes_.push_back(path + "=" + value);

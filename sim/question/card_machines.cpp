@@ -9,9 +9,11 @@
 namespace stepcast {
 namespace {
 
-/// Returns the number of GPUs that `changes` state or that their plan needs.
+/// Returns the value of num_gpus in `changes`. If it is not set, returns the GPU count that the
+/// parallel sizes in `changes` require.
 std::int64_t cards_needed(const Changes& changes) {
-  constexpr std::int64_t kLargestDegree = 1024;  // The product must not overflow.
+  // Cap each parallel size so that their product cannot overflow.
+  constexpr std::int64_t kLargestDegree = 1024;
   const JsonValue plan = parse_json_or_text(value_set(changes, "plan").value_or("{}"));
   const auto degree = [&](const std::string& key) {
     const auto member = plan.member(key);
@@ -40,7 +42,8 @@ void resolve_card(Changes& changes, const Question& question, const Library& lib
   const std::int64_t gpus = question.num_gpus > 0 ? question.num_gpus : cards_needed(changes);
   // Do not select the single-card machine if the GPU count comes from a scenario file or a search.
   if (gpus == 1 && (question.open_size || !question.scenario.empty())) return;
-  // Nor select it if the user overrides fields of the nodes or the network, which imply a server.
+  // Do not select the single-card machine if the user overrides node or network fields, because
+  // those imply a server.
   if (gpus == 1 && std::ranges::any_of(changes, [](const std::string& change) {
         return is_listed(
             change,

@@ -1,13 +1,14 @@
-// Chooses the machine for a PCIe card that a question names, as in --topology 4090 or t4.
+// Chooses a machine when the user names only a PCIe GPU as the topology, as in --topology 4090 or
+// --topology t4.
 #pragma once
 
 #include "sim/question/question.h"
 
 namespace stepcast {
 
-/// If the topology in `changes` is the name of a PCIe card, replaces it by a machine with that
-/// card. The machine has one card, unless the GPU count or the plan of `question` needs more, or
-/// the GPU count is to be searched.
+/// If the topology in `changes` is the name of a PCIe GPU, replaces it with a machine that has that
+/// GPU. Selects a multi-GPU machine if the GPU count or the plan needs one, or if the GPU count
+/// will be searched. Otherwise selects a single-GPU machine.
 void resolve_card(Changes& changes, const Question& question, const Library& library);
 
 }  // namespace stepcast

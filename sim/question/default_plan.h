@@ -1,4 +1,4 @@
-// Chooses the plan of a question that leaves it open.
+// Chooses a parallelism plan when the user has not specified one.
 #pragma once
 
 #include "sim/question/question.h"
@@ -8,19 +8,15 @@ namespace stepcast {
 /// Returns `source` without its overrides of plan fields, so that a search can choose them.
 ScenarioSource without_plan(ScenarioSource source);
 
-/// Replaces the framework's default plan in `source` by the one that a short search recommends, and
-/// adds a note. The default plan is kept for fine-tuning outside Megatron-LM, for frameworks like
-/// the Hugging Face Trainer and for software built on FSDP, since their users run the defaults. It
-/// is also kept if the question has measured runs. In these cases it is replaced only if it cannot
-/// run or does not fit, by the simplest plan that fits. If no plan fits, `source` is unchanged, so
-/// that its prediction reports the problem.
+/// Replaces the framework's default plan in `source` with the result of a short search, and adds a
+/// note about it.
 ///
-/// Fine-tuning outside Megatron-LM, frameworks like the Trainer, and software that is built on FSDP
-/// keep their usual settings, since their users run those, and so does a question with measured
-/// runs. Only a plan that cannot run or does not fit is then replaced, by the simplest one that
-/// fits.
+/// No search is run for fine-tuning outside Megatron-LM, for frameworks like the Hugging Face
+/// Trainer, or for software built on FSDP, because their users typically run the defaults. There is
+/// also no search if the user passed measured runs. In these cases, only a default plan that is
+/// invalid or out of memory is replaced, with the simplest plan that fits.
 ///
-/// If no plan fits, `source` stays as it is, so that its prediction says what is wrong.
+/// If no plan fits, the default plan is kept, so that predicting it reports the problem.
 void choose_default_plan(ScenarioSource& source, const Question& question, const Library& library,
                          Notes& notes);
 

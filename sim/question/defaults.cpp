@@ -31,13 +31,15 @@ namespace stepcast {
 namespace {
 
 constexpr std::int64_t kPretrainingSeqLen = 4096, kPretrainingSequencesPerGpu = 4;
-/// The examples of axolotl, LLaMA-Factory and Unsloth have about these sizes.
+/// Default sizes for fine-tuning, similar to those in the examples of axolotl, LLaMA-Factory and
+/// Unsloth.
 constexpr std::int64_t kFineTuningSeqLen = 2048, kFineTuningSamplesPerGpu = 8;
 constexpr std::int64_t kFineTuningMicrobatch = 2;
 constexpr std::int64_t kImagesPerGpu = 64, kClipsPerGpu = 16;
-/// Without a GPU count, the usual batch is that of a node with this many GPUs.
+/// If the GPU count is not known yet, the default batch size is computed for this many GPUs.
 constexpr std::int64_t kGpusForAnySize = 8;
-/// The mean text length in tokens that sizes the default seq_len if the user gives none.
+/// The mean text length in tokens that is assumed for choosing the default seq_len, if the user
+/// gives no mean length.
 constexpr std::int64_t kShortText = 128;
 
 bool changes_any(const Changes& changes, std::initializer_list<std::string_view> paths) {
@@ -62,9 +64,12 @@ std::int64_t power_of_two_below(double number) {
       std::bit_floor(static_cast<std::uint64_t>(std::clamp(number, 1.0, 1e9))));
 }
 
-/// Returns the batch of each of `gpus` GPUs for a data set of `sequences` sequences. An epoch has
-/// at least 50 steps, as far as batches of 4 and the GPUs allow. From 500 k sequences on, the batch
-/// is at least 128, and doubles with every fourfold of the data, up to 512.
+/// Returns the default batch size per GPU, by adapting `usual_per_gpu` to a data set of `sequences`
+/// sequences (0 if unknown).
+///
+/// For a small data set, the batch shrinks so that an epoch has at least 50 steps, but not below a
+/// global batch of 4 or one sequence per GPU. From 500,000 sequences on, the global batch is raised
+/// to 128, and it doubles each time the data set quadruples, up to 512.
 std::int64_t suited_batch(std::int64_t usual_per_gpu, std::int64_t gpus, double sequences) {
   constexpr double kLeastSteps = 50, kSmallestBatch = 4;
   constexpr double kLargeDataSet = 500'000, kLargeBatch = 128, kLargestBatch = 512;
@@ -136,7 +141,8 @@ class DefaultsChooser : AssumedValues {
         named_by("--model", [&] { return load_model(*value_set(given_, "model"), library_); });
     const Topology topology = named_by(
         "--topology", [&] { return load_topology(*value_set(given_, "topology"), library_); });
-    // For a model of images or audio, --samples only gives the length of the run.
+    // For an image or audio model, --samples only sets the length of the run and does not imply
+    // fine-tuning. Only LoRA settings do.
     if (counts_samples(model)) is_fine_tuning_ = changes_adapters(given_);
     assume("--stack", "stack", usual_stack(model, is_fine_tuning_));
     stack_ = changed_stack();
@@ -168,7 +174,8 @@ class DefaultsChooser : AssumedValues {
     return counted_in(model) == "images" ? kImagesPerGpu : kClipsPerGpu;
   }
 
-  /// Returns the number of sequences in an epoch, or 0 if the question does not give it.
+  /// Returns the number of sequences in an epoch, or 0 if the user did not give the size of the
+  /// data set.
   double data_set_size() const {
     double samples = real_set(given_, "run.samples");
     if (samples == 0 && is_fine_tuning_) samples = static_cast<double>(question_.listed_samples);
@@ -183,8 +190,8 @@ class DefaultsChooser : AssumedValues {
     return changes_any(given_, {"training.batching=packed", "training.batching=concatenated"});
   }
 
-  /// Returns the stack with the changes of its switches, or nothing if it has errors that the
-  /// scenario's reader will report.
+  /// Loads the software stack with the user's "stack" overrides applied. Returns nullopt if the
+  /// result is invalid; the scenario parser reports the errors later.
   std::optional<Stack> changed_stack() const {
     Changes changes = changes_;
     std::ranges::copy_if(given_, std::back_inserter(changes), [](const std::string& change) {
@@ -211,8 +218,9 @@ class DefaultsChooser : AssumedValues {
     return is_fine_tuning_ && stack_ && stack_->software.framework == Framework::kAccelerate;
   }
 
-  /// Returns whether weights that were loaded in bf16 are trained without a master copy. DeepSpeed
-  /// and FSDP1 make one, and the other optimizers are modeled only with it.
+  /// Returns whether weights that were loaded in bf16 are trained without fp32 master weights. It
+  /// is false under DeepSpeed and FSDP1, which create master weights, and for optimizers other than
+  /// Adam and SGD, which are modeled only with master weights.
   bool trains_in_bf16() const {
     const std::string optimizer = value_set(given_, "training.optimizer").value_or("adam");
     const Traits& traits = stack_->traits;
@@ -230,8 +238,8 @@ class DefaultsChooser : AssumedValues {
     return dtype && dtype->as_string() == "float32";
   }
 
-  /// Chooses what SFTTrainer and DPOTrainer do with a model from from_pretrained(), which keeps the
-  /// dtype of the checkpoint.
+  /// Adds defaults that match TRL's SFTTrainer and DPOTrainer. It assumes that the model is loaded
+  /// with from_pretrained(), which keeps the checkpoint's dtype.
   void choose_trl_settings(const Model& model) {
     const bool has_adapters = changes_adapters(given_);
     if (!has_fp32_checkpoint()) {
@@ -239,7 +247,8 @@ class DefaultsChooser : AssumedValues {
     } else if (has_adapters) {
       assume_field("training.adapters.upcast_frozen", "true");
     }
-    // FlashAttention needs 16 bits, so SDPA runs its memory-efficient kernel.
+    // FlashAttention supports only 16-bit dtypes, so for fp32 and tf32 assume that SDPA falls back
+    // to its memory-efficient kernel.
     if (changes_any(given_, {"training.precision=fp32", "training.precision=tf32"}) &&
         stack_->traits.flash_attention && !changes_any(given_, {"stack={", "plan.cp"}))
       assume_field("stack.attention", "efficient");
@@ -254,10 +263,10 @@ class DefaultsChooser : AssumedValues {
       assume_field("training.loss", "chunked_nll");
   }
 
-  /// Chooses the settings with which the users of the stack's framework start.
+  /// Adds the default plan settings that are typical for the stack's framework.
   void choose_plan(const Model& model, std::int64_t gpus, std::int64_t per_gpu) {
-    // Add no defaults to a complete plan, such as one that a search printed: an omitted switch
-    // there means that it is off.
+    // A plan object that specifies dp is treated as complete, like the plans that a search prints.
+    // Add no defaults to it, because an option that it omits is meant to be off.
     if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
     changes_.emplace_back("plan={}");
     if (number_set(given_, "plan.tp", 1) > 1) changes_.emplace_back("plan.sequence_parallel=true");
@@ -278,23 +287,26 @@ class DefaultsChooser : AssumedValues {
                                        "plan.overlap_param_gather=true"});
   }
 
-  /// Chooses the plan for a model that counts samples instead of tokens. The scripts of image and
-  /// audio models run a GPU's batch at once, under DDP.
+  /// Chooses the default plan for an image or audio model. Their training scripts typically use DDP
+  /// without gradient accumulation, so the microbatch is the whole per-GPU batch, up to 256
+  /// samples.
   void choose_plan_for_samples(std::int64_t gpus, std::int64_t per_gpu) {
     constexpr std::int64_t kLargestMicrobatch = 256;
     const std::int64_t batch = std::max<std::int64_t>(
         number_set(given_, "training.global_batch_size", per_gpu * gpus) / gpus, 1);
     std::int64_t microbatch = std::min(batch, kLargestMicrobatch);
     while (batch % microbatch != 0) --microbatch;
-    // A pipeline needs several microbatches.
+    // Do not use the large microbatch with pipeline parallelism, which needs several microbatches
+    // per step.
     if (number_set(given_, "plan.pp", 1) == 1) assume("", "plan.micro_batch_size", microbatch);
     if (gpus > 1 && !uses_fsdp() && number_set(given_, "plan.zero_stage", 0) < 2)
       assume("", "plan.overlap_grad_reduce", "true");
   }
 
   void choose_fine_tuning_plan(const Software& software, std::int64_t gpus, std::int64_t per_gpu) {
-    // Use a microbatch of 1 for DPO, whose pair is two sequences already, for packed sequences,
-    // which hold several samples, and if the usual microbatch does not divide the batch.
+    // Use a microbatch size of 1 in three cases: with DPO, where one sample already has two
+    // sequences; with packing, where one sequence holds several samples; and if the usual
+    // microbatch size does not divide the per-GPU batch.
     const bool is_single = changes_any(given_, {"training.objective=dpo"}) || packs_samples() ||
                            (question_.accumulation_steps == 0 &&
                             number_set(given_, "training.global_batch_size", per_gpu * gpus) %
@@ -303,15 +315,17 @@ class DefaultsChooser : AssumedValues {
     assume("--mbs", "plan.micro_batch_size", is_single ? 1 : kFineTuningMicrobatch);
     assume("--recompute", "plan.recompute", "full");
     if (gpus == 1 || software.framework == Framework::kTorchtitan) return;
-    // Shard in full fine-tuning. Adapters have little state, so they are sharded only if the
-    // software has no DDP.
+    // Default to FSDP for full fine-tuning. LoRA has little optimizer state, so it defaults to DDP
+    // unless the software is built on FSDP.
     const bool shards = uses_fsdp() || (!changes_adapters(given_) &&
                                         software.memory_options.contains(MemoryOption::kFsdp));
     const std::int64_t stage = assume("--zero-stage", "plan.zero_stage", shards ? 3 : 0);
     if (stage == 0 || value_set(given_, "plan.zero_stage") == "0")
       return assume("", "plan.overlap_grad_reduce", "true");
-    // The Trainer runs all microbatches but the last under no_sync(). Skip this default if only
-    // --set selects ZeRO-3, because the advice for a job that does not fit is predicted without it.
+    // Default to defer_grad_sync, because the Hugging Face Trainer runs all microbatches but the
+    // last under no_sync(). Skip this if ZeRO-3 was selected only through --set. The fixes
+    // suggested for an out-of-memory job are predicted without this default, and applying them must
+    // give the same result.
     if (stage == 3 && follows_trl() && stack_->traits.fsdp2 &&
         number_set(question_.flags, "plan.zero_stage", shards ? 3 : 0) == 3)
       assume("", "plan.defer_grad_sync", "true");
@@ -330,7 +344,8 @@ class DefaultsChooser : AssumedValues {
     assume("--global-batch-size", "training.global_batch_size", batch);
   }
 
-  /// Returns the tokens of the run if they decide the batch, and otherwise 0.
+  /// Returns the total number of training tokens if the default batch size should be derived from
+  /// it, which is the case for pretraining. Otherwise returns 0.
   double pretraining_tokens(const Model& model) const {
     double tokens = question_.open_size ? question_.open_size->tokens : 0;
     if (tokens == 0) tokens = question_.tokens;
@@ -340,9 +355,10 @@ class DefaultsChooser : AssumedValues {
     return decides ? tokens : 0;
   }
 
-  /// Pretraining on D tokens converges best with about 0.58 D^0.571 tokens per batch [Li et al.
-  /// 2025, arXiv 2503.04715]. The batch is the power of two that is nearest to that, and then the
-  /// nearest that the GPUs divide.
+  /// Chooses the default global batch size for pretraining on D = `tokens` tokens. The optimal
+  /// batch has about 0.58 D^0.571 tokens [Li et al. 2025, arXiv 2503.04715]. Its number of
+  /// sequences is rounded to the nearest power of two, and then to a multiple of gpus *
+  /// micro_batch_size.
   void choose_batch_for_tokens(double tokens, std::int64_t gpus) {
     const std::string path = "training.seq_len";
     const auto seq_len =
@@ -360,7 +376,8 @@ class DefaultsChooser : AssumedValues {
            std::max<std::int64_t>((batch + multiple / 2) / multiple, 1) * multiple);
   }
 
-  /// Returns the number of tokens that the images of a sample become.
+  /// Adds the image defaults for a vision-language model. Returns the number of image tokens per
+  /// sample, or 0 if no image defaults apply.
   std::int64_t choose_images(const Model& model) {
     const bool is_asked = changes_any(given_, {"training.images."});
     if (!model.vision || value_set(given_, "training.images") ||
@@ -369,7 +386,8 @@ class DefaultsChooser : AssumedValues {
       return 0;
     const std::int64_t count =
         assume("--images", "training.images.count", std::max<std::int64_t>(usual_images(model), 1));
-    // The reader of the scenario reports invalid pixels and towers.
+    // Ignore errors in the pixel count or the vision tower here. The scenario parser reports them
+    // later.
     const auto pixels = value_set(given_, "training.images.pixels");
     Problems problems;
     const Model whole =
@@ -386,8 +404,8 @@ class DefaultsChooser : AssumedValues {
   }
 
   void choose_seq_len(const Model& model, std::int64_t image_tokens) {
-    // With the default standard deviation, fewer than 1 % of the samples exceed three times the
-    // mean.
+    // Leave room for three times the mean text length. With the default standard deviation, fewer
+    // than 1 % of the samples are longer.
     const std::int64_t text = 3 * number_set(given_, "training.lengths.mean", kShortText);
     const auto covering =
         static_cast<std::int64_t>(std::bit_ceil(static_cast<std::uint64_t>(image_tokens + text)));
@@ -397,14 +415,14 @@ class DefaultsChooser : AssumedValues {
            model.max_positions > 0 ? std::min(model.max_positions, usual) : usual);
   }
 
-  /// Adds the defaults that belong to fine-tuning flags, such as the rank for --lora. A field that
-  /// is given with --set does not bring them.
+  /// Adds the defaults that complete fine-tuning flags, such as the rank for --lora. Setting the
+  /// same field with --set does not trigger these defaults.
   void choose_for_flags() {
     const Changes& flags = question_.flags;
     if (changes_adapters(flags) && !file_has("adapters")) {
       assume("--lora-r", "training.adapters.rank", 16);
       assume("--lora-target-modules", "training.adapters.targets", "all_linear");
-      // DPOTrainer switches all dropout off.
+      // Add no LoRA dropout for DPO, because TRL's DPOTrainer disables all dropout.
       if (!changes_any(given_, {"training.objective=dpo"}))
         assume("--lora-dropout", "training.adapters.dropout", "0.05");
     }
@@ -420,7 +438,7 @@ class DefaultsChooser : AssumedValues {
   const Library& library_;
   bool is_fine_tuning_;
   std::optional<JsonValue> training_of_file_;
-  std::optional<Stack> stack_;  ///< set only if the question has no scenario file
+  std::optional<Stack> stack_;  ///< set only if the user gave no scenario file
 };
 
 }  // namespace

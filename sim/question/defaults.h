@@ -1,4 +1,4 @@
-// The values that a question leaves open, and their defaults.
+// Chooses defaults for the scenario fields that the user did not set on the command line.
 #pragma once
 
 #include <cstdint>
@@ -10,41 +10,45 @@
 
 namespace stepcast {
 
-/// Overrides of scenario fields, as --set takes them.
+/// Overrides of scenario fields, each in the "path=value" syntax of --set.
 using Changes = std::vector<std::string>;
 
-/// Returns the value of the last change of `path`.
+/// Returns the value of the last override of `path` in `changes`, or nullopt if there is none.
 std::optional<std::string> value_set(const Changes& changes, const std::string& path);
-/// Returns the positive number to which `changes` set `path`, or else `otherwise`. The scenario
-/// parser reports invalid values.
+/// Returns the positive integer to which `changes` set `path`. Returns `otherwise` if the value is
+/// missing or invalid; the scenario parser reports invalid values later.
 std::int64_t number_set(const Changes& changes, const std::string& path, std::int64_t otherwise);
 
-/// A question whose GPU count is to be found, so that its batch cannot depend on that count.
+/// Indicates that the GPU count will be chosen by a search, so the default batch size must not
+/// depend on it.
 struct OpenSize {
-  double tokens = 0;  ///< the value of --tokens; 0: not given
+  double tokens = 0;  ///< the value of --tokens, or 0 if not given
 };
 
 struct OpenQuestion {
-  std::string scenario;  ///< a name, a path or JSON text; empty: the flags give the whole question
-  Changes flags;         ///< the overrides from flags such as --tp
-  Changes given;         ///< `flags`, followed by the values of --set
+  /// The scenario as a name, a path or JSON text. It is empty if the flags alone describe the run.
+  std::string scenario;
+  Changes flags;  ///< the overrides from flags such as --tp
+  Changes given;  ///< `flags`, followed by the values of --set
   bool needs_plan = false;
-  std::int64_t num_gpus = 0;            ///< replaces the number in `given`, unless it is 0
-  std::int64_t accumulation_steps = 0;  ///< 0: not given
+  std::int64_t num_gpus = 0;            ///< if nonzero, overrides num_gpus in `given`
+  std::int64_t accumulation_steps = 0;  ///< --gradient-accumulation-steps, or 0 if not given
   std::optional<OpenSize> open_size = {};
-  double tokens = 0;  ///< 0: not given
-  /// The number of samples in a list of lengths, which alone does not select fine-tuning.
+  double tokens = 0;  ///< the value of --tokens, or 0 if not given
+  /// The number of entries in the user's list of sample lengths. It serves as the data set size for
+  /// fine-tuning but, unlike --samples, does not by itself select the fine-tuning defaults.
   std::int64_t listed_samples = 0;
 };
 
 struct QuestionDefaults {
-  Changes changes;            ///< to be applied before the given ones
+  Changes changes;            ///< the defaults, to be applied before the user's overrides
   std::string note;           ///< the defaults as equivalent flags, in lines of text; may be empty
-  MessageFields values = {};  ///< the values that `note` names, by the paths of their fields
+  MessageFields values = {};  ///< the defaults in `note`, as (field path, value) pairs
 };
 
-/// Returns the usual values for the fields that `question` does not set. With a scenario file, only
-/// the fine-tuning flags bring defaults. Throws Error(kUsage) for flags that contradict each other.
+/// Returns defaults for the fields that `question` does not set. If it has a scenario file,
+/// defaults are added only to complete fine-tuning flags, such as the rank for --lora. Throws
+/// Error(kUsage) for flags that contradict each other.
 QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library);
 
 }  // namespace stepcast

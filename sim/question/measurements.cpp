@@ -18,12 +18,14 @@
 namespace stepcast {
 namespace {
 
-/// Which results of a `stepcast probe` folder are used. ProbeUses has this for each folder's path.
+/// Specifies which results of a `stepcast probe` folder are used. ProbeUses maps each folder's path
+/// to its ProbeUse.
 enum class ProbeUse : std::uint8_t { kNotAtAll, kOnlyRuns, kWithProfiles };
 using ProbeUses = std::map<std::string, ProbeUse>;
 
-/// Appends the profiles of a folder of probes. They replace those of an earlier folder, for the
-/// target and for all probes.
+/// Appends overrides for the device and network profiles in the probe `folder` to `profiles`, and
+/// returns which of the folder's results are usable. Profiles from a later folder replace those
+/// from an earlier folder, both for the target and for all probes.
 ProbeUse add_probe_profiles(const std::string& folder, const MeasurementContext& context,
                             Changes& profiles) {
   if (const std::string other = other_gpu_of_probes(folder, context.library); !other.empty()) {
@@ -47,7 +49,8 @@ ProbeUse add_probe_profiles(const std::string& folder, const MeasurementContext&
   return ProbeUse::kWithProfiles;
 }
 
-/// Simulates a run, and appends it to `runs` unless its measurements cannot be right.
+/// Simulates a measured run and appends it to `runs`. If its measurements are implausible, adds a
+/// warning instead.
 void add_plausible_run(RunScenario run, const MeasurementContext& context,
                        std::vector<CheckedRun>& runs) {
   run.scenario.software.measured_runs.clear();
@@ -62,7 +65,8 @@ void add_plausible_run(RunScenario run, const MeasurementContext& context,
       {.file = run.file, .observation = std::move(observation), .is_probe = run.is_probe});
 }
 
-/// Returns the first problem of `error` with its last one, which has the advice.
+/// Summarizes `error` by joining its first problem and its last problem, which holds the suggested
+/// fix.
 std::string short_text(const Error& error) {
   const std::vector<Problem>& problems = error.problems();
   return problems.front().text() + (problems.size() > 1 ? "; " + problems.back().text() : "");
@@ -84,8 +88,8 @@ void add_run_of(const RunFiles& files, const Changes& profiles, const Measuremen
   }
 }
 
-/// Returns the name of a run in reports: that of its file or, if that does not tell it from the
-/// others, its path.
+/// Returns the name of `run` in reports: the base name of its file, or the full path if another run
+/// has the same base name.
 std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs) {
   const auto short_name = [](const CheckedRun& of) {
     const std::filesystem::path path = (std::filesystem::path(of.file) / "").parent_path();
@@ -96,14 +100,14 @@ std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs)
   return name.empty() || std::ranges::count(runs, name, short_name) > 1 ? run.file : name;
 }
 
-/// Returns whether both are the same measurement of the same job. Their simulations may differ, if
-/// one of them was stored by another release or with another profile.
+/// Returns whether `one` and `other` are the same measurement of the same job. Their simulated
+/// times are not compared, because they may come from different releases or profiles.
 bool is_same_measured_run(const Observation& one, const Observation& other) {
   const auto job_of = [](const Regime& r) {
     return std::tie(r.model, r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp,
                     r.cp, r.ep, r.zero_stage);
   };
-  // Compare with a tolerance, because figures are rounded when they are stored.
+  // Compare with a tolerance, because stored values are rounded.
   const auto agree = [](double a, double b) { return std::abs(a - b) <= 1e-9 * a; };
   return job_of(one.regime) == job_of(other.regime) &&
          agree(one.regime.seq_len, other.regime.seq_len) &&
@@ -111,7 +115,8 @@ bool is_same_measured_run(const Observation& one, const Observation& other) {
          (one.time_ratio > 0 || agree(one.memory_ratio, other.memory_ratio));
 }
 
-/// Returns the member `key` of the changed scenario as a shipped name or JSON text, or "".
+/// Applies the overrides of `source`, and returns the scenario's member `key` as a shipped name or
+/// JSON text. Returns "" if there is no such member.
 std::string part_argument(const ScenarioSource& source, const Library& library,
                           std::string_view key) {
   const std::string text = changed_scenario_text(source.scenario, library, source.changes);
@@ -155,7 +160,9 @@ void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
     if (scenario.published.step_time == Seconds(0)) return;
     add_plausible_run({.file = file, .scenario = std::move(scenario)}, context, stated);
   } catch (const Error&) {
-    return;  // A search accepts a missing or invalid plan, and reports other errors itself.
+    // Ignore the error. A missing or invalid plan is allowed in a search, and the search reports
+    // any other error itself.
+    return;
   }
   if (stated.empty()) return;
   Observation& run = stated.front().observation;

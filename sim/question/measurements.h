@@ -1,5 +1,5 @@
-// Reads the files of --measured: scenarios with measurements, logs, and the folders of runs and
-// probes.
+// Reads the user's measured runs from the paths given to --measured. A path can be a scenario with
+// measurements, a training log, a run's output folder or a probe folder.
 #pragma once
 
 #include <functional>
@@ -12,37 +12,42 @@
 namespace stepcast {
 
 struct MeasurementContext {
-  /// The cluster of the question, as a name or JSON text. A log without a scenario of the same name
-  /// is taken to be from it. It is empty if the question has no single cluster.
+  /// The cluster being predicted, as a name or JSON text, or empty if several clusters are being
+  /// compared. A log is assumed to come from this cluster unless a scenario file with the same base
+  /// name accompanies it.
   std::string topology;
   const Library& library;
   Notes& notes;
   std::function<void(const std::string& work)> on_work = {};
-  /// The JSON text of the question's calibrated network profile, or "". Runs on the same cluster
-  /// are simulated with it, so that a slow network does not count twice.
+  /// The JSON text of the user's calibrated network profile, or "". Measured runs on the same
+  /// cluster are simulated with this profile. Otherwise a slow network would be counted twice: in
+  /// the profile, and in the correction derived from the runs.
   std::string network_profile = {};
 };
 
 struct UserMeasurements {
-  Changes profiles;               ///< the profiles that folders of probes hold
+  Changes profiles;               ///< overrides that select the profiles found in probe folders
   std::vector<Observation> runs;  ///< the measured runs, each simulated with `profiles`
 
   /// Returns the overrides that add `profiles` and `runs` to a scenario.
   Changes changes() const;
-  /// Adds the step time that `source` states for its own plan, unless `runs` has it. A time that
-  /// cannot be right becomes a warning.
+  /// If the scenario `source` includes a measured step time, adds that measurement to `runs` unless
+  /// it is already there. An implausible time is skipped with a warning.
   void add_run_stated_by(const ScenarioSource& source, const MeasurementContext& context);
-  /// Removes the runs that the stack of `source` holds already, so that each counts once.
+  /// Removes from `runs` the measurements that are already in the stack.measured_runs of `source`,
+  /// so that no run is counted twice.
   void drop_runs_held_by(const ScenarioSource& source, const Library& library);
 };
 
-/// Reads and simulates the runs in `paths`. A run that fails a check (run_checks.h), and a file in
-/// a folder that holds no run, become warnings. Throws Error if a named file cannot be read as a
-/// run, or if nothing counts.
+/// Reads and simulates the measured runs in `paths`. Runs that fail a plausibility check
+/// (run_checks.h) and unreadable files inside a folder are skipped with a warning. Throws Error if
+/// a file listed directly in `paths` cannot be read as a run, or if no usable run or profile
+/// remains.
 UserMeasurements read_user_measurements(std::span<const std::string> paths,
                                         const MeasurementContext& context);
 
-/// Throws the Error for `paths` in which no run counts, with the first warning of `notes`.
+/// Throws an Error saying that `paths` contain no usable run. The first warning in `notes` is given
+/// as the reason.
 [[noreturn]] void reject_without_runs(std::span<const std::string> paths,
                                       std::span<const Note> notes);
 

@@ -15,15 +15,15 @@
 namespace stepcast {
 namespace {
 
-/// The model families in which a size such as "7b" is looked up, in order of preference. All their
-/// models that are named after a single size are dense.
+/// The model families in which a size such as "7b" is looked up, in order of preference. In these
+/// families, every model with such a plain size in its name is dense.
 constexpr std::string_view kCommonFamilies =
     "llama3.1 llama3.2 llama3 llama2 qwen3 qwen2.5 gemma3 gpt3";
 
 /// Returns the position of the model's family in kCommonFamilies; a smaller number is preferred.
 std::ptrdiff_t rank_of_family(const std::string& model) {
   const std::vector<std::string> families = split_at(kCommonFamilies, " ");
-  // The size begins after the first dash that a digit follows.
+  // The family name ends at the first dash that is followed by a digit, as in "llama3-8b".
   std::size_t dash = model.find('-');
   while (dash != std::string::npos && model.find_first_of("0123456789", dash) != dash + 1)
     dash = model.find('-', dash + 1);
@@ -38,8 +38,8 @@ std::string model_list(const std::vector<std::string>& models) {
   return list;
 }
 
-/// Returns the shipped models whose names end with `name`, or with the same number of parameters,
-/// the most common first.
+/// Returns the shipped models whose names end with the size `name`, or with another spelling of the
+/// same size. They are sorted in the order of kCommonFamilies.
 std::vector<std::string> shipped_models_of_size(const std::string& name, const Library& library) {
   const auto size = suffixed_number("parameters", name);
   std::vector<std::string> models;
@@ -65,8 +65,8 @@ struct DenseShape {
   }
 };
 
-/// Returns a number that grows as the proportions of `shape` depart from those of Llama 3, whose
-/// hidden size is about 120 times its layers, and whose MLP is about 3.5 times as wide.
+/// Returns how far the proportions of `shape` are from those of Llama 3; smaller is closer. Llama 3
+/// has a hidden size of about 120 * layers and an FFN size of about 3.5 * hidden size.
 double distance_from_llama(const DenseShape& shape) {
   const auto factor = [](std::int64_t part, double usual) {
     return std::max(static_cast<double>(part) / usual, usual / static_cast<double>(part));
@@ -75,8 +75,9 @@ double distance_from_llama(const DenseShape& shape) {
   return mlp * mlp * factor(shape.hidden, 120 * static_cast<double>(shape.layers));
 }
 
-/// Returns the shape that is most like Llama 3 among those with about `size` parameters. TP 8
-/// divides its heads and its MLP. PP 4 divides its layers, and from 32 layers on PP 8 does.
+/// Returns the shape with about `size` parameters whose proportions are closest to Llama 3. Its
+/// head count and FFN size are divisible by 8, for tensor parallelism. For pipeline parallelism,
+/// its layer count is divisible by 4, or by 8 if there are at least 32 layers.
 DenseShape dense_shape_of(double size) {
   constexpr double kTolerance = 0.015;
   // As in Llama 3.2, small models tie their embeddings. The smallest have Llama 2's vocabulary.

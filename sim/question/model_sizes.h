@@ -8,10 +8,11 @@
 
 namespace stepcast {
 
-/// Returns a dense model of the size `name`, and notes which: the name of a common shipped model,
-/// or else the JSON text of a model like Llama 3 whose parameters are within 2 % of that size. The
-/// size of an MoE model, such as "30b-a3b" or "8x7b", selects a shipped one. Returns "" if `name`
-/// is neither. Throws Error(kInput) for a size below 50 M or above 10 T.
+/// Resolves a model size such as "7b" to a dense model, and records the choice in `notes`. Returns
+/// the name of a common shipped model of that size if there is one. Otherwise returns the JSON text
+/// of a Llama 3 style model whose parameter count is within 2 % of the size. An MoE size such as
+/// "30b-a3b" or "8x7b" selects a shipped MoE model. Returns "" for any other `name`. Throws
+/// Error(kInput) for a size below 50 M or above 10 T.
 std::string model_of_size(const std::string& name, const Library& library, Notes& notes);
 
 }  // namespace stepcast

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Rejects a log from another GPU generation than the topology's, since their NVLinks differ. A GPU
-/// whose name matches no shipped device is assumed to be the topology's.
+/// Throws if the log's GPU generation differs from the topology's, because NVLink differs between
+/// generations. A GPU name that matches no shipped device is accepted.
 void require_generation(const NcclTestsRun& run, const Topology& topology, const Library& library) {
   for (const auto& [name, file] : shipped_files(library, &Library::device_file)) {
     const Device device = load_device(file, library);

@@ -9,19 +9,21 @@
 
 namespace stepcast {
 
-/// Returns whether `file` is a short log of nccl-tests, and of no training run.
+/// Returns whether `file` is an nccl-tests log of at most 1 MiB that contains no training output.
 bool is_nccl_tests_log(const std::string& file);
 
-/// Adds the runs of a log from `topology` to `set`, and lists them in `notes`. Throws
-/// Error(kInput) if they ran on another generation of GPU.
+/// Adds the measurements in the nccl-tests log `file`, which was recorded on `topology`, to `set`,
+/// and lists them in `notes`. Throws Error(kInput) if the log's GPU generation differs from the
+/// topology's.
 void add_nccl_log(const std::string& file, const NcclTestsHints& hints, const Topology& topology,
                   const Library& library, CollectiveSamples& set, Notes& notes);
 
-/// Calibrates `base` to all samples of `set`, which must outlive the result.
+/// Fits a network profile called `name` to all samples of `set`, starting from `base`. `set` must
+/// outlive the result.
 Calibration calibrate_to_all(const CollectiveSamples& set, const NetworkProfile& base,
                              const std::string& name);
 
-/// Returns `profile` as JSON. Throws Error(kInput) if its figures are out of range.
+/// Returns `profile` as JSON. Throws Error(kInput) if any of its values is out of range.
 std::string checked_profile_text(const NetworkProfile& profile, const std::string& source);
 
 }  // namespace stepcast

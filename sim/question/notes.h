@@ -1,4 +1,5 @@
-// Collects the assumptions, source files and warnings that arise while a question is resolved.
+// Collects messages for the user (assumptions, files used and warnings) while command-line inputs
+// are turned into a scenario.
 #pragma once
 
 #include <string>

@@ -18,7 +18,8 @@ std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library
   if (!faster) return std::nullopt;
   const double speedup = usual.expected_step_time / faster->expected_step_time;
   if (speedup < 1 + kSearchMargin) return std::nullopt;
-  // A plan's summary omits disabled options, but disabling recomputation is often the only change.
+  // Mention explicitly that recomputation is off. A plan's summary omits disabled options, but this
+  // is often the only difference from the default plan.
   if (usual.regime.recompute > 0 && faster->plan.recompute == Recompute::kNone)
     faster->summary += ", recompute none";
   return PlanGap{std::move(*faster), speedup};

@@ -14,19 +14,20 @@ namespace stepcast {
 
 struct PlanGap {
   Recommendation faster;
-  double speedup = 1;  ///< the expected step of the usual plan over that of `faster`
+  double speedup = 1;  ///< expected step time of the default plan / expected step time of `faster`
 };
 
-/// Returns the speedup of a short search's plan over `usual`, the report of `source`. The search
-/// may use the memory savings `economies`. Returns nothing unless `source` has its default plan and
-/// the speedup is significant.
+/// Runs a short plan search and compares its result with `usual`, the report for the default plan
+/// of `source`. The search may apply the memory-saving options in `economies`. Returns nullopt if
+/// `source` does not use the default plan, if that plan does not fit in memory, or if the gain is
+/// below kSearchMargin.
 std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library& library,
                                      const Report& usual, std::vector<Economy> economies);
 
-/// Returns "1.43 times as fast (992 ms per step) with microbatch 4".
+/// Describes the faster plan, such as "1.43 times as fast (992 ms) with microbatch 4".
 std::string plan_gap_text(const PlanGap& gap);
 
-/// Writes the member "faster_plan".
+/// Writes `gap` as the JSON member "faster_plan".
 void write_plan_gap(JsonWriter& json, const PlanGap& gap);
 
 }  // namespace stepcast

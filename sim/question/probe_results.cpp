@@ -20,7 +20,8 @@ std::string result_file(const std::string& folder, std::string_view name,
   return (std::filesystem::absolute(folder) / name).string() + std::string(extension);
 }
 
-/// Adds all runs of `log` to `set` or, with a warning, none of them.
+/// Adds the measurements in the nccl-tests `log` to `set`. On an error, adds none of them and
+/// records a warning.
 void add_usable_nccl_log(const std::string& log, const Topology& topology, const Library& library,
                          CollectiveSamples& set, Notes& notes) {
   const std::size_t before = set.samples.size();
@@ -32,7 +33,8 @@ void add_usable_nccl_log(const std::string& log, const Topology& topology, const
   }
 }
 
-/// Returns the profile that the nccl-tests logs of `folder` give, or "" if there are none.
+/// Fits a network profile to the nccl-tests logs in `folder`, and returns it as JSON. Returns "" if
+/// there are no usable logs.
 std::string profile_of_nccl_logs(const std::string& folder, const Scenario& target,
                                  const Library& library, Notes& notes) {
   CollectiveSamples set;
@@ -50,9 +52,9 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
     warning.fields.push_back({"folder", folder});
     notes.add(std::move(warning));
   }
-  // Drop the profile's corrections, which apply only at the measured number of ranks. With them,
-  // the probes would not show the error of the fitted constants, and the larger target job would
-  // not be corrected for it.
+  // Drop the profile's residual corrections, which apply only at the measured number of ranks. They
+  // would hide the error of the fitted constants when the probes are simulated, so the prediction
+  // for the larger target job would not be corrected for that error.
   calibration.profile.corrections.clear();
   try {
     return checked_profile_text(calibration.profile, "nccl-tests of stepcast probe");

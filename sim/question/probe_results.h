@@ -1,4 +1,5 @@
-// Reads what the run.sh of `stepcast probe` leaves in its folder, apart from the training runs.
+// Reads the results that run.sh writes into a `stepcast probe` folder: profiles, nccl-tests logs,
+// the GPU name and failures. The training logs are read elsewhere.
 #pragma once
 
 #include <optional>
@@ -12,16 +13,17 @@ namespace stepcast {
 
 bool is_probe_folder(const std::string& path);
 
-/// Returns why the GPU that run.sh has recorded in `folder` is not that of its probes, or "".
+/// Returns a message if the GPU name that run.sh recorded in `folder` differs from the GPU that the
+/// probes were planned for, and "" otherwise.
 std::string other_gpu_of_probes(const std::string& folder, const Library& library);
 
-/// Returns whether `file`, in a folder of probes, is a profile, a benchmark's log, the GPU's name
-/// or the target.
+/// Returns whether `file` is an auxiliary file of a probe folder rather than a training run: a
+/// profile, a benchmark log, a capture, the recorded GPU name or the target scenario.
 bool is_beside_probes(const std::string& file);
 
-/// Returns the overrides for the device and network profiles that were measured in `folder`.
-/// Returns nothing if `cluster` is not the name of the probes' topology. Notes
-/// what it uses and leaves out.
+/// Returns overrides that select the device and network profiles measured in `folder`. Returns
+/// nullopt if the probes' topology is not named `cluster`. The files that are used or skipped are
+/// recorded in `notes`.
 std::optional<std::vector<std::string>> measured_profiles(const std::string& folder,
                                                           const std::string& cluster,
                                                           const Library& library, Notes& notes);

@@ -24,18 +24,20 @@
 namespace stepcast {
 namespace {
 
-/// Returns the JSON of a scenario that has only a name: that of the model, its file or its folder.
+/// Returns the JSON of an empty scenario that is named after `model`. If `model` is a path, its
+/// file or folder name is used.
 std::string scenario_named_after(const std::string& model) {
   const std::filesystem::path path = model.starts_with('{') ? "scenario" : model;
   std::string text = "{\"name\": ";
   append_json_string(text, model.ends_with(".json")
                                ? path.stem().string()
                                : (path / "").parent_path().filename().string());
-  // The nulls only set the order of the keys; the changes give them their values.
+  // The nulls are placeholders that fix the order of the keys. Overrides fill in the values later.
   return text + R"(, "model": null, "topology": null, "stack": null})";
 }
 
-/// Removes the rent and the terms of a scenario whose changes give it another GPU, and says so.
+/// If the overrides switch the scenario to a different GPU, removes its price and rental terms,
+/// which were for the original GPU, and adds a warning.
 void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Notes& notes) {
   if (!value_set(source.changes, "topology")) return;
   const JsonValue root =
@@ -96,8 +98,8 @@ bool leaves_plan_open(const Question& question) {
          std::ranges::none_of(question.sets, sets_plan);
 }
 
-/// Returns whether the question names a scenario of the user's with a measured run. The runs of
-/// shipped scenarios are part of the published evidence already.
+/// Returns whether `question.scenario` is the user's own scenario and contains a measurement.
+/// Shipped scenarios are excluded, because predictions already use their measurements.
 bool states_own_run(const Question& question, const Library& library) {
   const std::string& name = question.scenario;
   if (name.empty() || shipped_files(library, &Library::scenario_file).contains(name)) return false;
@@ -118,7 +120,7 @@ Changes spelled_out(Changes changes) {
     if (change.starts_with("gpus=")) change.insert(0, "num_");
     const std::size_t equals = change.find('=');
     if (equals == std::string::npos) continue;
-    // A value that was pasted or quoted may have spaces around it.
+    // Trim spaces around the value, which can come from pasting or quoting.
     change.erase(equals + 1, change.find_first_not_of(' ', equals + 1) - (equals + 1));
     change.erase(change.find_last_not_of(' ') + 1);
     const std::string path = change.substr(0, equals), key = path.substr(path.rfind('.') + 1);
@@ -135,7 +137,9 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
   const bool changes_dp =
       !is_set("plan") && !is_set("plan.dp") &&
       std::ranges::any_of(std::array{"num_gpus", "plan.tp", "plan.pp", "plan.cp"}, is_set);
-  // In RL, the second field of each pair would override the first.
+  // In an RL scenario, rl.steps takes precedence over run.samples, and rl.token_budget over
+  // plan.micro_batch_size. Collect the RL fields that must be cleared for the user's override to
+  // take effect.
   std::vector<std::string> replaced;
   for (const auto& [path, key] :
        {std::pair{"run.samples", std::string("steps")}, {"plan.micro_batch_size", "token_budget"}})

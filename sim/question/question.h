@@ -1,5 +1,6 @@
-// Turns a question into a scenario, as the command line does: with defaults for what it leaves
-// open, the lengths of a data set, and the evidence of the user's measured runs.
+// Turns a Question (the user's inputs: a scenario, flags and overrides) into a scenario, as the
+// command line does. It fills in defaults, reads sample lengths from a data set, and adds the
+// user's measured runs.
 //
 //   const Library library = find_library();
 //   Question question{.flags = {"model=llama3-8b", "topology=h100"}};
@@ -23,32 +24,39 @@ namespace stepcast {
 class DataSetCache;
 struct RlScenario;
 
-/// Returns an empty cache, with which several variants of one question read a data set only once.
-/// It does not notice that a file has changed, so drop it with the question.
+/// Returns an empty cache for Question::data_sets. Questions that share the cache read each data
+/// set only once. The cache does not detect modified files, so do not keep it longer than those
+/// Questions.
 std::shared_ptr<DataSetCache> new_data_set_cache();
 
 struct Question {
-  std::string scenario = {};  ///< a name, a path or JSON text; empty: the changes give everything
+  /// The scenario as a name, a path or JSON text. It is empty if `flags` and `sets` alone describe
+  /// the run.
+  std::string scenario = {};
   /// The overrides from named flags, such as "training.base_weights=nf4_double" for --qlora. Unlike
   /// `sets`, they also select related defaults, such as the LoRA rank.
   Changes flags = {};
-  Changes sets = {};                       ///< the values of --set, which follow the flags
+  Changes sets = {};                       ///< the values of --set, applied after `flags`
   std::vector<std::string> measured = {};  ///< the paths of --measured
   std::string tokenizer = {};
   bool needs_plan = true;               ///< false for a search, which chooses the plan
-  std::int64_t num_gpus = 0;            ///< replaces the number in the changes, unless it is 0
-  std::int64_t accumulation_steps = 0;  ///< 0: not given
+  std::int64_t num_gpus = 0;            ///< if nonzero, overrides num_gpus in `flags` and `sets`
+  std::int64_t accumulation_steps = 0;  ///< --gradient-accumulation-steps, or 0 if not given
   std::optional<OpenSize> open_size = {};
-  /// The topology is only the first of several that are compared.
+  /// True if several clusters are being compared. The topology in the overrides is then only the
+  /// first of them.
   bool has_several_clusters = false;
   NoteListener on_note = {};
-  std::function<void(const std::string& work)> on_work = {};  ///< called before long work
+  /// Called with a progress message before each slow operation.
+  std::function<void(const std::string& work)> on_work = {};
   std::shared_ptr<DataSetCache> data_sets = {};
-  double tokens = 0;  ///< the value of --tokens, which the default batch follows; 0: not given
+  /// The value of --tokens, or 0 if not given. The default batch size depends on it.
+  double tokens = 0;
   /// Whether a plan search may replace the framework's default plan (choose_default_plan()). It
   /// applies only if the user gives neither a scenario nor a plan setting.
   bool fits_plan = false;
-  /// A step time in the user's own scenario counts as if --measured named that file.
+  /// If true, a measured step time in the user's scenario file corrects the prediction, as if the
+  /// file had been passed to --measured.
   bool learns_from_scenario = false;
 };
 
@@ -60,31 +68,35 @@ struct ScenarioSource {
   /// replaced by a model and by sample lengths.
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
-  /// The plan is the framework's default: neither the user nor a search chose it (plan_gap.h).
+  /// True if the plan is the framework's default, chosen by neither the user nor a search (see
+  /// plan_gap.h).
   bool has_usual_plan = false;
 
-  /// These load the scenario with its warnings. They throw as load_scenario() does.
+  /// These functions load the scenario with `changes` applied, and attach the warnings from
+  /// `notes`. They throw the errors of load_scenario().
   Scenario load(const Library& library) const;
   OpenScenario load_open(const Library& library, std::int64_t num_gpus = 0) const;
   RlScenario load_rl(const Library& library) const;
-  /// Returns whether the scenario has `rl`, so that only load_rl() accepts it (rl/rl_prediction.h).
+  /// Returns whether this is a reinforcement learning scenario, which has an `rl` field and must be
+  /// loaded with load_rl() (rl/rl_prediction.h).
   bool is_rl(const Library& library) const;
   /// Returns the scenario as a single command-line argument: its JSON text with the changes applied
   /// or, if there are none, the argument as it was given.
   std::string as_argument(const Library& library) const;
 };
 
-/// Returns the source of the scenario that `question` asks about. Throws Error(kUsage) if there is
-/// neither a scenario nor a model and a topology, and the errors of the files that it reads.
+/// Resolves `question` to a scenario and its overrides. Throws Error(kUsage) if `question` has no
+/// scenario and lacks a model or a topology. Also throws if an input file is invalid.
 ScenarioSource resolve(const Question& question, const Library& library);
 
-/// Returns `scenario` with `changes`. If they change the number of GPUs, tp, pp or cp but not dp,
-/// adds a change that makes dp be derived again. Likewise, it removes the fields of RL that would
-/// override a change, such as `rl.steps`.
+/// Combines `scenario` and `changes` into a ScenarioSource, and clears fields that would conflict
+/// with the changes. If they set num_gpus, tp, pp or cp but not dp, plan.dp is cleared so that it
+/// is derived again. RL fields that would take precedence over a change, such as `rl.steps`, are
+/// also cleared.
 ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
-/// Returns `changes` with abbreviations expanded: the key "gpus" to num_gpus, and "3T" to its
-/// digits.
+/// Returns `changes` with abbreviations expanded. The key "gpus" becomes "num_gpus", and a value
+/// such as "3T" becomes a plain number.
 Changes spelled_out(Changes changes);
 
 }  // namespace stepcast

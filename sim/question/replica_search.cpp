@@ -18,8 +18,9 @@
 namespace stepcast {
 namespace {
 
-/// A winner that was extrapolated from another GPU count is captured again on its own count, after
-/// which another offer may win. This is repeated at most this many times.
+/// If the best result was extrapolated from a capture with a different GPU count, it is confirmed
+/// with a new capture at its actual count. Another offer may then become the best, so the
+/// confirmation repeats up to this many times.
 constexpr int kMaxConfirmations = 3;
 
 class ReplicaSearch {
@@ -57,8 +58,8 @@ class ReplicaSearch {
   }
 
  private:
-  /// Predicts an offer on `gpus` GPUs from `record`. Throws Error(kInfeasible) if the record cannot
-  /// be extrapolated to them.
+  /// Predicts the script on `gpus` GPUs of an offer, using the capture `record`. Throws
+  /// Error(kInfeasible) if the capture cannot be extrapolated to that GPU type and count.
   ClusterAnswer predicted(std::size_t offer, std::int64_t gpus, const RecordOrigin& record) const {
     std::vector<std::string> changes = changes_to_record(base_, record.file, record.ranks, gpus);
     ClusterAnswer answer{.topology = question_.offers[offer].topology, .num_gpus = gpus};
@@ -110,8 +111,8 @@ class ReplicaSearch {
     }
   }
 
-  /// Predicts from the usable record with the nearest GPU count. If there is none, captures the
-  /// script again if that is allowed.
+  /// Predicts the script on `gpus` GPUs of an offer, using the usable capture with the nearest GPU
+  /// count. If no capture is usable and `may_capture` is set, captures the script again.
   ClusterAnswer answer_for(std::size_t offer, std::int64_t gpus, bool may_capture) {
     std::vector<RecordOrigin> records = records_[topologies_[offer].device.generation];
     std::ranges::stable_sort(records, {},
@@ -155,7 +156,8 @@ class ReplicaSearch {
         answer.best->expected_step_time * (static_cast<double>(known) / static_cast<double>(gpus));
     RankingKey hoped = ranking_key(
         comparison_, priced_like(comparison_, question_.offers[offer], answer, gpus, step));
-    if (gpus < known) hoped.objective *= 1 - kSearchMargin;  // Fewer GPUs communicate less.
+    // Assume slightly better efficiency for fewer GPUs, which communicate less.
+    if (gpus < known) hoped.objective *= 1 - kSearchMargin;
     return hoped < key(offer, known);
   }
 
@@ -184,7 +186,9 @@ class ReplicaSearch {
         tried_[offer].erase(between);
   }
 
-  /// Returns each offer's best count with its half and its double, or all counts that were named.
+  /// Returns the rows of the comparison. After a search over GPU counts, each offer has rows for
+  /// its best count and, if they were tried, for half and twice that count. Otherwise it has a row
+  /// for each count that the user listed.
   std::vector<PricedPlan> rows() const {
     std::vector<PricedPlan> plans;
     for (std::size_t offer = 0; offer < tried_.size(); ++offer) {
@@ -204,9 +208,10 @@ class ReplicaSearch {
   const Library& library_;
   OfferComparison& comparison_;
   const Scenario base_;
-  std::vector<Topology> topologies_;                          // indexed by offer
-  std::vector<std::map<std::int64_t, std::size_t>> tried_;    // the answers, by offer and count
-  std::map<std::string, std::vector<RecordOrigin>> records_;  // keyed by GPU generation
+  std::vector<Topology> topologies_;  // indexed by offer
+  // tried_[offer][gpus] is the index of that result in comparison_.answers.
+  std::vector<std::map<std::int64_t, std::size_t>> tried_;
+  std::map<std::string, std::vector<RecordOrigin>> records_;  // the captures of each GPU generation
 };
 
 }  // namespace

@@ -10,21 +10,23 @@
 
 namespace stepcast {
 
-/// Captures the script again, and returns the file of the record.
+/// A callback that captures the script again for `gpus` GPUs of `topology`, and returns the path of
+/// the new capture file.
 using CaptureOnGpus = std::function<std::string(const Topology& topology, std::int64_t gpus)>;
 
 struct ReplicaOptions {
-  double headroom = 0;  ///< the share of a GPU's memory that a choice must leave free
-  /// If this is empty, choices that need a new capture are rejected.
+  double headroom = 0;  ///< the fraction of GPU memory that must stay free
+  /// If no callback is set, configurations that would need a new capture are rejected.
   CaptureOnGpus capture = {};
 };
 
-/// Works like compare_offers(). sim/offers/README.md describes the method.
+/// The counterpart of compare_offers() for a captured script: ranks the offers by varying only the
+/// number of data-parallel replicas. sim/offers/README.md describes the method.
 OfferComparison compare_replica_offers(const OfferQuestion& question, const ReplicaOptions& options,
                                        const Library& library);
 
-/// Returns the changes that give `base`, a captured scenario, the record `file` of `captured`
-/// ranks, and `gpus` GPUs.
+/// Returns overrides for the captured scenario `base` that make it run on `gpus` GPUs and use the
+/// capture `file`, which was recorded with `captured` ranks.
 std::vector<std::string> changes_to_record(const Scenario& base, const std::string& file,
                                            std::int64_t captured, std::int64_t gpus);
 

@@ -60,8 +60,8 @@ class RlDefaults : AssumedValues {
       assume_field("rl.token_budget", std::to_string(std::max(longest, kUsualBudget)));
   }
 
-  /// Chooses a batch that divides among the trainer's `gpus`, and returns the limit of a prompt and
-  /// a response together.
+  /// Chooses default lengths, and default batch sizes that divide evenly among the trainer's `gpus`
+  /// GPUs. Returns the maximum prompt length plus the maximum response length.
   std::int64_t choose_batch(std::int64_t gpus) {
     constexpr std::int64_t kUsualPrompts = 512, kUsualMinibatch = 512;
     const auto power_of_two = [](std::int64_t least) {
@@ -94,15 +94,16 @@ class RlDefaults : AssumedValues {
     const std::string usual = needs_megatron ? "megatron-core" : "transformers";
     assume("--stack", "stack", usual);
     const std::string stack = value_set(given_, "stack").value_or(usual);
-    // FlashAttention-2 needs Ampere, which is also the first generation with bf16.
+    // Default to FlashAttention-2 on Ampere and later GPUs, which it requires. Support for bf16
+    // identifies those GPUs.
     if (stack == "transformers" && device.peak_bf16 > FlopsPerSec{})
       assume("", "stack.attention", "flash2");
     assume("", "training.loss", "fused");
     return stack.find("megatron") != std::string::npos;
   }
 
-  /// Chooses the TP size of the generation engine. The weights take at most a third of a GPU, which
-  /// leaves about as much for the KV cache.
+  /// Chooses the TP size of the generation engine. It is doubled until the 16-bit weights take at
+  /// most a third of a GPU's memory, which leaves about as much for the KV cache.
   void choose_engine(const Model& model, const Topology& topology, std::int64_t gpus) {
     std::int64_t tp = 1;
     while (6 * count_parameters(model).total / tp > topology.device.memory_capacity.value() &&
@@ -177,8 +178,8 @@ std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
   return files;
 }
 
-/// Returns why the measured phase times contradict the step time, or "". Each phase is a separate
-/// median, so their sum may slightly exceed the step.
+/// Returns a message if the measured phase times are implausible, and "" otherwise. Their sum is
+/// allowed to exceed the step time somewhat, because each phase time is a separate median.
 std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simulated) {
   constexpr double kMaxRatioToStep = 1.5;
   const MeasuredPhases& measured = rl.measured;
@@ -187,7 +188,8 @@ std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simu
   if (phases > measured.step_time * kMaxRatioToStep)
     return "its phases take " + to_text(phases) + " of a step of " + to_text(measured.step_time) +
            "; check the units";
-  // In asynchronous RL, the log times only the wait for generation.
+  // Skip the check of the generation time in asynchronous RL, where the log records only how long
+  // the trainer waited for generation.
   for (const auto& [name, time, phase] :
        {std::tuple{"update", measured.update, kUpdatePass},
         {"generation", rl.staleness > 0 ? Seconds(0) : measured.generation, kGeneration}})
@@ -197,7 +199,8 @@ std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simu
   return "";
 }
 
-/// Simulates the runs, and gives them the checks of any other run (run_checks.h).
+/// Collects measured RL runs. Each run is simulated and must pass the same plausibility checks as
+/// other measured runs (run_checks.h).
 class RlRuns {
  public:
   RlRuns(const MeasurementContext& context, std::int64_t response_length)

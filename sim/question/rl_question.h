@@ -1,4 +1,4 @@
-// The defaults and the measured runs of a question about RL.
+// Chooses defaults and reads measured runs for reinforcement learning (RL) scenarios.
 #pragma once
 
 #include <cstdint>
@@ -13,9 +13,9 @@ namespace stepcast {
 /// Implements defaults_for() for RL, with the settings of verl's examples.
 QuestionDefaults rl_defaults(const OpenQuestion& question, const Library& library);
 
-/// Reads logs of verl, and scenarios with `rl.measured`, and returns the change that gives their
-/// evidence to a scenario. A log without lengths gets `response_length`, unless that is 0. Throws
-/// Error if a file is neither.
+/// Reads measured RL runs from `paths`, and returns an "rl.observations=..." override that adds
+/// them to a scenario. If a log has no response lengths, a nonzero `response_length` is used
+/// instead. Throws Error if a listed file is neither a verl log nor a scenario with `rl.measured`.
 std::string rl_observations(std::span<const std::string> paths, const MeasurementContext& context,
                             std::int64_t response_length);
 

@@ -11,11 +11,13 @@
 namespace stepcast {
 namespace {
 
-/// A simulation of the right scenario is rarely off by more than this factor.
+/// If a scenario describes a run correctly, the simulation is rarely off by more than this factor.
 constexpr double kPlausibleFactor = 2;
-/// Only a slow network, or a framework's overhead on CPUs, explains a time beyond this factor.
+/// A step time that is off by more than this factor is implausible, unless a slow network or the
+/// framework's overhead on CPUs could explain it.
 constexpr double kUnexplainedFactor = 3;
-/// An outlier differs by kOutlierFactor from similar runs that agree within kAgreementFactor.
+/// A run is an outlier if it differs by more than kOutlierFactor from the median of similar runs,
+/// and most of those runs are within kAgreementFactor of the median.
 constexpr double kOutlierFactor = 1.4, kAgreementFactor = 1.2;
 
 bool is_beyond(double ratio, double factor) {
@@ -27,12 +29,14 @@ std::string time_ratio_text(const Observation& observation) {
          " times as long as the simulated one";
 }
 
-/// Returns a sentence with the slowdown of the network that would explain a slow run, or "".
+/// For a run that was slower than simulated, returns a sentence that estimates how much slower the
+/// network would have to be to explain it. Returns "" if the run was not slower or did not use the
+/// network.
 std::string slow_network_text(const Observation& observation) {
   const Regime& regime = observation.regime;
   if (observation.time_ratio <= 1 || regime.network_load == 0) return "";
-  // Exposed communication grows in proportion to the slowdown. Overlapped traffic lengthens the
-  // step only once it takes longer than the step.
+  // Take the smaller of two estimates. Overlapped traffic explains the measured time once it fills
+  // the whole step. Exposed communication adds to the step in proportion to the network's slowdown.
   double slowdown = observation.time_ratio / regime.network_load;
   if (regime.network_wait > 0)
     slowdown = std::min(slowdown, 1 + (observation.time_ratio - 1) / regime.network_wait);
@@ -49,7 +53,8 @@ std::string implausible_time(const RunScenario& run, const Report& report,
   const std::string given = "step_time = " + to_text(measured);
   if (std::string text = wrong_unit_text(measured, report.step_time, observation); !text.empty())
     return text;
-  // CPU kernels can beat the nominal peak, so skip this check if the simulation does too.
+  // Reject a step time that implies more than the device's peak FLOP/s. Skip the check if the
+  // simulation also exceeds the peak, which can happen with a CPU's nominal peak.
   if (measured < report.least_busy_time && report.least_busy_time < report.busy_time)
     return given + " is less than the " + to_text(report.least_busy_time) +
            " that its FLOPs take at the peak rate of " + run.scenario.topology.device.name +
@@ -103,7 +108,8 @@ std::string implausible_memory(const RunScenario& run, const Report& report,
 void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
   std::map<std::string, std::string> first_files;
   std::erase_if(runs, [&](const CheckedRun& run) {
-    // Compare timed runs without their memory, which a duplicate of the run may lack.
+    // Ignore memory when comparing runs that have a step time, because a duplicate of a run may
+    // lack the memory measurement.
     Observation figures = run.observation;
     figures.name.clear();
     if (figures.time_ratio > 0) figures.memory_ratio = 0;
@@ -125,7 +131,8 @@ bool are_similar_runs(const CheckedRun& one, const CheckedRun& other) {
          RegimePoint(a).distance_to(RegimePoint(b)) <= 1;
 }
 
-/// Returns how the figure `ratio` of `run` contradicts the majority of the similar runs, or "".
+/// Returns a message if `run` is an outlier among the similar runs, and "" otherwise. `ratio`
+/// selects whether step time or memory is compared.
 std::string outlier_text(const CheckedRun& run, const std::vector<CheckedRun>& runs,
                          double Observation::*ratio) {
   std::vector<double> others;

@@ -1,5 +1,6 @@
-// Checks a measurement before it counts: against the simulation of its run, and against the other
-// runs. tools/manual/evidence.md lists the checks.
+// Plausibility checks for the user's measured runs. Before a measurement may correct a prediction,
+// it is compared with the simulation of the same run and with the other measured runs.
+// tools/manual/evidence.md lists the checks.
 #pragma once
 
 #include <string>
@@ -12,31 +13,36 @@
 namespace stepcast {
 
 /// A measurement that differs from the simulation by more than this factor is assumed to have a
-/// wrong unit. NCCL's fallback to sockets causes less, and confusing minutes with seconds causes
-/// more.
+/// wrong unit. The factor is above the slowdown from NCCL falling back to sockets, and below the
+/// factor of 60 from confusing minutes with seconds.
 inline constexpr double kWrongUnitFactor = 30;
 
 struct CheckedRun {
   std::string file;
   Observation observation;
-  bool is_probe = false;  ///< Probes are made to differ, so they are not compared with each other.
+  /// Whether the run comes from `stepcast probe`. Probes differ from each other by design, so they
+  /// are exempt from the outlier check.
+  bool is_probe = false;
 };
 
-/// Returns why the measurements of `run`, whose simulation is `report`, cannot be right, or "".
+/// Returns the reason why the measurements of `run` are implausible, or "" if they are plausible.
+/// `report` is the simulation of `run`.
 std::string implausibility(const RunScenario& run, const Report& report,
                            const Observation& observation);
 
 /// Returns a message if the measured step time seems to have a wrong unit, and otherwise "".
 std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observation& observation);
 
-/// Returns a warning about a step time that is far from the simulated one but still counts, or "".
+/// Returns a warning for an accepted run whose step time is more than a factor of 2 from the
+/// simulated time. Returns "" otherwise.
 std::string surprise_text(const Observation& observation);
 
-/// Removes a peak memory that is not comparable with the simulated one, with a warning.
+/// Discards the memory measurement in `observation`, with a warning, if it is not comparable with
+/// the simulated peak. An example is a peak that covers only the first step.
 void drop_partial_memory(const RunScenario& run, Observation& observation, Notes& notes);
 
-/// Removes the runs that repeat an earlier one, or that contradict the similar runs, each with a
-/// warning.
+/// Removes duplicate runs, and runs that are outliers among similar runs. Adds a warning for each
+/// removed run.
 void drop_repeated_and_outlying_runs(std::vector<CheckedRun>& runs, Notes& notes);
 
 }  // namespace stepcast

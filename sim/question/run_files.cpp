@@ -25,7 +25,7 @@ enum class RunFileKind : std::uint8_t {
 
 struct SortedFile {
   std::string path;
-  std::string stem;  ///< the path without the extensions of its format and its compression
+  std::string stem;  ///< the path without its extensions, such as ".log.gz"
   RunFileKind kind;
   std::string source = {};  ///< for a scenario: the `source` field of its measurements
 
@@ -47,7 +47,8 @@ void sort_json_file(SortedFile& file) {
     const auto source = figures->member("source");
     file.source = source ? source->as_string().value_or("") : std::string(kTypedSourceMark);
   } catch (const Error&) {
-    file.kind = RunFileKind::kMeasuredScenario;  // The scenario's reader reports the error.
+    // Treat invalid JSON as a scenario, so that loading it later reports the error.
+    file.kind = RunFileKind::kMeasuredScenario;
   }
 }
 
@@ -82,7 +83,8 @@ FilePaths sorted_entries(const std::filesystem::path& folder) {
   return entries;
 }
 
-/// Returns the scenario or else the configuration with the name of `log`, or null.
+/// Returns the file in `files` that has the same stem as `log`, preferring a scenario to a
+/// framework configuration. Returns null if there is neither.
 const SortedFile* namesake_of(const SortedFile& log, const std::vector<SortedFile>& files) {
   for (const RunFileKind kind : {RunFileKind::kScenario, RunFileKind::kConfiguration})
     for (const SortedFile& file : files)
@@ -99,8 +101,9 @@ RunFiles run_of_log(const SortedFile& log, const SortedFile* description) {
           .is_fallback = !is_scenario || description->stem != log.stem};
 }
 
-/// Returns the runs among the files of one folder. A folder's only scenario or configuration
-/// describes the logs that have none of their own.
+/// Groups the files of one folder into runs. Each log is paired with the scenario or configuration
+/// that has the same stem. If there is none, and the folder has exactly one scenario or
+/// configuration, the log is paired with that file.
 std::vector<RunFiles> runs_among(const std::vector<SortedFile>& files) {
   const auto first = std::ranges::find_if(files, &SortedFile::describes_run);
   const SortedFile* const only =
@@ -155,7 +158,8 @@ void note_unread_files(const std::vector<SortedFile>& files, const std::vector<R
         {{"count", std::to_string(count)}});
 }
 
-/// Returns whether a subfolder of a run's folder has only that run's weights or logs.
+/// Returns whether `folder`, a subfolder of a run's output folder, holds that run's checkpoints or
+/// logs. Such a subfolder is not searched for more runs.
 bool is_part_of_run(const std::filesystem::path& folder) {
   std::error_code failed;
   return is_listed(folder.filename().string(), "checkpoint-* wandb files logs runs tmp") ||
@@ -182,8 +186,8 @@ void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, N
     found.probe_folders.push_back(folder);
     runs = probes_among(std::move(files), folder);
   } else if (is_one_run) {
-    // Prefer a scenario that the user has imported into the folder, because it has their
-    // corrections.
+    // If the folder contains a scenario that was imported from this run, use it instead of
+    // importing the run again, because the user may have corrected it.
     for (const SortedFile& file : files)
       if (!file.source.empty()) runs.push_back({.file = file.path, .is_scenario = true});
     if (runs.empty()) runs.push_back({.file = folder});
@@ -216,7 +220,8 @@ RunFiles run_of_file(const std::filesystem::path& path) {
   return {.file = path, .is_scenario = named.kind == RunFileKind::kScenario};
 }
 
-/// Returns the run of "FILE+LOG". FILE may be the name of a shipped scenario.
+/// Parses an argument of the form "FILE+LOG", where FILE may also be the name of a shipped
+/// scenario. Returns nullopt if `text` is not such a pair.
 std::optional<RunFiles> run_of_pair(const std::string& text) {
   std::error_code failed;
   if (std::filesystem::exists(text, failed)) return std::nullopt;

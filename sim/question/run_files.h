@@ -1,4 +1,5 @@
-// Finds the runs that a path of --measured names, and the files of each.
+// Finds the measured runs under a path given to --measured, and groups the files that belong to
+// each run.
 #pragma once
 
 #include <string>
@@ -10,12 +11,14 @@ namespace stepcast {
 
 struct RunFiles {
   std::string file;          ///< a scenario, a configuration, a log, or the folder of a run
-  std::string log = {};      ///< the log of a scenario or a configuration; may be empty
-  bool is_scenario = false;  ///< `file` is a scenario, and needs no import.
-  bool is_named = false;     ///< The user named the run, instead of a folder that has it.
-  /// `file` was only found near the log, so it counts only if the log lacks its configuration.
+  std::string log = {};      ///< the training log that belongs to `file`, or empty
+  bool is_scenario = false;  ///< whether `file` is already a scenario and needs no import
+  /// True if the user passed this run directly, and false if it was found by searching a folder.
+  bool is_named = false;
+  /// True if `file` was merely found near the log. It is then used only if the log does not contain
+  /// the run's configuration.
   bool is_fallback = false;
-  std::string probe_folder = {};  ///< the folder of `stepcast probe` that has it, if any
+  std::string probe_folder = {};  ///< the `stepcast probe` folder that contains the run, if any
 };
 
 struct FoundRuns {
@@ -23,8 +26,8 @@ struct FoundRuns {
   std::vector<std::string> probe_folders;
 };
 
-/// Adds the runs of `path` to `found`. It is a file, "FILE+LOG", or a folder, which is searched
-/// with its subfolders. `notes` gets the files that are not read. Throws Error(kIo) if a folder
+/// Adds the runs in `path` to `found`. `path` is a file, a pair "FILE+LOG", or a folder, which is
+/// searched recursively. Skipped files are reported in `notes`. Throws Error(kIo) if a folder
 /// cannot be listed.
 void find_runs(const std::string& path, FoundRuns& found, Notes& notes);
 

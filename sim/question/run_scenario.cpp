@@ -36,8 +36,9 @@ std::string import_command_of(const RunFiles& files, const std::string& topology
          " -o run.json";
 }
 
-/// Returns `error`, with a hint to run the import `command` if the error suggests an option.
-/// Commands that take --measured do not accept the importer's options.
+/// If `error` suggests a command-line option, appends a hint to pass that option to the import
+/// `command`. The hint is needed because commands that take --measured do not accept the importer's
+/// options.
 Error with_import_command(const Error& error, const std::string& command) {
   std::vector<Problem> problems = error.problems();
   const bool names_option = std::ranges::any_of(problems, [](const Problem& problem) {
@@ -50,7 +51,8 @@ Error with_import_command(const Error& error, const std::string& command) {
   return {error.kind(), std::move(problems)};
 }
 
-/// Returns whether the log of `files` says more about its run than the other file does.
+/// Returns whether the run's configuration should be taken from `files.log` rather than from
+/// `files.file`, because the log is the more complete source.
 bool describes_itself(const RunFiles& files) {
   const TrainingLog log = read_training_log(files.log);
   if (log.is_config_inferred)
@@ -110,7 +112,8 @@ RunScenario imported_run_scenario(const RunFiles& files, const MeasurementContex
                            ", the cluster of the question" +
                            (gpu.empty() ? "; the log names no GPU" : ""),
                        {{"file", file}, {"topology", scenario.topology.name}});
-  // These notes describe the measured run, so they are no assumptions or warnings of the question.
+  // Forward the importer's notes as plain information about the file. They concern the measured
+  // run, so they must not appear as assumptions or warnings about the prediction.
   for (const Note& note : run.notes)
     context.notes.add(note_about_file(file, source_note(note.code, note.text, note.fields)));
   return {.file = file, .scenario = std::move(scenario), .import_command = command};
@@ -129,8 +132,8 @@ void add_logged_figures(const std::string& file, Scenario& scenario) {
   scenario.published = measurement.figures;
 }
 
-/// Records the GPU's full capacity as the memory of a probe that ran out of it, which is a lower
-/// bound.
+/// For a probe that ran out of memory, records the GPU's full capacity as its measured memory. This
+/// is a lower bound on what the probe needed.
 void add_exhausted_memory(const std::string& file, Scenario& scenario, Notes& notes) {
   scenario.published.reserved_memory = scenario.topology.device.memory_capacity;
   notes.warn(
@@ -142,7 +145,8 @@ void add_exhausted_memory(const std::string& file, Scenario& scenario, Notes& no
       {{"file", file}});
 }
 
-/// Returns whether `run` is from the question's cluster, but names only a shipped network profile.
+/// Returns whether `run` should be reloaded with the user's calibrated network profile: it ran on
+/// the cluster being predicted, but uses a shipped profile.
 bool lacks_calibrated_network(const Scenario& run, const MeasurementContext& context) {
   return !context.network_profile.empty() &&
          !context.library.network_profile_file(run.network_profile.name).empty() &&

@@ -9,7 +9,8 @@ namespace stepcast {
 struct RunScenario {
   std::string file;  ///< names the run in messages
   Scenario scenario;
-  /// The command that imports the run, if it was imported. The user has then not seen its scenario.
+  /// If the run was imported automatically, the equivalent `stepcast import` command, and otherwise
+  /// empty. Messages suggest it so that the user can inspect the generated scenario.
   std::string import_command = {};
   bool is_probe = false;
 };
@@ -20,9 +21,9 @@ class OtherGpuError : public Error {
   using Error::Error;
 };
 
-/// Reads `files`, and applies the overrides `profiles` if they include a scenario. Throws Error,
-/// which suggests a command, if the files describe no run, contradict each other or have no
-/// measurement. Throws OtherGpuError if the log is from another GPU.
+/// Loads or imports the run in `files`. The overrides `profiles` are applied only if `files.file`
+/// is a scenario. Throws Error, with a suggested command, if the files describe no run, contradict
+/// each other or have no measurement. Throws OtherGpuError if the log is from a different GPU.
 RunScenario read_run_scenario(const RunFiles& files, const Changes& profiles,
                               const MeasurementContext& context);
 

@@ -26,8 +26,8 @@ std::optional<JsonValue> field_of_scenario(const Question& question, const Libra
   return field;
 }
 
-/// Loads the question's model. Returns nothing for a scenario without a model, which its reader
-/// reports.
+/// Loads the model that `changes` or the scenario specifies. Returns nullopt if there is none; the
+/// scenario parser reports that error later.
 std::optional<Model> model_asked_about(const Changes& changes, const Question& question,
                                        const Library& library) {
   if (const auto name = value_set(changes, "model"))
@@ -46,7 +46,8 @@ std::int64_t token_side_of(const std::optional<Model>& model) {
   return side ? std::clamp<std::int64_t>(side->as_integer().value_or(0), 0, 10'000) : 0;
 }
 
-/// Rounds like smart_resize() of Qwen's processor: to whole tokens, and a half to the even number.
+/// Rounds an image's side length to a multiple of `token_side`, with ties to even, like
+/// smart_resize() in Qwen's image processor.
 double resized_side(double pixels, std::int64_t token_side) {
   const auto side = static_cast<double>(token_side);
   return token_side == 0 ? pixels : std::max(std::nearbyint(pixels / side), 1.0) * side;

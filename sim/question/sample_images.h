@@ -1,4 +1,4 @@
-// The number and the size of a sample's images, where they depend on the model or the data set.
+// Resolves the image size and the number of images per sample, using the model and the data set.
 #pragma once
 
 #include <cstdint>
@@ -8,12 +8,14 @@
 
 namespace stepcast {
 
-/// Replaces a size such as "1024x768" in `changes` by the pixels after the model's processor has
-/// resized the image. Throws Error(kUsage) if --image-pixels is below the processor's minimum.
+/// Replaces an image size such as "1024x768" in `changes` with the pixel count after resizing by
+/// the model's image processor. Throws Error(kUsage) if --image-pixels is below the processor's
+/// minimum.
 void resolve_image_size(Changes& changes, const Question& question, const Library& library);
 
-/// Adds the number of `images` that the samples of the data set `file` have to `changes`, or warns
-/// if the question has another number.
+/// Sets training.images.count in `changes` to `images`, the number of images per sample found in
+/// the data set `file`. If the user or the scenario already determines a different count, adds a
+/// warning instead.
 void resolve_image_count(std::int64_t images, const std::string& file, Changes& changes,
                          const Question& question, const Library& library, Notes& notes);
 

@@ -13,8 +13,8 @@
 
 namespace stepcast {
 
-/// Caches the lengths of data sets. Advice and searches resolve many variants of one question, and
-/// tokenizing takes seconds.
+/// Caches the sample lengths of data sets. Tokenizing takes seconds, and searches and advice
+/// resolve many variants of the same inputs.
 class DataSetCache {
  public:
   const DataSet& read(const std::string& file, const DataSetOptions& options) {
@@ -37,7 +37,9 @@ void replace_change(Changes& changes, const std::string& path, const std::string
     if (change.starts_with(path + "=")) change = path + "=" + value;
 }
 
-/// Returns the folder that may have the model's tokenizer, or "".
+/// Resolves the "model" override in `files.changes`, which may be a folder, a Hugging Face name or
+/// a size, to a model that can be loaded. Returns the folder in which to look for its tokenizer, or
+/// "".
 std::string resolve_model(UserFiles& files, const Library& library, Notes& notes) {
   const std::string name = value_set(files.changes, "model").value_or("{");
   std::error_code failed;
@@ -80,8 +82,8 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
   return "";
 }
 
-/// Returns whether the scenario, if there is one, has the field `key` in `section` with `value`, or
-/// with any value if that is empty.
+/// Returns whether `scenario` exists and has the field `section`.`key`. If `value` is not empty,
+/// the field must also equal `value`.
 bool scenario_has(const std::optional<JsonValue>& scenario, const char* section, const char* key,
                   const std::string& value = "") {
   const auto fields = scenario ? scenario->member(section) : std::nullopt;
@@ -116,8 +118,8 @@ void resolve_lengths(UserFiles& files, const std::string& file, const DataSet& d
                           scenario_has(scenario, "run", "tokens");
   const std::string samples = "run.samples=" + std::to_string(data.samples);
   if (data.is_list_of_lengths) {
-    // A list of lengths may also describe pretraining documents, so it does not select the defaults
-    // of fine-tuning.
+    // Put the sample count in `defaults` rather than in `changes`, where it would select the
+    // fine-tuning defaults. A list of lengths may also describe pretraining documents.
     if (has_length || scenario_has(scenario, "run", "samples")) return;
     files.defaults.push_back(samples);
   } else {

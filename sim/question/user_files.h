@@ -1,4 +1,4 @@
-// The checkpoint and the data set that a question names, as values of scenario fields.
+// Converts the checkpoint and the data set that the user names into values of scenario fields.
 #pragma once
 
 #include <string>
@@ -9,16 +9,22 @@
 namespace stepcast {
 
 struct UserFiles {
-  Changes changes;        ///< the given changes, with a model and lengths that a scenario accepts
-  Changes defaults = {};  ///< to be applied before `changes`
-  /// The Hugging Face model name and the data set path that were replaced. Each may be empty.
+  /// The user's overrides, with the model and the sample lengths converted to forms that a scenario
+  /// accepts.
+  Changes changes;
+  Changes defaults = {};  ///< default overrides, to be applied before `changes`
+  /// The Hugging Face model name and the data set path as the user gave them, or empty if they were
+  /// not replaced in `changes`.
   std::string checkpoint = {}, data_set = {};
 };
 
-/// Replaces a model that is a folder or a name on the Hugging Face Hub by its config.json or a
-/// shipped model, a PCIe card by its machine, and a data set by its lengths and its number of
-/// samples. `given` are the changes of `question`. Throws as read_data_set() does, and
-/// Error(kUsage) for a quantized checkpoint without --qlora.
+/// Rewrites the user's overrides `given` into values that a scenario accepts:
+/// - A model folder or Hugging Face Hub name becomes its config.json or a shipped model.
+/// - The name of a PCIe GPU becomes a machine with that GPU.
+/// - A data set becomes its sample lengths and its number of samples.
+///
+/// Throws the errors of read_data_set(), and Error(kUsage) for a quantized checkpoint without
+/// --qlora.
 UserFiles resolve_user_files(Changes given, const Question& question, const Library& library,
                              Notes& notes);
 

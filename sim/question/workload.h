@@ -1,4 +1,5 @@
-// The kinds of job that a question can be about, and what the analyses need of each.
+// A common interface to the three kinds of workload (described, captured and RL) for commands that
+// accept any of them.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +18,8 @@ struct LaunchOptions;
 
 enum class WorkloadKind : std::uint8_t {
   kDescribed,  ///< a model and a parallel plan
-  kCaptured,   ///< the record of the user's own script
-  kRl,         ///< generation, and training on its responses
+  kCaptured,   ///< a recorded step of the user's own training script
+  kRl,         ///< reinforcement learning: generating responses and training on them
 };
 
 /// Returns the kind of `scenario` after `changes`. `scenario` is a name, a path, JSON text or
@@ -32,8 +33,8 @@ struct WorkloadOptions {
   RlSearchOptions rl = {};
 };
 
-/// A scenario whose kind is known. It loads nothing until it is asked, since a search reads a
-/// scenario without a plan that a prediction would reject.
+/// A scenario source together with its WorkloadKind. The scenario is loaded only on demand, because
+/// the input of a search may have no plan yet, and loading it in full would fail.
 class Workload {
  public:
   /// `library` must outlive the workload.
@@ -46,30 +47,32 @@ class Workload {
   const ScenarioSource& source() const { return source_; }
   const Library& library() const { return *library_; }
 
-  /// Returns the same workload with further changes. If they set the plan, earlier changes of the
-  /// plan are dropped.
+  /// Returns a copy of the workload with `changes` appended. If `changes` replace the plan, earlier
+  /// overrides of the plan are dropped.
   Workload with(const Changes& changes) const;
 
-  /// Returns a workload that can be loaded before a search has chosen among at most `gpus` GPUs.
-  /// Only RL changes: it gets `gpus` GPUs, and at least one more than its generation pool.
+  /// Returns a copy that can be loaded before a search has chosen its GPU count, which will be at
+  /// most `gpus`. For RL, num_gpus is set to `gpus`, but to at least one more than the number of
+  /// dedicated generation GPUs. Other workloads are returned unchanged.
   Workload loadable_on(std::int64_t gpus) const;
 
-  /// Returns the scenario with its warnings. It throws for RL, which needs rl().
+  /// Loads the scenario and attaches its warnings. Throws for an RL workload; use rl() instead.
   Scenario scenario() const { return source_.load(*library_); }
   RlScenario rl() const;
-  /// Returns the training scenario, which for RL is that of the trainer. Its plan may be missing.
-  /// `gpus` is its GPU count, or 0 to keep the scenario's.
+  /// Returns the training scenario, or the trainer's scenario for RL. Its plan may be missing. A
+  /// nonzero `gpus` overrides the scenario's GPU count.
   Scenario trainer(std::int64_t gpus = 0) const;
 
   /// Ranks the offers of `question`, whose scenario must be this workload's.
   OfferComparison compare_offers(const OfferQuestion& question,
                                  const WorkloadOptions& options) const;
-  /// Returns the changes that give this workload the GPUs and the plan of `answer`.
+  /// Returns the overrides that apply the search result `answer`, with its GPUs and its plan, to
+  /// this workload.
   Changes changes_to(const ClusterAnswer& answer) const;
 
-  /// Returns the scenario, without requiring a plan, whose framework the launch script is written
-  /// for. Returns nothing for RL, which always uses verl. Throws Error(kUnsupported) for a capture,
-  /// which has its own script.
+  /// Returns the training scenario that determines the framework of the launch script. Its plan may
+  /// be missing. Returns nullopt for RL, which always uses verl. Throws Error(kUnsupported) for a
+  /// capture, which already has its own script.
   std::optional<Scenario> exported_trainer(std::int64_t gpus) const;
   /// Returns a script that starts the job. Throws Error(kUnsupported) if none can be written.
   std::string launch_script(const LaunchOptions& options) const;
@@ -80,7 +83,7 @@ class Workload {
   const Library* library_;
 };
 
-/// Returns the changes that give a scenario `plan` and its GPUs.
+/// Returns the overrides that set a scenario's plan to `plan`, and its GPU count to match.
 Changes changes_to_plan(const Plan& plan);
 
 }  // namespace stepcast

@@ -62,7 +62,8 @@ void add_speed_line(Document& document, const Report& report) {
 
 namespace {
 
-/// Says what a run's time and cost include besides its steps at the hourly price.
+/// Returns remarks on extra items in a run's time and cost, such as setup time, spot pricing and
+/// minimum billing.
 std::string rental_remarks(const Scenario& scenario, const WholeRun& run) {
   std::string text;
   if (run.setup > Seconds(0)) text += "; with " + duration_text(run.setup) + " of setup";
@@ -104,8 +105,8 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
 void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
   std::string text;
   for (const MemoryAssumption& assumption : facts.memory_assumptions)
-    if (assumption.topic != "allocator")  // The user has no setting for it.
-      text += (text.empty() ? "" : "; ") + assumption.summary;
+    // Omit the assumption about the allocator, because no setting can change it.
+    if (assumption.topic != "allocator") text += (text.empty() ? "" : "; ") + assumption.summary;
   if (!text.empty()) document.optional(Need::kMedium).line("assumes", text);
 }
 

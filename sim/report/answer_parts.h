@@ -1,4 +1,4 @@
-// The parts that the short answers of all commands share.
+// Formatting helpers that the short (default) output of all commands shares.
 #pragma once
 
 #include <string>
@@ -15,25 +15,29 @@ std::string expected_step_text(const Report& report);
 /// Returns the memory verdict as a clause that ends a headline, such as "and it fits".
 std::string fit_clause(Fit fit);
 
-/// Summarizes the batch, precision and software, after the workload's remark if it has one: "batch
-/// 1024 x 8192 tokens, bf16, megatron-core".
+/// Summarizes the batch, precision and software, such as "batch 1024 x 8192 tokens, bf16,
+/// megatron-core". `facts.remark` is prepended if it is not empty.
 std::string job_summary(const Scenario& scenario, const WorkloadFacts& facts);
 
-/// Returns "70.8 of 79.6 GiB per GPU (90 %: 64.4 to 87.3 GiB)" for the most loaded stage.
+/// Formats the memory use of the most loaded stage, such as "70.8 of 79.6 GiB per GPU (90 %: 64.4
+/// to 87.3 GiB)".
 std::string memory_summary(const Report& report);
 
-/// Adds the throughput, and the time and rent of the run, or of 10^12 tokens if it has no length.
+/// add_speed_line() adds the throughput and the MFU. add_run_line() adds the duration and cost of
+/// the whole run, or of 10^12 tokens if the scenario does not give the run's length.
 void add_speed_line(Document& document, const Report& report);
 void add_run_line(Document& document, const Scenario& scenario, const Report& report);
 
-/// Adds the settings that decide the memory of a fine-tuning job, without their alternatives.
+/// Adds a line that summarizes the assumptions behind the memory estimate of a fine-tuning job. It
+/// does not say how to change them.
 void add_assumed_memory(Document& document, const WorkloadFacts& facts);
 
-/// Adds a line for each warning. Unless the document is verbose, shows only the first few and the
-/// number of the others.
+/// Adds a line for each warning. A non-verbose document gets only the first few warnings, followed
+/// by the number that were omitted.
 void add_warnings(Document& document, const std::vector<std::string>& warnings);
 
-/// Adds a bar for each of the largest `shares` and one for the rest. The percentages add up to 100.
+/// Adds a bar chart of the step's time breakdown, with one bar for each of the largest `shares` and
+/// an "other" bar for the rest. The percentages add up to 100.
 void add_share_bars(Document& document, std::vector<Share> shares);
 
 }  // namespace stepcast

@@ -37,7 +37,8 @@ void append(std::string& out, Number number) {
   out.append(reinterpret_cast<const char*>(&number), sizeof number);
 }
 
-/// Fields of protocol buffers: a key of number and wire type, then the value.
+/// Protocol buffer wire types. Each field is encoded as a key, which holds the field number and the
+/// wire type, followed by the value.
 enum WireType : std::uint8_t { kVarint = 0, kEightBytes = 1, kLengthFirst = 2, kFourBytes = 5 };
 
 void append_varint(std::string& out, std::uint64_t number) {

@@ -17,12 +17,14 @@
 namespace stepcast {
 
 struct EventScalar {
-  std::string tag;  ///< "wait/tensor-parallel communication"; the text before "/" is the group
+  /// The scalar's name, such as "wait/tensor-parallel communication". TensorBoard groups scalars by
+  /// the text before "/".
+  std::string tag;
   double value = 0;
 };
 
-/// Returns the CRC with polynomial 0x1EDC6F41, reflected: 0xE3069283 for "123456789" [RFC 3720,
-/// appendix B.4].
+/// Returns the CRC-32C of `bytes` (polynomial 0x1EDC6F41, reflected). For example, "123456789"
+/// gives 0xE3069283 [RFC 3720, appendix B.4].
 std::uint32_t crc32c(std::string_view bytes);
 
 /// Returns the header record of a TensorBoard event file. `time` is in seconds since 1970.

@@ -15,9 +15,9 @@ namespace {
 
 struct UnknownWords {
   const char* subject;
-  const char* run;  ///< describes a run that would measure this unknown
+  const char* run;  ///< describes a run that would measure `subject`
 };
-/// The entries are in the order of Unknown.
+/// The report wording for each source of uncertainty, indexed by the enum Unknown.
 constexpr UnknownWords kUnknownWords[] = {
     {"kernel speed", "this model's layers and microbatch on one node"},
     {"communication inside a node", "this plan's parallelism on one node"},
@@ -29,8 +29,9 @@ const UnknownWords& words_of(Unknown unknown) {
   return kUnknownWords[static_cast<std::size_t>(unknown)];
 }
 
-/// Returns "; unlike this one, it has FP8 or FP4 GEMMs, 4,096 tokens per sequence", with the
-/// differences that change the throughput of a GPU most, or "" if there are none.
+/// Describes how the measured `run` differs from the predicted run `own`, such as "; unlike this
+/// one, it has FP8 or FP4 GEMMs, 4,096 tokens per sequence". Lists up to three differences,
+/// starting with those that affect per-GPU throughput most. Returns "" if there are none.
 std::string differences_text(const Regime& run, const Regime& own) {
   constexpr std::size_t kMaxDifferences = 3;
   std::vector<std::string> all;
@@ -64,7 +65,8 @@ std::string run_summary(const Observation& run) {
          printed(" per GPU, simulated step %+.0f %%", 100 * (1 / run.time_ratio - 1));
 }
 
-/// Returns "2 timed runs; the step is 6 % longer due to CPU time", without effects below 1 %.
+/// Summarizes how the user's measured runs changed the prediction, such as "2 timed runs; the step
+/// is 6 % longer due to CPU time". Effects below 1 % are omitted.
 std::string own_runs_text(const Evidence& evidence) {
   constexpr double kMaxFromPublishedRuns = 1.5;
   std::string effects;
@@ -80,15 +82,17 @@ std::string own_runs_text(const Evidence& evidence) {
   return counted(evidence.own_runs, "timed run") + effects;
 }
 
-/// Returns the run that would narrow `unknown` most. Once the user has timed runs, another small
-/// one adds little, except for the network, which a run on one node does not use.
+/// Describes the measurement that would reduce the uncertainty `unknown` the most. If the user
+/// already has measured runs, it suggests a full-size run, because another small run would add
+/// little. The network is an exception, since single-node runs do not exercise it.
 const char* next_run_text(Unknown unknown, const Evidence& evidence) {
   return evidence.own_runs == 0 || unknown == Unknown::kNetwork
              ? words_of(unknown).run
              : "20 steps of this plan on all its GPUs";
 }
 
-/// Returns "a (+12 %), b (+9 %)" for the runs that have the figure `ratio`.
+/// Lists the user's runs with their deviations from the simulation, such as "a (+12 %), b (+9 %)".
+/// `ratio` selects time or memory, and runs without that measurement are skipped.
 std::string run_names_text(const Scenario& scenario, double Observation::*ratio) {
   constexpr std::int64_t kMaxNames = 12;
   std::string text;

@@ -8,31 +8,33 @@
 
 namespace stepcast {
 
-/// Describes the nearest measured run, with its throughput, the error of its simulation and what
-/// differs, or says that none is near.
+/// Describes the measured run that is most similar to the predicted run: its throughput, the error
+/// of its simulation, and how its configuration differs. If no run is similar, the text says so.
 std::string nearest_run_text(const Report& report);
 
 /// Returns a clause that gives the utilization of the CPU or of the inter-node network if one of
 /// them is close to being the bottleneck, and otherwise "".
 std::string close_limit_text(const Report& report);
 
-/// Names the largest uncertainty and the run that would reduce it. Returns "" if no run would.
+/// Describes the largest source of uncertainty and suggests a measurement that would reduce it.
+/// Returns "" if no measurement would help.
 std::string least_certain_text(const Report& report);
 
 /// Returns labeled lines: the user's runs, the most similar measured run, a nearby bottleneck, and
 /// the largest source of uncertainty.
 LabeledLines evidence_lines(const Report& report);
 
-/// Returns the lines on what has moved the expected time: the user's runs, and a limiting data
-/// loader.
+/// Returns report lines that explain adjustments to the expected step time: the correction from the
+/// user's measured runs, and a data loader bottleneck.
 LabeledLines correction_lines(const Report& report);
 
-/// Returns the lines of evidence that could change a decision: correction_lines(), and the lack of
-/// a similar measured run.
+/// Returns the evidence lines that are important enough for a short report: correction_lines(),
+/// plus a caution if no measured run is similar to the predicted run.
 LabeledLines decisive_evidence_lines(const Report& report);
 
-/// Returns labeled lines that name the user's runs which have moved the time and the memory, each
-/// with its measurement against its own simulation. They are empty without such runs.
+/// Returns labeled lines that list the user's measured runs that corrected the time and the memory.
+/// Each run is shown with the deviation of its measurement from its simulation. Returns no lines if
+/// there are no such runs.
 LabeledLines own_run_lines(const Scenario& scenario);
 /// Returns own_run_lines() as sentences, or "".
 std::string own_runs_paragraph(const Scenario& scenario);

@@ -1,4 +1,4 @@
-// Prints the facts of a workload (workload/step_facts.h), whatever its source.
+// Formats the StepFacts (workload/step_facts.h) of any kind of workload as text and JSON.
 #pragma once
 
 #include <span>
@@ -11,27 +11,31 @@ namespace stepcast {
 
 void write_facts(JsonWriter& json, std::span<const Fact> facts);
 
-/// Returns the lines about the features of the workload, with their rates in the expected step. A
-/// memory-only report gets only the features that affect memory.
+/// Returns report lines for the workload's optional features, such as images or variable-length
+/// samples. Throughputs such as samples/s use the expected step time. A memory-only report gets
+/// only the features that affect memory.
 LabeledLines feature_lines(const Report& report);
-/// Writes a member for each of those features. Their rates are those of the simulated step, with
-/// the expected ones beside them.
+/// Writes a JSON member for each feature that feature_lines() describes. Each throughput is written
+/// twice: for the simulated step time and for the expected step time.
 void write_features(JsonWriter& json, const Report& report);
 
-/// Returns the lines about what sites and parameter servers exchange, if the plan has them.
+/// Returns report lines about the traffic between sites and to parameter servers. Returns no lines
+/// if the plan uses neither.
 LabeledLines exchange_lines(const Report& report);
 
 /// Returns the condition under which the plan fits in memory, or "" if there is none.
 std::string fit_condition_text(const Report& report);
 
-/// Returns the assumptions that decide the memory as one paragraph, or "".
+/// Formats the assumptions behind the memory estimate as one paragraph. Returns "" if there are
+/// none.
 std::string memory_assumptions_text(const WorkloadFacts& facts);
-/// Writes the memory assumptions as the member "assumptions", an object by topic, if there are any.
+/// Writes the memory assumptions, if there are any, as the JSON object "assumptions" with one key
+/// per topic.
 void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts);
 
-/// Writes the JSON members "warnings" and "coded_notes" for a Report or a Scenario. Both types
-/// store the texts separately from the coded notes, and a user of the C++ API may have added texts
-/// without a note.
+/// Writes the JSON members "warnings" and "coded_notes" for a Report or a Scenario. `warnings` is
+/// passed separately from `notes`, because a user of the C++ API may have added warning texts that
+/// have no Note.
 void write_warnings(JsonWriter& json, std::span<const std::string> warnings,
                     std::span<const Note> notes);
 

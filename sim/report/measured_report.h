@@ -9,16 +9,16 @@
 
 namespace stepcast {
 
-/// Returns the labels and sentences that compare `report` with the scenario's `measured` figures.
-/// Empty if it has none. A report of memory alone compares only that.
-/// The measurement's source and its number of steps need Detail::kVerbose.
+/// Returns labeled lines that compare `report` with the scenario's `measured` values, or no lines
+/// if there are none. For a memory-only report, only memory is compared. The measurement's source
+/// and step count are included only with Detail::kVerbose.
 LabeledLines measured_lines(const Scenario& scenario, const Report& report, Detail detail);
 
 /// Returns the line that compares `report` with the scenario's published step time, if it has one.
 LabeledLines published_lines(const Scenario& scenario, const Report& report);
 
-/// Writes the comparison of measured_lines() as the member `measured` of a report, if the scenario
-/// has one.
+/// Writes the comparison of measured_lines() as the JSON member "measured". Writes nothing if the
+/// scenario has no `measured` values.
 void write_measured(JsonWriter& json, const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

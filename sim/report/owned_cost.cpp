@@ -19,7 +19,8 @@ std::int64_t nodes_for(const Topology& topology, std::int64_t num_gpus) {
   return divided_up(num_gpus, topology.node.gpus);
 }
 
-/// Returns the price of one of the nodes that `gear` connects, with its share of `gear`.
+/// Returns the purchase price of one node, including an equal share of the network equipment
+/// `gear`.
 Dollars purchase_per_node(const Topology& topology, const Switchgear& gear, std::int64_t num_gpus) {
   return server_price(topology) +
          network_purchase(gear) / static_cast<double>(nodes_for(topology, num_gpus));

@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// The assumed terms of a purchase for which the user has no offer.
+/// The default financial terms of a hardware purchase, used if the user provides none.
 inline constexpr Ownership kUsualOwnership = {.capital = {},
                                               .interest = 0.08,
                                               .years = 4,
@@ -18,16 +18,17 @@ inline constexpr Ownership kUsualOwnership = {.capital = {},
                                               .power_per_gpu = {},
                                               .electricity_price = {}};
 
-/// Returns the cost of using hardware that was bought for `purchase` for `time`, on the usual terms
-/// and with `electricity`.
+/// Returns the cost of owning hardware with the price `purchase` for the duration `time`, under
+/// kUsualOwnership, plus the cost `electricity`.
 Dollars cost_of_owning(Dollars purchase, Seconds time, Dollars electricity);
 
-/// Returns the part of the network's power, with the facility's overhead, that predictions and
-/// upkeep() omit because the topology does not state it.
+/// Returns the power of the network equipment for which the topology specifies no power, including
+/// the facility's overhead (PUE). Predictions and upkeep() do not include this power.
 Watts unstated_network_power(const Topology& topology, const Switchgear& gear);
 
-/// Returns cost_of_owning() for servers and the network `gear`, which together were bought for
-/// `purchase`. `electricity` is that of a prediction, to which the network's is added.
+/// Like cost_of_owning(), for a cluster whose servers and network `gear` together cost `purchase`.
+/// `electricity` is the cost from a prediction; this function adds the cost of
+/// unstated_network_power().
 Dollars cost_of_owning_cluster(const Topology& topology, const Switchgear& gear, Dollars purchase,
                                Seconds time, Dollars electricity);
 
@@ -38,12 +39,13 @@ Dollars network_purchase(const Switchgear& gear);
 /// Returns whether the cluster has a purchase price and no rent.
 bool is_owned(const Topology& topology);
 
-/// Returns the purchase price for one of the first `num_gpus` GPUs, with its share of their
-/// network. Returns 0 unless the cluster is owned.
+/// Returns the purchase price per GPU of the cluster's first `num_gpus` GPUs, including their
+/// network. Returns 0 if the cluster is not owned (see is_owned()).
 Dollars purchase_per_owned_gpu(const Topology& topology, std::int64_t num_gpus);
 
-/// Returns the cost of the nodes with the first `num_gpus` GPUs and of their network for one hour,
-/// without the electricity that upkeep() reports. Returns 0 unless the cluster is owned.
+/// Returns the hourly cost of owning the nodes that hold the first `num_gpus` GPUs and their
+/// network. It excludes the electricity that upkeep() reports. Returns 0 if the cluster is not
+/// owned.
 Dollars owned_hour_of(const Topology& topology, std::int64_t num_gpus);
 
 struct OwnedCost {
@@ -53,7 +55,8 @@ struct OwnedCost {
   DollarsPerHour per_gpu_hour = {};
 };
 
-/// Returns the cost of the job's whole nodes, or nothing unless the scenario's cluster is owned.
+/// Returns the cost of running the job on an owned cluster, charging for whole nodes. Returns
+/// nullopt if the scenario's cluster is not owned.
 std::optional<OwnedCost> owned_cost(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

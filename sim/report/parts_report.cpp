@@ -14,9 +14,10 @@
 namespace stepcast {
 namespace {
 
-/// How the list uses a part: the speed of its links, and how many of them one part can connect.
+/// How a part is configured in the parts list: its link speed, and its number of ports at that
+/// speed.
 struct PartUse {
-  BytesPerSec speed;  ///< 0 for a server
+  BytesPerSec speed;  ///< the speed of one link, or 0 for a server
   std::int64_t ports = 1;
 };
 
@@ -24,7 +25,8 @@ bool is_link_part(const NetworkPart& part) {
   return part.type == PartType::kCable || part.type == PartType::kTransceiver;
 }
 
-/// Returns whether the cables of `tier` are, or are plugged into, the parts of `line`.
+/// Returns whether the cable tier `tier` uses the part in `line`: as its cable, as a transceiver,
+/// or as a switch at either end.
 bool serves_line(const PartsList& list, const CableTier& tier, const PartsLine& line) {
   if (line.part.type == PartType::kCable)
     return tier.name == line.level && tier.cable.name == line.part.name;
@@ -37,8 +39,8 @@ bool serves_line(const PartsList& list, const CableTier& tier, const PartsLine& 
   });
 }
 
-/// Returns the link speed and port count of a part. For a switch with several speeds, uses that of
-/// its downlinks.
+/// Returns the link speed and port count of a part. For a switch whose links have different speeds,
+/// uses the downlink speed.
 PartUse use_of_part(const PartsList& list, const PartsLine& line) {
   const NetworkPart& part = line.part;
   const auto tier = std::ranges::find_if(
@@ -55,7 +57,7 @@ std::string medium_words(Medium medium) {
   return medium == Medium::kSingleMode ? "single-mode" : std::string(name_of(medium));
 }
 
-/// Returns "2x400G MMF", as vendors abbreviate it.
+/// Formats a part's ports, speed and medium in vendor notation, such as "2x400G MMF".
 std::string part_use_text(const PartsList& list, const PartsLine& line) {
   constexpr std::array<const char*, 3> kShortMedia = {" DAC", " MMF", " SMF"};
   const PartUse use = use_of_part(list, line);
@@ -104,7 +106,8 @@ void add_parts_total(Table& table, const PartsList& list) {
              part_power_text(list.power()), ""});
 }
 
-/// Puts each network level in a heading row, because a terminal is too narrow for another column.
+/// Builds the parts table for terminal output. Each network level gets a heading row, because a
+/// terminal is too narrow for a level column.
 Table parts_table_for_terminal(const PartsList& list) {
   Table table = empty_parts_table();
   const auto add = [&](const PartsLine& line) {
@@ -181,7 +184,7 @@ std::string part_csv_line(const char* scope, const PartsList& list, const PartsL
                    part.price_valid_on, has_price_source(part) ? part.price_source : ""});
 }
 
-/// Returns what a part connects: "infiniband, 128 x 200 Gb/s or 64 x 400 Gb/s".
+/// Formats a part's specifications, such as "infiniband, 128 x 200 Gb/s or 64 x 400 Gb/s".
 std::string part_figures_text(const NetworkPart& part) {
   std::string text = part.network;
   const auto add = [&](const std::string& figure, const char* separator = ", ") {

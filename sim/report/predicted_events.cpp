@@ -24,7 +24,8 @@ std::vector<EventScalar> predicted_scalars(const Job& job, const Report& report)
   for (const Share& share : report.idle)
     scalars.push_back({"wait/" + share.name, share.time.value()});
   std::map<std::string, double> sent;
-  // All ranks of a program send the same number of bytes, so count them once per program.
+  // Compute the bytes only once per program, because all ranks that run a program send the same
+  // amount.
   std::vector<std::vector<double>> by_program(job.programs.size());
   for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
     std::vector<double>& bytes = by_program[job.ranks[rank].program];

@@ -18,7 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// The relative tolerance for equal step times. JSON stores them with twelve digits.
+/// The relative tolerance within which two step times count as equal. It allows for rounding to
+/// twelve digits in JSON.
 constexpr double kSame = 1e-11;
 
 std::string print_of(std::uint64_t fingerprint) {
@@ -53,8 +54,8 @@ Quote read_quote(const JsonValue& value) {
   return quote;
 }
 
-/// Returns the path of `file` relative to the library, so that it is valid on other machines. Other
-/// paths are returned unchanged.
+/// If `file` is inside the library, returns its path relative to the library's root, which is also
+/// valid on other machines. Otherwise returns `file` unchanged.
 std::string name_in(const Library& library, const std::string& file) {
   const std::string below = library.root + "/";
   return file.starts_with(below) ? file.substr(below.size()) : file;

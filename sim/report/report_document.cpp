@@ -23,7 +23,7 @@ namespace stepcast {
 namespace {
 
 constexpr std::size_t kReportWidth = 80;
-/// Smaller shares of the step or of the run are not shown.
+/// Breakdowns omit entries that take less than this fraction of the step or the run.
 constexpr double kLeastShare = 0.0005;
 
 void add_shares(Document& document, const std::string& title,
@@ -69,7 +69,7 @@ void add_stages(Document& document, const Report& report) {
                          cell(stage.host_capacity) + " " + unit + " per rank");
 }
 
-/// Returns "16 x A100-SXM-80GB and 8 x H100-SXM-80GB".
+/// Lists the job's GPUs by type, such as "16 x A100-SXM-80GB and 8 x H100-SXM-80GB".
 std::string devices_text(const Report& report) {
   std::string text;
   for (const DeviceUse& device : report.devices) {
@@ -107,21 +107,23 @@ void add_hot_links(Document& document, const std::vector<HotLink>& links) {
                   ", ");
 }
 
-/// Returns the reserved memory of the stage with the most: "61 GiB (90 %: 52 GiB to 72 GiB)".
+/// Formats the reserved memory of the most loaded stage, such as "61 GiB (90 %: 52 GiB to 72 GiB)".
 std::string reserved_text(const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
   return to_text(fullest.reserved) + " (90 %: " + to_text(fullest.reserved_low) + " to " +
          to_text(fullest.reserved_high) + ")";
 }
 
-/// Adds the job, its software, and what is needed to repeat the prediction.
+/// Adds the header of the detailed report: the job, its software, and the profiles and stepcast
+/// version needed to reproduce the prediction.
 void add_headline(Document& document, const Scenario& scenario, const Report& report) {
   const Topology& topology = scenario.topology;
   document.shows(Detail::kPage) ? document.heading("All figures") : document.title(scenario.name);
   document.sentence(report.facts->model + " on " + devices_text(report) + " (" + topology.name +
                     ")" + (scenario.stack.name.empty() ? "" : ", " + scenario.stack.name));
   document.paragraph(report.facts->description, ", ");
-  // A topology called "X-wiring-Y" has only the links of the system X.
+  // A topology named "X-wiring-Y" models only the interconnect of system X, and not its chips.
+  // Point this out to the reader.
   constexpr std::string_view kWiringMark = "-wiring-";
   if (const std::size_t end = topology.name.find(kWiringMark); end != std::string::npos)
     document.paragraph("topology: only the wiring is that of " + topology.name.substr(0, end) +
@@ -175,7 +177,8 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
   if (report.model_flops_utilization > 0) document.line("utilization", utilization_text(report));
 }
 
-/// Returns "15.3 USD rent, 6.27 kWh, 0.627 USD electricity", without the items that have no price.
+/// Formats cost and energy, such as "15.3 USD rent, 6.27 kWh, 0.627 USD electricity". Costs of zero
+/// are omitted.
 std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electricity, Dollars owned) {
   if (owned > Dollars(0))
     return to_text(owned) + " as owned, " + to_text(energy) +
@@ -220,7 +223,8 @@ void add_assumptions(Document& document, const Report& report) {
     document.line(std::exchange(label, ""), "- " + assumption.text);
 }
 
-/// Adds "66.9 days of training, 5 days of restarts, ...", with the largest loss first.
+/// Adds the duration and cost of the whole run. The duration is broken down as in "66.9 days of
+/// training, 5 days of restarts, ...", with the largest overhead first.
 void add_run(Document& document, const Scenario& scenario, const Report& report) {
   const WholeRun& run = *report.run;
   const std::string label = run_length_text(scenario.run, report.facts->unit);
@@ -277,13 +281,15 @@ void add_memory(Document& document, const Scenario& scenario, const Report& repo
                     to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)) +
                     (has_published ? "; published " + to_text(published.peak_memory) : ""));
   document.paragraph(fit_condition_text(report));
-  // The page's chart comes with a table of every category.
+  // Skip the stage table in HTML output, because the memory chart has its own table of all
+  // categories.
   document.shows(Detail::kPage) ? document.figure("memory") : add_stages(document, report);
 }
 
 void add_step_details(Document& document, const Scenario& scenario, const Report& report) {
   add_headline(document, scenario, report);
-  if (report.facts->is_fine_tuning)  // In fine-tuning, users first ask whether the job fits.
+  // For fine-tuning, show memory first, because the user's main concern is whether the job fits.
+  if (report.facts->is_fine_tuning)
     document.line("memory", std::string(name_of(report.fit)) + ": " +
                                 to_text(report.memory[report.fullest_stage].reserved) + " of " +
                                 to_text(report.memory_capacity) + " per GPU");
@@ -335,7 +341,8 @@ std::string step_time_text(const Report& report) {
 }
 
 std::vector<std::pair<Share, std::size_t>> shown_shares(const Report& report, bool is_idle) {
-  // Kernels get cool colors and waits get warm ones. Small shares have the last color.
+  // Kernels get cool colors and waits get warm colors. All entries after the fourth use the last
+  // color of their palette.
   constexpr std::array<std::size_t, 5> kCool = {0, 5, 2, 8, 6}, kWarm = {1, 7, 3, 4, 9};
   std::vector<std::pair<Share, std::size_t>> shown;
   for (const Share& share : is_idle ? report.idle : report.compute)

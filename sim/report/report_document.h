@@ -1,4 +1,5 @@
-// Builds the text or HTML report of a predicted step: first the answer, then its breakdown.
+// Builds the text or HTML report of a predicted step: a short summary, followed by the detailed
+// breakdown.
 #pragma once
 
 #include <functional>
@@ -9,24 +10,25 @@
 
 namespace stepcast {
 
-/// Returns the full report. `more` has further lines for the answer, and `add_to_answer` adds
-/// blocks at its end. The document has slots for the charts "answer", "timeline", "links", "memory"
-/// and "run".
+/// Returns the full report. `more` holds extra lines for the summary at its top, and the callback
+/// `add_to_answer` can append blocks to that summary. The document has placeholders for the charts
+/// "answer", "timeline", "links", "memory" and "run".
 Document report_document(const Scenario& scenario, const Report& report, Detail detail,
                          const LabeledLines& more = {},
                          const std::function<void(Document&)>& add_to_answer = {});
 
-/// Describes a report of memory alone.
+/// Returns the document for a memory-only report, as produced by memory_report().
 Document memory_document(const Scenario& scenario, const Report& report, Detail detail);
 
-/// Adds the largest tensors at the peak of the most loaded stage.
+/// Adds a table of the largest tensors that are allocated when the most loaded stage reaches its
+/// peak memory.
 void add_peak(Document& document, const Report& report);
 
 /// Formats the step time with its interval and grade: "2.1 s (90 %: 1.7 s to 2.8 s, fitted)".
 std::string step_time_text(const Report& report);
 
-/// Returns the shares of the step that a report shows, those of kernels or those of waits, each
-/// with its color.
+/// Returns the entries of the time breakdown that are large enough to show, each with its color
+/// index. `is_idle` selects Report::idle instead of Report::compute.
 std::vector<std::pair<Share, std::size_t>> shown_shares(const Report& report, bool is_idle);
 
 }  // namespace stepcast

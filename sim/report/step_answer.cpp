@@ -37,7 +37,7 @@ void add_fit_condition(Document& document, const Report& report) {
     document.line("to fit", text);
 }
 
-/// Returns the parts of the most loaded stage's reserved memory, as bars against its capacity.
+/// Returns a bar chart of the stage's reserved memory by category, scaled to the GPU's capacity.
 Table memory_bars(const StageMemory& stage) {
   const auto at_peak = [&](BufferCategory category) {
     return stage.peak.at_peak[static_cast<std::size_t>(category)];
@@ -67,7 +67,8 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
       (std::ranges::all_of(report.memory, &StageMemory::fits_on_host) ? "." : " in host memory."));
   add_job_lines(document, scenario, report);
   for (const FeatureFacts& feature : facts.features) {
-    // The user has to check how a capture's batch was counted, above all if there are warnings.
+    // Give the line about how a capture's batch size was counted a high priority, so that it is
+    // kept even if warnings fill the screen. The user needs to verify it.
     const Need need = feature.key == "counted" ? Need::kHigh : Need::kLow;
     if (!feature.lines.empty()) add_optional_lines(document, need, {feature.lines.front()});
   }

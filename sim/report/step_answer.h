@@ -1,4 +1,5 @@
-// The short answers of `predict`, `capture` and `memory`. report_document.h adds their details.
+// The short summaries that the `predict`, `capture` and `memory` subcommands print by default.
+// report_document.h adds the detailed sections.
 #pragma once
 
 #include "sim/base/document/document.h"
@@ -6,8 +7,8 @@
 
 namespace stepcast {
 
-/// Adds the short answer, with a slot for the chart "answer". `more` has further lines, such as
-/// those about a straggler.
+/// Adds the short summary of a prediction, with a placeholder for the chart "answer". `more` holds
+/// extra lines to include, for example about a straggler.
 void add_step_answer(Document& document, const Scenario& scenario, const Report& report,
                      const LabeledLines& more);
 

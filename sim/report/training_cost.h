@@ -1,4 +1,4 @@
-// The time and cost of training that tables and pages show for a prediction.
+// The total time and cost of training, as shown in text and HTML reports.
 #pragma once
 
 #include <string>
@@ -9,7 +9,8 @@ namespace stepcast {
 
 struct TrainingCost {
   std::string amount;  ///< the amount of training that is priced: "2 T tokens"
-  bool ends = true;    ///< false if failures keep the run from finishing; the figures are then 0
+  /// False if failures are too frequent for the run to finish. The fields below are then 0.
+  bool ends = true;
   Seconds time{};
   Dollars rent{};
   Joules energy{};
@@ -20,7 +21,8 @@ struct TrainingCost {
 /// images or samples, without failures or checkpoints.
 TrainingCost training_cost(const Scenario& scenario, const Report& report);
 
-/// Returns the rent of training_cost(), or the cost of the same training on an owned cluster.
+/// Returns the monetary cost of the run that training_cost() describes: its rent, or the cost of
+/// ownership if the cluster is owned.
 Dollars money_of_training(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

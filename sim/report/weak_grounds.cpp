@@ -10,8 +10,9 @@
 namespace stepcast {
 namespace {
 
-/// The fraction of the step in exposed communication from which a warning is given. Predictions of
-/// published runs are 27 % off above it, and 13 % below it.
+/// A warning is given if exposed data-parallel communication takes at least this fraction of the
+/// step. Published runs beyond this threshold have a prediction error of 27 %, compared with 13 %
+/// for the other runs.
 constexpr double kMuchExposedShare = 0.3;
 constexpr double kFewOptimizerSteps = 20;
 
@@ -47,7 +48,8 @@ std::string few_steps_text(const Report& report) {
          ", too few to learn much; use a smaller batch or train longer";
 }
 
-/// The figures are from amd-cloud/results/PRIMUS_REPORT.md of github.com/mit-orcd/amd-benchmarks.
+/// Returns a warning for a single-node job on 5 to 7 AMD GPUs, and "" otherwise. The bandwidths are
+/// from amd-cloud/results/PRIMUS_REPORT.md of github.com/mit-orcd/amd-benchmarks.
 std::string partial_amd_node_text(const Scenario& scenario, const Report& report) {
   const std::int64_t gpus = report.devices.front().gpus;
   if (vendor_of(device_of(scenario, 0)) != "amd" || report.num_nodes > 1 || gpus < 5 || gpus > 7)
@@ -82,8 +84,8 @@ std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround
 
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
-  // Report::warnings already reports an unfitted GPU through stack_warning(), which also covers
-  // precisions and sequence lengths.
+  // Drop kUnfittedGpu, because stack_warning() already adds that warning to Report::warnings, along
+  // with warnings about unfitted precisions and sequence lengths.
   std::erase_if(grounds, [](const WeakGround& ground) {
     return ground.code == WeakGround::Code::kUnfittedGpu;
   });

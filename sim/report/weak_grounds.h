@@ -1,4 +1,5 @@
-// The reasons for which a predicted step is a weak basis for choosing a plan or a cluster.
+// Detects "weak grounds": caveats that make a prediction an unreliable basis for choosing a plan or
+// a cluster.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +18,8 @@ struct WeakGround {
     kUnfittedGpu,       ///< The stack was fitted only on other generations of GPUs.
     kExposedGradients,  ///< Much of the step is exposed data-parallel communication.
     kFewSteps,          ///< The run has few optimizer steps.
-    kPartialAmdNode,    ///< RCCL runs on 5 to 7 GPUs.
-    kEscapesCpuLimit,   ///< A search's winner beats the user's plan only by avoiding a CPU limit.
+    kPartialAmdNode,    ///< The job uses 5 to 7 AMD GPUs, where RCCL was measured to be slow.
+    kEscapesCpuLimit,   ///< The best plan beats the user's plan only by avoiding a CPU bottleneck.
   };
   Code code{};
   std::string text;  ///< a clause in lower case without a final period, like a report's warnings
@@ -31,8 +32,8 @@ constexpr std::string_view name_of(WeakGround::Code code) {
   return kNames[static_cast<std::size_t>(code)];
 }
 
-/// Returns the reasons why `report`, a timed step on the GPUs of `scenario`, is a weak basis for a
-/// decision. The scenario's plan is not read, so a search may pass a scenario that has none yet.
+/// Returns the caveats for `report`, which must be a full prediction (not memory-only) for the GPUs
+/// of `scenario`. The scenario's plan is not read, so a search may pass a scenario without a plan.
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report);
 
 /// Returns `warnings` followed by the texts of `grounds`.
@@ -42,7 +43,7 @@ std::vector<std::string> with_texts(std::vector<std::string> warnings,
 /// Returns `notes` followed by a warning for each of `grounds`, with its code.
 std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds);
 
-/// Returns the weak grounds that Report::warnings does not state.
+/// Like weak_grounds(), but omits the caveats that Report::warnings already contains.
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report);
 
 /// Writes the member "weak_grounds", a list of objects with "code" and "text".

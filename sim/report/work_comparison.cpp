@@ -38,7 +38,8 @@ struct StepWork {
   std::array<std::map<std::string, double>, std::size(kSections)> amounts = {};
 };
 
-/// `times` is how often the average rank runs `op`.
+/// Adds the FLOPs, bytes and op counts of `op` to `work`. `times` is the number of executions of
+/// `op` per step, averaged over all ranks.
 void add_op(const Op& op, const Program& program, double times, StepWork& work) {
   const auto add_transfer = [&](Channel channel, std::string_view kind, Bytes size) {
     const std::string name =

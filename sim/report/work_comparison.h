@@ -1,5 +1,6 @@
-// Compares the work of two steps, such as a described run and a capture of the same run. It shows
-// where a description differs from the framework's code, whatever the cost models say.
+// Compares the memory, FLOPs, kernels and communication of two steps, such as a run described by a
+// model and a plan, and a capture of the same run. This shows where the description differs from
+// what the framework really executes, independently of the cost models.
 #pragma once
 
 #include <cstdint>
@@ -21,14 +22,15 @@ struct ComparedSection {
   std::string key, title;
   Unit unit{};
   ComparedAmount total;
-  std::vector<ComparedAmount> parts;  ///< with the largest difference first
+  std::vector<ComparedAmount> parts;  ///< the breakdown of `total`, largest difference first
 };
 
 struct WorkComparison {
   std::string a, b;  ///< the descriptions of the steps
-  /// Memory is that of the most loaded rank, and the other amounts are means over the ranks.
+  /// The compared quantities. Memory is taken from the most loaded rank, and all other quantities
+  /// are averaged over the ranks.
   std::vector<ComparedSection> sections;
-  std::vector<Note> warnings;  ///< the signs that the two are not the same run
+  std::vector<Note> warnings;  ///< mismatches that suggest that A and B are different runs
 };
 
 /// Compares the memory, FLOPs, kernels and communication of the steps of two scenarios. Throws the

@@ -1,4 +1,4 @@
-// The phases of an RL step, in their order.
+// The phases of a reinforcement learning (RL) step, in execution order.
 #pragma once
 
 #include <array>

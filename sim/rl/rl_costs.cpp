@@ -67,7 +67,8 @@ constexpr EmbeddedFile kRlCostFiles[] = {
 #include "rl_costs.inc"
 };
 
-/// Returns the values that a user may give a constant. The limits only reject absurd input.
+/// Returns the range allowed for a user's override of `constant`. It is wide, and meant only to
+/// reject absurd input.
 NumberRange allowed_range_of(const RlConstant& constant) {
   constexpr double kMaxCostFactor = 1000, kMaxSigmaFactor = 10;
   const bool is_divisor = constant.key.ends_with("_per_s") || constant.key.ends_with("efficiency");

@@ -1,4 +1,5 @@
-// The costs that RL software adds to the simulated work, and the errors that remain.
+// Fitted constants for RL predictions: the overheads that RL frameworks add to the simulated work,
+// and the statistics of the remaining prediction error.
 #pragma once
 
 #include <span>
@@ -11,7 +12,8 @@
 
 namespace stepcast {
 
-/// Times are in seconds, and bandwidths in bytes per second. rl_constants() describes each.
+/// The fitted constants. Times are in seconds, and bandwidths in bytes per second. kRlConstants in
+/// rl_costs.cpp describes each field.
 struct RlCosts : EngineCosts {
   double rollout = 0, rollout_token = 0;
   double update_factor = 0, forward_factor = 0, update_microbatch = 0, forward_microbatch = 0;
@@ -25,21 +27,22 @@ struct RlConstant {
   std::string_view key;
   double RlCosts::*member;
   double prior;
-  /// The standard deviation of ln(value) around `prior` in the fit. It is 0 for a value that is
-  /// computed from the fit's errors instead.
+  /// The standard deviation of the prior distribution of ln(value). It is 0 for a constant that is
+  /// not fitted but computed from the fit's residuals.
   double sigma;
   std::string_view description;
 };
 
 std::span<const RlConstant> rl_constants();
 
-/// Returns the shipped costs. If they were fitted to the source `without`, returns those of the fit
-/// that left it out.
+/// Returns the fitted constants that ship with stepcast. If `without` names one of the fit's data
+/// sources, returns the constants of a fit with that source held out.
 RlCosts shipped_rl_costs(const std::string& without = "");
 
-/// Replaces the values of `costs` that the object `value` has.
+/// Overrides the fields of `costs` that the JSON object `value` specifies, and leaves the other
+/// fields unchanged.
 void read_rl_costs(const JsonValue& value, Problems& problems, RlCosts& costs);
-/// Writes an object with four significant digits of each value.
+/// Writes `costs` as a JSON object, rounded to four significant digits.
 void write_rl_costs(JsonWriter& json, const RlCosts& costs, JsonWriter::Layout layout);
 
 }  // namespace stepcast

@@ -20,15 +20,16 @@ bool is_relevant(const RlObservation& run, const RlScenario& scenario) {
 
 struct PhaseCorrection {
   double factor = 1;
-  double unexplained = 1;  ///< the share of the variance that remains
+  double unexplained = 1;  ///< the fraction of the error variance left after the correction
 };
 
-/// Returns the correction of a phase by the user's runs. If some runs have the scenario's settings
-/// for this phase, only those count.
+/// Returns the correction for `phase` that the user's measured runs imply. If some runs used the
+/// same settings for this phase as the scenario, the other runs are ignored.
 ///
-/// This is the shrinkage estimate of a random-effects model. The fraction c of an error's variance
-/// is common to all runs, so the mean log error of n runs has the variance c + (1 - c) / n, and the
-/// covariance c with a new run. Its weight is their ratio,
+/// This is the shrinkage estimate of a random-effects model. Let the error variance be 1, and let
+/// the fraction c of it be common to all runs. The mean log error of n runs then has the variance c
+/// + (1 - c) / n, and the covariance c with a new run. The mean is weighted by covariance /
+/// variance,
 ///   w = n c / (n c + 1 - c),
 /// and the fraction 1 - w c of the variance remains.
 PhaseCorrection correction_of(const RlScenario& scenario, RlPhase phase) {
@@ -85,14 +86,16 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
   const MeasuredPhases& measured = scenario.rl.measured;
   ByPhase<Seconds> times = {measured.weight_sync, measured.generation, simulated[kReward],
                             measured.log_probs,   measured.reference,  measured.update};
-  // If the measured generation includes the weight synchronization, split it as simulated.
+  // If weight synchronization was not measured separately, it is included in the measured
+  // generation time. Split that time in the simulated proportion.
   if (measured.weight_sync == Seconds(0)) {
     times[kWeightSync] = measured.generation * (simulated[kWeightSync] /
                                                 (simulated[kWeightSync] + simulated[kGeneration]));
     times[kGeneration] -= times[kWeightSync];
   }
-  // Phases that were not measured get the whole step's ratio of measured to simulated time. The
-  // limit keeps that ratio positive if the stated reward time exceeds the measured step.
+  // For phases that were not measured, assume the same measured / simulated ratio as for the whole
+  // step without rewards. kMaxStepOverWork keeps the ratio positive even if the stated reward time
+  // exceeds the measured step.
   constexpr double kMaxStepOverWork = 100;
   const Seconds work =
       std::max(measured.step_time - simulated[kReward], measured.step_time / kMaxStepOverWork);
@@ -102,7 +105,8 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
   for (const RlPhase phase : kRlPhases)
     if (times[phase] == Seconds(0) || simulated[phase] == Seconds(0))
       times[phase] = simulated[phase] * step_ratio;
-  // Scale the phases so that they add up to the measured step, unless they overlap.
+  // Scale the phases so that they add up to the measured step. Skip this in asynchronous RL, where
+  // phases overlap.
   const double spread =
       scenario.rl.staleness > 0
           ? 1

@@ -1,9 +1,10 @@
-// The distribution of an RL step's real time. Each phase has a separate log-normal error, whose
-// sigma comes from published RL runs. The user's runs of the same model and GPU explain part of it.
+// Estimates the distribution of the real time of an RL step. Each phase has its own log-normal
+// prediction error, whose sigma comes from published RL runs. The user's measured runs with the
+// same model and GPU shift the estimate and reduce its uncertainty.
 //
 // To first order, the step's relative error is the sum of the phases' errors, each weighted by its
-// fraction of the critical path. Let s[i] be that fraction times the sigma of phase i. If any two
-// phases have the correlation r (RlCosts::phase_correlation), the variance of the sum is
+// fraction of the critical path. Let s[i] be that fraction times the sigma of phase i. If every
+// pair of phases has the correlation r (RlCosts::phase_correlation), the variance of the sum is
 //
 //   sigma^2 = r (sum of s[i])^2 + (1 - r) (sum of s[i]^2)
 #pragma once
@@ -24,7 +25,8 @@ struct RlEstimate {
 
 RlEstimate estimate_step(const RlScenario& scenario, const ByPhase<Seconds>& simulated);
 
-/// Compares `scenario.rl.measured`, which must have a step time, with the simulated phases.
+/// Returns each phase's ratio of the time in `scenario.rl.measured` to the `simulated` time. The
+/// measurement must include a step time.
 RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>& simulated);
 
 }  // namespace stepcast

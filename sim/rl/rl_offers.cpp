@@ -29,8 +29,8 @@ class RlSizeSearch {
   }
 
  private:
-  /// Loads the scenario on `gpus` GPUs of an offer; 0 keeps the scenario's count. Otherwise, a
-  /// separate generation pool starts with half of the GPUs.
+  /// Loads the scenario on `gpus` GPUs of an offer. If the scenario has dedicated generation GPUs,
+  /// half of `gpus` are assigned to generation. If `gpus` is 0, the scenario's GPU counts are kept.
   RlScenario loaded(std::size_t offer, std::int64_t gpus) const {
     std::vector<std::string> changes;
     if (!question_.keeps_topology)
@@ -73,8 +73,9 @@ class RlSizeSearch {
     return priced_plan(comparison_, offer, comparison_.answers.size() - 1);
   }
 
-  /// Doubles the GPUs while that clearly helps. Keeps the best count, and the next one that was
-  /// tried.
+  /// Doubles the GPU count as long as the ranking improves and the run gets faster by
+  /// kClearSpeedup. Adds the best count to the comparison, and also the first count that did not
+  /// improve, provided that it meets the deadline and the budget.
   void add_sizes(std::size_t offer) {
     const Offer& terms = comparison_.offers[offer];
     std::optional<PricedPlan> best;
@@ -96,14 +97,15 @@ class RlSizeSearch {
     return ranking_key(comparison_, plan) < ranking_key(comparison_, other);
   }
 
-  /// Returns the best of `doubled` and the counts between its half and its double.
+  /// Refines `doubled`, the result of the doubling search, by trying the GPU counts between half
+  /// and twice its count. Returns the best result.
   PricedPlan best_near(PricedPlan doubled) {
     if (!doubled.refused.empty()) return doubled;
     const ClusterAnswer& known = comparison_.answers[doubled.answer];
     const std::int64_t middle = known.num_gpus;
     const Topology& topology = known.scenario->topology;
-    // priced() appends to the answers, which invalidates `known` and `topology`. The list of counts
-    // is computed before that.
+    // Do not use `known` or `topology` in the loop body: priced() appends to comparison_.answers,
+    // which invalidates both references.
     for (const std::int64_t gpus : gpu_counts(topology.node.installed_gpus(),
                                               std::min(2 * middle - 1, topology.num_gpus()), 1))
       if (2 * gpus > middle && gpus != middle)

@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// Does what compare_offers() does, for a question whose scenario has `rl`. The number of GPUs
-/// doubles for as long as that can improve the choice.
+/// The counterpart of compare_offers() for an RL scenario. For each offer, it doubles the GPU count
+/// as long as the result improves.
 OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchOptions& options,
                                   const Library& library);
 

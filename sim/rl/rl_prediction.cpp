@@ -43,7 +43,8 @@ std::vector<Note> rl_warnings(const RlScenario& scenario, const RlEstimate& expe
   return warnings;
 }
 
-/// Turns the report of an optimizer step into that of the whole step.
+/// Converts `report`, which describes one optimizer step of the trainer, into the report for the
+/// whole RL step.
 Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPrediction& prediction,
                   Report report) {
   const RlEstimate& expected = prediction.expected;

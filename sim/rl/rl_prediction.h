@@ -22,26 +22,31 @@ struct RlPrediction {
   ByPhase<Seconds> simulated = {};
   RlEstimate expected;
   RlMemory memory;
-  /// Two fractions of the generation time: that for which the average engine is idle because it has
-  /// finished, and that in which the slowest engine decodes at most a tenth of its largest batch.
+  /// Both are fractions of the generation time. `idle_share` is the time for which the average
+  /// engine has finished and waits for the slowest engine. `tail_share` is the time in which the
+  /// slowest engine decodes at most a tenth of its peak batch size.
   double idle_share = 0, tail_share = 0;
   std::int64_t cache_tokens = 0, preemptions = 0;
   double update_mfu = 0;
-  /// The step with half and twice the mean response length, as far as the limit allows.
+  /// The step times if the mean response length were halved or doubled. The doubled length is
+  /// capped at the maximum response length.
   std::vector<StepAtLength> other_lengths = {};
-  /// The whole step on all GPUs: its distribution, tokens, money, energy and run. The breakdowns
-  /// and the memory are those of an optimizer step.
+  /// The report for the whole RL step on all GPUs: the step time distribution, tokens, cost, energy
+  /// and the full run. Its time breakdowns and memory, however, describe a single optimizer step of
+  /// the trainer.
   Report report;
 };
 
-/// Returns the prediction without `other_lengths`. `work` must be that of `scenario`.
+/// Builds the prediction from `work`, which must be rl_work(scenario). Leaves `other_lengths`
+/// empty.
 RlPrediction finish_prediction(const RlScenario& scenario, const RlWork& work);
 
 /// Predicts one RL step. Throws the errors of rl_work(). Running out of memory is not an error: see
 /// RlMemory::fit.
 RlPrediction predict_rl(const RlScenario& scenario);
 
-/// Returns the trainer's scenario with the number of all GPUs, for the functions that bill them.
+/// Returns the trainer's scenario with num_gpus increased to include the generation GPUs, so that
+/// cost calculations cover all GPUs.
 Scenario billed_scenario(const RlScenario& scenario);
 
 }  // namespace stepcast

@@ -27,7 +27,8 @@ ByPhase<Seconds> measured_phases(const RlSettings& rl) {
           times.log_probs,   times.reference,  times.update};
 }
 
-/// Returns the lower or, with a `sign` of 1, the upper end of a phase's 90 % interval.
+/// Returns one end of a phase's 90 % interval: the lower end if `sign` is -1, and the upper end if
+/// it is 1.
 Seconds interval_end(const RlEstimate& expected, RlPhase phase, double sign) {
   return expected.phases[phase] * exponential(sign * kSigmasOf90Percent * expected.sigmas[phase]);
 }
@@ -85,8 +86,8 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
           "training: " + trainer_settings_key(scenario)};
 }
 
-/// A measured time that is off by this factor probably has the wrong unit. It is half the factor
-/// between seconds and minutes.
+/// A measured time that differs from the simulation by more than this factor probably has the wrong
+/// unit. Confusing minutes with seconds gives twice this factor.
 constexpr double kWrongUnitFactor = 30;
 
 /// Returns the line that compares the measured step with the interval, if a step was measured.
@@ -163,8 +164,8 @@ Table phase_table(const RlScenario& scenario, const RlPrediction& prediction) {
   return table;
 }
 
-/// Returns the time of each phase. Overlapping phases add up to more than the step, so the bars
-/// show fractions of their sum.
+/// Returns the expected time of each phase, for the bar chart. The bars show fractions of the sum
+/// of all phases, which exceeds the step time if phases overlap.
 std::vector<Share> phase_shares(const RlEstimate& expected) {
   std::vector<Share> shares;
   for (const RlPhase phase : kRlPhases)

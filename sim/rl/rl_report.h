@@ -1,4 +1,4 @@
-// The report of an RL step, for people and as JSON.
+// Formats the prediction of an RL step as text, HTML or JSON.
 #pragma once
 
 #include <string>
@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// These add the short answer and the details of a report. The details include the chart "phases".
+/// add_rl_answer() adds the short summary of an RL report. add_rl_details() adds the detailed
+/// sections, with a placeholder for the chart "phases".
 void add_rl_answer(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
 void add_rl_details(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
 
@@ -18,7 +19,8 @@ Document rl_document(const RlScenario& scenario, const RlPrediction& prediction,
 Document rl_memory_document(const RlScenario& scenario, const RlPrediction& prediction,
                             Detail detail);
 
-/// Returns the verdict on memory and its reason: "fits: update needs 61.2 GiB of 79.6 GiB".
+/// Returns whether the step fits in memory and why, such as "fits: update needs 61.2 GiB of 79.6
+/// GiB".
 std::string rl_memory_text(const RlMemory& memory);
 
 /// Formats the prediction as JSON, with the keys in tools/manual/json-output.md. `settings` are the

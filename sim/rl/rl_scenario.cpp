@@ -40,7 +40,8 @@ void reject_other_workloads(const JsonValue& root, Problems& problems) {
     reject(training->member(key), ": not supported with rl; remove it", true);
 }
 
-/// Returns the GPUs that train, or 0 if the plan decides.
+/// Returns the number of GPUs for the trainer: num_gpus minus the dedicated generation GPUs.
+/// Returns 0 if num_gpus is not set, in which case the plan determines the count.
 std::int64_t trainer_gpus(const JsonValue& root, const RlSettings& rl, Problems& problems) {
   const auto given = root.member("num_gpus");
   const std::int64_t all = given ? given->as_integer().value_or(0) : 0;
@@ -126,7 +127,8 @@ RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
       changed.rl.measured = {};
     return changed;
   } catch (const Error& error) {
-    // The user never sees the changed text, so its line numbers would mislead.
+    // Clear the line and column numbers, because they refer to generated JSON that the user never
+    // sees.
     std::vector<Problem> problems = error.problems();
     for (Problem& problem : problems) problem.line = problem.column = 0;
     throw Error(error.kind(), std::move(problems));
@@ -145,11 +147,12 @@ std::string why_not_verl_batch(const RlScenario& scenario) {
   const bool has_fixed_microbatches = rl.token_budget == 0;
   const std::int64_t parts = plan.dp * (has_fixed_microbatches ? plan.micro_batch_size : 1);
   std::int64_t responses = parts * rl.minibatches;
-  // Without a token budget, verl checks the batch against all GPUs of FSDP.
+  // With FSDP and no token budget, verl also requires the number of responses to be divisible by
+  // the total number of trainer GPUs.
   if (has_fixed_microbatches && plan.zero_stage == 3)
     responses = std::lcm(responses, plan.world_size());
-  // The prompts must be a multiple of `unit`: they split evenly into minibatches, and their samples
-  // are a multiple of `responses`.
+  // Compute the smallest valid number of prompts, `unit`. The prompts must split evenly into
+  // minibatches, and prompts * samples_per_prompt must be a multiple of `responses`.
   const std::int64_t unit =
       std::lcm(responses / std::gcd(responses, rl.samples_per_prompt), rl.minibatches);
   if (rl.prompts % unit == 0) return "";

@@ -1,4 +1,4 @@
-// Loads a scenario that has the object `rl`.
+// Loads and validates reinforcement learning scenarios, which have an `rl` object.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,8 @@
 namespace stepcast {
 
 struct RlScenario {
-  /// The scenario without `rl`, on the GPUs that train. Each phase sets its own batch.
+  /// The training side of the scenario, whose num_gpus counts only the trainer's GPUs. Its batch
+  /// size and sequence length are placeholders, which each phase replaces.
   Scenario trainer;
   RlSettings rl;
   bool has_plan = false;
@@ -20,7 +21,8 @@ struct RlScenario {
   std::int64_t engine_gpus() const { return rl.pool_gpus > 0 ? rl.pool_gpus : trainer.num_gpus; }
 };
 
-/// Returns whether the scenario, a name, a path or JSON text, has `rl` after `changes`.
+/// Returns whether the scenario has an `rl` object once the overrides `changes` are applied.
+/// `scenario` is a name, a path or JSON text.
 bool is_rl_scenario(const std::string& scenario, const Library& library,
                     std::span<const std::string> changes = {});
 
@@ -29,18 +31,21 @@ bool is_rl_scenario(const std::string& scenario, const Library& library,
 RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
                             std::span<const std::string> changes = {});
 
-/// Returns why the engines cannot have `tp` GPUs each, or "".
+/// Returns the reason why the generation engines cannot use the tensor-parallel size `tp`, or "" if
+/// they can.
 std::string why_not_engine_tp(const RlScenario& scenario, std::int64_t tp);
 
-/// Returns why verl rejects the batch under the plan, and a batch that it accepts; or "".
+/// If verl cannot divide the batch evenly under the scenario's plan, returns a message that
+/// explains this and suggests a valid batch. Otherwise returns "".
 std::string why_not_verl_batch(const RlScenario& scenario);
 
-/// Throws Error(kInfeasible) unless the scenario has a plan, and engines that can run.
+/// Throws Error(kInput) if the scenario has no plan, and Error(kInfeasible) if its engine size, GPU
+/// count or number of minibatches is invalid.
 void require_runnable(const RlScenario& scenario);
 
-/// These return the settings that decide the speed of generation and of training. The strings are
-/// a stored format and must not be reworded: `rl.observations` of a saved scenario identifies the
-/// settings of each measured run by them. Reports print them too.
+/// These return strings that describe the settings that affect the speed of generation and of
+/// training. Reports print them. Do not change their wording: saved scenarios store them in
+/// `rl.observations` to identify the settings of each measured run.
 std::string engine_settings_key(const RlScenario& scenario);
 std::string trainer_settings_key(const RlScenario& scenario);
 /// Returns a short form of the trainer's plan: "DP 8, FSDP, 16,384 tokens per microbatch".

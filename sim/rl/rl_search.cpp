@@ -18,17 +18,20 @@
 namespace stepcast {
 namespace {
 
-// The following limits are tuning choices that keep the search small.
+// The following limits are heuristics that keep the search small.
 
-/// Microbatches with more tokens per GPU are assumed to be no more efficient.
+/// The token budget per GPU is not raised beyond this value, because larger microbatches are
+/// assumed to be no more efficient.
 constexpr std::int64_t kMaxTokensPerGpu = 32768;
 /// Token budgets are multiples of this many tokens per context-parallel rank.
 constexpr std::int64_t kTokenBudgetUnit = 1024;
 constexpr std::int64_t kMaxTrainerTp = 8, kMaxTrainerPp = 16, kMaxTrainerCp = 8;
-/// Only this many of the smallest tensor-parallel sizes that fit are tried for the engines.
+/// The number of tensor-parallel sizes that are tried for the generation engines, starting with the
+/// smallest that fits in memory.
 constexpr std::int64_t kTriedEngineSizes = 3;
 
-/// If the stages cannot be equal, the two with the embedding and the head get fewer layers.
+/// Returns a layer assignment for the case that `pp` does not divide `layers`, and null otherwise.
+/// The first and last stages get fewer layers, because they also hold the embedding and the head.
 std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t pp) {
   if (layers % pp == 0) return nullptr;
   const std::int64_t at_ends = layers - (pp - 2) * (layers / pp + 1);
@@ -38,7 +41,8 @@ std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t
   return std::make_shared<const StagePlan>(std::move(stages));
 }
 
-/// Returns the plans of verl's two trainers: FSDP with Ulysses, and Megatron-Core.
+/// Returns the candidate trainer plans, ordered by increasing model parallelism. Depending on the
+/// stack, they are for verl's Megatron-Core backend or for its FSDP backend with Ulysses.
 std::vector<Plan> trainer_plans(const RlScenario& question) {
   const Scenario& trainer = question.trainer;
   const bool is_megatron = trainer.software.framework == Framework::kMegatron;
@@ -64,7 +68,7 @@ std::vector<Plan> trainer_plans(const RlScenario& question) {
         if (!is_megatron) plan.replicas.defer_grad_sync = false;
         plans.push_back(plan);
         if (!is_megatron || !trainer.model.experts.are_used()) continue;
-        // Experts span one node, or all GPUs of a stage.
+        // Try two expert-parallel sizes: one node, and all GPUs of a pipeline stage.
         const std::int64_t widest = std::gcd(gpus / pp, trainer.model.experts.count);
         plans.back().experts.tensor_ranks = 1;
         plans.back().experts.ranks = std::gcd(widest, trainer.topology.node.gpus);
@@ -77,7 +81,7 @@ std::vector<Plan> trainer_plans(const RlScenario& question) {
   return plans;
 }
 
-/// Returns the memory that no phase may exceed.
+/// Returns the GPU memory that any phase may use: `capacity` minus a safety margin.
 Bytes memory_limit(Bytes capacity, double headroom) {
   return capacity - std::max(kRlMemoryRisk,
                              Bytes(std::llround(headroom * static_cast<double>(capacity.value()))));
@@ -118,7 +122,8 @@ class RlSearch {
   }
 
  private:
-  /// Sets the largest token budget with which the update fits, and returns the memory for it.
+  /// Sets `tried_.rl.token_budget` (tokens per microbatch) to the largest useful value that fits in
+  /// memory, and returns the trainer's memory use with it. Returns nullopt if no budget fits.
   std::optional<TrainerMemory> take_largest_budget() {
     RlSettings& rl = tried_.rl;
     const Plan& plan = tried_.trainer.plan;
@@ -135,7 +140,8 @@ class RlSearch {
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
       chosen = rl.token_budget;
-      // A pipeline keeps the smallest budget, because fewer microbatches enlarge its bubble.
+      // With pipeline parallelism, stop at the smallest budget. A larger budget gives fewer
+      // microbatches and thus a larger bubble.
       if (plan.pp > 1 || static_cast<double>(chosen) >= needed ||
           2 * chosen > kMaxTokensPerGpu * plan.cp)
         break;
@@ -212,8 +218,8 @@ std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOption
   const auto is_rejected = [](const RlChoice& choice) {
     return !why_not_verl_batch(choice.scenario).empty();
   };
-  // Drop the choices whose batch verl would reject. If that is all of them, keep them: the report
-  // then suggests a valid batch.
+  // Drop the choices whose batch size verl would reject. If it would reject every choice, keep them
+  // all, so that the report can suggest a valid batch size.
   if (!std::ranges::all_of(choices, is_rejected)) std::erase_if(choices, is_rejected);
   std::ranges::stable_sort(choices, {}, &RlChoice::step_time);
   return choices;

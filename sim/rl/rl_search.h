@@ -1,5 +1,6 @@
-// Chooses the settings of an RL step that do not affect learning: the engines' parallelism and
-// memory share, offload, the token budget, the trainer's plan and the size of a separate pool.
+// Searches the settings of an RL step that affect speed but not learning: the generation engines'
+// TP size and gpu_memory_utilization, offloading, the tokens per microbatch, the trainer's plan and
+// the number of dedicated generation GPUs.
 #pragma once
 
 #include <cstddef>
@@ -22,21 +23,23 @@ struct RlChoice {
 
 struct RlSearchOptions {
   std::size_t plans = 6;       ///< how many plans of the trainer are simulated
-  bool is_exhaustive = false;  ///< All plans are simulated instead.
-  double headroom = 0;         ///< the share of a GPU's memory to leave free
+  bool is_exhaustive = false;  ///< if true, simulates all plans and ignores `plans`
+  double headroom = 0;         ///< the fraction of GPU memory to leave free
   bool keeps_engine_tp = false;
-  PlanPattern pattern = {};  ///< Only the trainer's plans with these degrees are tried.
+  PlanPattern pattern = {};  ///< restricts the trainer's plans to these parallel sizes
 };
 
-/// Simulates plans of the trainer that fit, those with the least model parallelism first, and
-/// returns the best choice for each, the fastest first. Every choice leaves kRlMemoryRisk free in
-/// all phases, so the result is empty if none can.
+/// Simulates trainer plans that fit in memory, starting with the least model parallelism. Returns
+/// one RlChoice per plan, with the best remaining settings for that plan, sorted fastest first. A
+/// choice must leave kRlMemoryRisk bytes free in every phase. The result is empty if no plan does.
 std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOptions& options = {});
 
-/// Returns the index of the simplest of the choices that are about as fast as the first.
+/// Returns the index of the choice with the simplest plan among those within kEqualWithin of the
+/// best step time. `choices` must be sorted fastest first.
 std::size_t recommended_choice(const std::vector<RlChoice>& choices);
 
-/// Returns the overrides that give the question the settings of `chosen`.
+/// Returns the overrides that apply the settings of the search result `chosen` to the original
+/// scenario.
 std::vector<std::string> changes_to(const RlScenario& chosen);
 
 /// Returns the report on `best`, the scenario of the recommended choice, with a table of all

@@ -12,7 +12,8 @@ namespace {
 
 constexpr double kMaxTokens = 1 << 20;
 constexpr std::int64_t kMaxResponses = 1 << 20;
-/// These algorithms differ only in their advantages and losses, which take no time.
+/// The supported algorithms, none of which uses a critic. They are simulated identically, because
+/// they differ only in how they compute advantages and losses, which takes negligible time.
 constexpr std::string_view kCriticFreeAlgorithms = "grpo rloo gspo dr_grpo reinforce++ gpg";
 
 using Rl = RlSettings;

@@ -1,5 +1,5 @@
-// The object `rl` of a scenario: one step of GRPO or a relative of it, in which inference engines
-// generate responses, and a trainer then learns from them.
+// The settings in a scenario's `rl` object. They describe one step of GRPO or a similar algorithm:
+// inference engines generate responses, and the trainer then trains on them.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +14,10 @@
 
 namespace stepcast {
 
-/// The times of a real step; 0 if one is not known.
+/// The measured times of an RL step and its phases. An unknown time is 0.
 struct MeasuredPhases {
   Seconds step_time{};
-  /// `generation` includes the weight synchronization unless that is given.
+  /// If `weight_sync` is 0, `generation` includes the time for weight synchronization.
   Seconds weight_sync{}, generation{}, log_probs{}, reference{}, update{};
   std::string source = {};
 };
@@ -25,8 +25,8 @@ struct MeasuredPhases {
 /// One of the user's measured runs, which corrects predictions for the same model and GPU.
 struct RlObservation {
   std::string model, gpu;
-  std::string engine, trainer;  ///< the settings, as reports print them
-  ByPhase<double> ratios = {};  ///< measured over simulated; 0: not measured
+  std::string engine, trainer;  ///< the run's engine_settings_key() and trainer_settings_key()
+  ByPhase<double> ratios = {};  ///< measured / simulated time per phase, or 0 if not measured
 };
 
 struct RlSettings {
@@ -42,7 +42,9 @@ struct RlSettings {
   std::int64_t token_budget = 0;
   std::int64_t log_prob_token_budget = 0, log_prob_micro_batch_size = 0;
   EngineSettings engine = {};
-  std::int64_t pool_gpus = 0;  ///< GPUs that only generate; 0: all GPUs do both
+  /// The number of GPUs dedicated to generation. If it is 0, generation and training share all
+  /// GPUs.
+  std::int64_t pool_gpus = 0;
   std::int64_t staleness = 0;
   MeasuredPhases measured = {};
   std::vector<RlObservation> observations = {};
@@ -58,7 +60,7 @@ FieldTable<RlSettings> rl_fields();
 /// are none.
 RlSettings read_rl_settings(const JsonValue& value, Problems& problems);
 
-/// Returns the value of the field `rl.observations`.
+/// Formats `observations` as the JSON value of the field `rl.observations`.
 std::string observations_json(const std::vector<RlObservation>& observations);
 
 }  // namespace stepcast

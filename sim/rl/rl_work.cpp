@@ -38,7 +38,8 @@ ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, con
   const auto offloaded = [&](Bytes bytes) {
     return rl.offload ? moved(bytes, costs.offload_bandwidth) * 2.0 : Seconds(0);
   };
-  // verl's driver process sends the whole batch between phases, padded to the maximum lengths.
+  // The overheads scale with the padded token count, because verl's driver process sends the whole
+  // batch between phases, padded to the maximum lengths.
   const auto padded = static_cast<double>(rl.sequences() * rl.longest_sequence());
   const Seconds dispatch(costs.pass + costs.pass_token * padded);
   const Seconds forward = trainer.forward * costs.forward_factor +
@@ -108,7 +109,7 @@ RlMemory rl_memory(const RlScenario& scenario, const Decoder& decoder,
   memory.cache_may_be_too_small = static_cast<double>(decoder.least_cache_tokens()) < longest;
   memory.on_host = trainer.on_host;
   if (rl.offload) memory.on_host += trainer.offloaded;
-  // An engine with adapters keeps its weights on the host while it sleeps.
+  // With LoRA, a colocated engine keeps its weights in host memory while the trainer runs.
   if (is_colocated && rl.engine.has_adapters) memory.on_host += decoder.weights();
   memory.host_capacity = trainer.host_capacity;
   const Bytes peak = phases[memory.peak_phase];

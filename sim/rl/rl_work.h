@@ -1,5 +1,6 @@
-// The time and memory of each phase of an RL step. The simulations come first, and the costs of the
-// software are applied to their results, so that a fit of those costs repeats no simulation.
+// Computes the time and memory of each phase of an RL step. rl_work() runs the simulations, and
+// phase_times() adds the framework's overheads afterwards, so that the overheads can be fitted
+// without repeating any simulation.
 //
 //   weight sync = fixed time + one engine GPU's weight bytes * sqrt(tp) / bandwidth
 //   generation  = fixed time + cost * padded tokens + time of the slowest engine
@@ -7,9 +8,9 @@
 //                 + factor * simulated time + 2 * offloaded bytes / bandwidth
 //
 // The last formula applies to the update and to each log-probability pass. FSDP's reference model
-// also loads its weights for every microbatch. The forms, including sqrt(tp), are empirical, and
-// the coefficients (RlCosts) are fitted to published runs. The step is the sum of its phases. With
-// a staleness of 1, it is weight sync + max(generation, rewards + the trainer's phases).
+// also loads its weights for every microbatch. The formulas, including sqrt(tp), are empirical, and
+// their coefficients (RlCosts) are fitted to published runs. The step time is the sum of the
+// phases. With a staleness of 1, it is weight sync + max(generation, rewards + trainer phases).
 #pragma once
 
 #include <cstdint>
@@ -36,12 +37,13 @@ RlWork rl_work(const RlScenario& scenario);
 /// Returns the time of each phase, which is 0 for a phase that the step does not have.
 ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, const RlCosts& costs);
 
-/// Returns the phases that decide the length of the step, and 0 for those that overlap with them.
+/// Returns `times` with every phase that is not on the step's critical path set to 0. Such phases
+/// exist only in asynchronous RL, where generation overlaps with training.
 ByPhase<Seconds> critical_phases(const RlSettings& rl, ByPhase<Seconds> times);
 Seconds rl_step_time(const RlSettings& rl, const ByPhase<Seconds>& times);
 
-/// The safety margin of GPU memory. In published runs, inference engines failed to start with less
-/// than this free (kobzaond/RLVRAMBench-reproduce).
+/// The amount of GPU memory to keep free as a safety margin. In published runs, inference engines
+/// failed to start when less memory was free (kobzaond/RLVRAMBench-reproduce).
 inline constexpr Bytes kRlMemoryRisk{std::int64_t{6} << 30};
 
 struct RlMemory {
@@ -50,7 +52,8 @@ struct RlMemory {
   RlPhase peak_phase = kUpdatePass;
   Bytes on_host{}, host_capacity{};  ///< host memory needed and available, per GPU
   bool cache_is_too_small = false;   ///< The KV cache cannot hold the longest sequence.
-  /// The KV cache would be too small under a vLLM whose sampler sorts all logits.
+  /// True if the KV cache would be too small with a vLLM version whose sampler sorts all logits,
+  /// which takes extra memory.
   bool cache_may_be_too_small = false;
   Fit fit = Fit::kFits;  ///< kTight if the peak is within kRlMemoryRisk of the capacity
 

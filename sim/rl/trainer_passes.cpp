@@ -13,16 +13,18 @@ namespace {
 
 /// A forward-only pass holds the logits and their softmax for the entropy, both in 16 bits.
 constexpr std::int64_t kForwardBytesPerLogit = 4;
-/// A forward-only pass saves no activations, so only one layer's tensors exist at a time. They are
-/// assumed to equal 20 hidden states in 16 bits. This is a round estimate that has not been
-/// measured.
+/// The activation memory of a forward-only pass, in bytes per element of the hidden state. The pass
+/// saves no activations, so only one layer's tensors exist at a time. Their size is assumed to
+/// equal 20 hidden states in 16 bits, a rough estimate that has not been measured.
 constexpr std::int64_t kForwardBytesPerHiddenElement = 40;
-/// The largest microbatch of a run is assumed to be this many standard deviations above the mean.
+/// The token count of a run's largest microbatch is assumed to be this many standard deviations
+/// above the mean.
 constexpr double kLargestMicrobatchSigmas = 3;
 /// Synthetic sequence lengths are multiples of this, so that their GEMMs are aligned.
 constexpr std::int64_t kSequenceAlignment = 16;
 
-/// A microbatch has at most `tokens` tokens or, if that is 0, `sequences` sequences.
+/// How microbatches are formed: with at most `tokens` tokens each, or with a fixed number of
+/// `sequences` if `tokens` is 0.
 struct MicrobatchRule {
   std::int64_t tokens = 0, sequences = 1;
 };
@@ -50,7 +52,8 @@ struct Microbatches {
   double mean_tokens = 0, max_tokens = 0;
 };
 
-/// Returns a replica's microbatches for one of `parts` equal minibatches of the step.
+/// Splits the step's responses into `parts` equal minibatches, and returns the microbatches that
+/// one replica runs for one minibatch.
 Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& lengths,
                              std::int64_t parts, MicrobatchRule rule) {
   const Plan& plan = scenario.trainer.plan;
@@ -63,8 +66,9 @@ Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& 
   // An interleaved schedule needs a multiple of pp microbatches.
   const std::int64_t count = rounded_up(needed, plan.virtual_stages > 1 ? plan.pp : 1);
 
-  // The largest microbatch of a run has one sequence of the maximum length, and n others. If their
-  // lengths are independent, their sum has the mean n * mean and the deviation sqrt(n) * sd.
+  // Estimate the run's largest microbatch as one sequence of the maximum length plus n = `others`
+  // sequences. If their lengths are independent, their sum has the mean n * mean and the standard
+  // deviation sqrt(n) * sd.
   const double max_sequences = has_token_budget ? sequences : static_cast<double>(rule.sequences);
   const double others = std::max(std::min(sequences, max_sequences) - 1, 0.0);
   const double sd = std::sqrt(std::max(lengths.mean_square - lengths.mean * lengths.mean, 0.0));
@@ -77,9 +81,10 @@ Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& 
           .max_tokens = has_token_budget ? std::min(most, static_cast<double>(rule.tokens)) : most};
 }
 
-/// Returns `trainer` with `count` microbatches of about `tokens` tokens, in sequences of one length
-/// S. Attention over T tokens of real sequences costs (T / E[L]) E[L^2], and over equal ones T S.
-/// So S = E[L^2] / E[L] preserves the work of both attention and the GEMMs.
+/// Returns `trainer` configured for `count` microbatches of about `tokens` tokens each. The real
+/// sequence lengths L are replaced by a single length S. Attention over T tokens costs (T / E[L]) *
+/// E[L^2] with the real lengths, and T * S with the length S. Choosing S = E[L^2] / E[L] therefore
+/// preserves the work of both attention and the GEMMs.
 Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, double tokens,
                            std::int64_t count) {
   Plan& plan = trainer.plan;
@@ -145,7 +150,8 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
   const Plan& plan = scenario.trainer.plan;
   const Microbatches all =
       microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
-  // The pipeline is in its steady state after 2 * pp microbatches, so more do not raise the peak.
+  // Use at most 2 * pp microbatches. The pipeline has then reached its steady state, so more
+  // microbatches would not raise the peak memory.
   const Scenario largest = with_microbatches(scenario.trainer, lengths, all.max_tokens,
                                              std::min(all.count, 2 * plan.pp));
   const Report report = predict_memory(largest, write_programs(largest));
@@ -156,7 +162,8 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       static_cast<double>(kForwardBytesPerLogit * model.vocab_size +
                           kForwardBytesPerHiddenElement * model.hidden_size) /
       static_cast<double>(plan.tp * plan.cp);
-  // FSDP keeps the reference on the host, and LoRA's reference is the policy without its adapters.
+  // The reference model needs its own GPU memory only without FSDP and without LoRA. FSDP keeps it
+  // on the host, and with LoRA it is the policy with its adapters disabled.
   const bool holds_reference =
       scenario.rl.reference && plan.zero_stage < 3 && !scenario.rl.engine.has_adapters;
   const bool streams_reference =
@@ -174,7 +181,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       .update = stage.reserved,
       .reference = reference,
       .on_host = on_host,
-      // The gradients are freed, not copied.
+      // Exclude the gradients, which offloading frees instead of copying to the host.
       .offloaded = stage.peak.resident_total - gradients + reference,
       .host_capacity = stage.host_capacity};
 }

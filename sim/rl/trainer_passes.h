@@ -1,5 +1,6 @@
-// The trainer's part of an RL step, as ordinary programs. verl balances the tokens among replicas
-// and microbatches, so all microbatches are taken to be equal.
+// Simulates the trainer's phases of an RL step (log-probabilities and update) as ordinary training
+// scenarios. verl balances the tokens across replicas and microbatches, so all microbatches are
+// assumed to have the same size.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +18,11 @@ struct SequenceMoments {
 
 SequenceMoments sequence_moments(const RlSettings& rl, std::span<const std::int64_t> responses);
 
-/// Returns the scenario of one optimizer step.
+/// Returns an ordinary training scenario that represents one optimizer step of the update phase.
 Scenario update_scenario(const RlScenario& scenario, const SequenceMoments& lengths);
 
-/// The simulated passes over all responses of a step.
+/// The simulated times of the update phase and of one forward-only pass, each over all responses of
+/// an RL step.
 struct TrainerTimes {
   Seconds update, forward;
   double update_microbatches = 0, forward_microbatches = 0;  ///< per replica and RL step
@@ -36,9 +38,9 @@ struct TrainerMemory {
   Bytes forward;    ///< the tensors of the largest forward microbatch
   Bytes update;     ///< reserved memory at the peak of the update
   Bytes reference;  ///< the reference model's weights, if they are a separate copy on the GPU
-  /// Host memory per rank. `on_host` holds the plan's offloaded state and FSDP's reference model,
-  /// and `rl.offload` adds `offloaded`. `host_capacity` is the rank's share of its node, or 0 if
-  /// unknown.
+  /// Host memory per rank. `on_host` is always needed, for the state that the plan offloads and for
+  /// FSDP's reference model. `offloaded` is needed in addition if `rl.offload` is set.
+  /// `host_capacity` is the rank's share of its node's memory, or 0 if unknown.
   Bytes on_host, offloaded, host_capacity;
 };
 

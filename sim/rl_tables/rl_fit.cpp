@@ -14,10 +14,11 @@ struct Timed {
   const RlRow* row = nullptr;
   const RlTiming* timing = nullptr;
   double weight = 1;
-  double held_out_error = 0;  ///< ln(measured / simulated)
+  double held_out_error = 0;  ///< ln(measured / simulated), with this row's source held out
 };
 
-/// Sets the fitted constants to `values`, and the statistics of errors to their priors.
+/// Returns RlCosts whose fitted constants are `values`, in the order of rl_constants(). The sigmas
+/// and correlations, which are not fitted, get their prior values.
 RlCosts costs_at(const std::vector<double>& values) {
   RlCosts costs;
   for (std::size_t i = 0; const RlConstant& constant : rl_constants())
@@ -45,8 +46,9 @@ class TimingModel : public RowModel {
   const std::vector<Timed>& all_;
 };
 
-/// Gives each of the n timings of one quantity from one source the weight 1 / sqrt(n). Their errors
-/// are correlated, so their total weight is a compromise between 1 and n.
+/// Returns the timings of all rows with their weights in the fit. If a source has n timings of the
+/// same quantity, each gets the weight 1 / sqrt(n). Their errors are correlated, so together they
+/// should count as more than one measurement but fewer than n.
 std::vector<Timed> weighted_timings(const std::vector<RlRow>& rows) {
   std::vector<Timed> all;
   std::map<std::pair<std::string, std::string>, double> counts;
@@ -76,8 +78,8 @@ RlCosts fit_without(const std::vector<Timed>& all, const std::string& source) {
   return costs_at(fit_logs(model, priors, data).at.values);
 }
 
-/// Sets the statistics of errors from the held-out errors of all sources but `without`. A statistic
-/// for which there are no rows keeps its prior.
+/// Sets the sigmas and correlations in `costs` from the held-out errors of all sources except
+/// `without`. A value for which there is no data is left unchanged.
 void add_error_statistics(const std::vector<Timed>& all, const std::string& without,
                           RlCosts& costs) {
   const std::map<std::string, double RlCosts::*> sigmas = {
@@ -98,8 +100,8 @@ void add_error_statistics(const std::vector<Timed>& all, const std::string& with
       }
     if (squares > 0) costs.*sigma = std::sqrt(squares / weights);
   }
-  // A correlation is estimated as the slope of a weighted regression: of the mean standardized
-  // error of a timing's related timings on its own.
+  // Estimate a correlation as the slope of a weighted regression of y on x. For each timing, x is
+  // its standardized error, and y is the mean standardized error of the timings related to it.
   const auto correlate = [&](double& correlation, const auto& are_related) {
     double products = 0, squares = 0;
     for (const Timed& a : phases) {

@@ -1,4 +1,4 @@
-// Fits the costs of RL software to measured steps and decoding benchmarks.
+// Fits the overheads of RL frameworks (RlCosts) to measured RL steps and decoding benchmarks.
 #pragma once
 
 #include <string>

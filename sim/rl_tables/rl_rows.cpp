@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-// These phrases of `notes` are part of the table format.
+// Phrases that are parsed from the `notes` column. They are part of the table format, so do not
+// reword them.
 constexpr std::string_view kLongestResponseMark = "longest response ";
 constexpr std::string_view kLogProbMicrobatchMark = "log-probability microbatch ";
 
@@ -22,7 +23,7 @@ constexpr std::string_view kRlColumns[] = {"model", "topology", "prompts", "samp
 constexpr std::string_view kDecodeColumns[] = {"model", "topology", "load", "input_len",
                                                "output_len"};
 
-/// Columns whose cells are the values of scenario fields.
+/// Maps table columns to the scenario fields that they set.
 constexpr std::pair<const char*, const char*> kColumnFields[] = {
     {"model", "model"},
     {"topology", "topology"},
@@ -55,7 +56,8 @@ constexpr std::pair<const char*, const char*> kColumnSwitches[] = {
     {"cuda_graphs", "rl.generation.cuda_graphs"},
     {"old_logprob_pass", "rl.old_log_probs"},
     {"reference_pass", "rl.reference"}};
-/// Words in the notes, and the fields that the number after them gives.
+/// Maps phrases in the `notes` column to scenario fields. The number that follows a phrase is the
+/// field's value.
 constexpr std::pair<std::string_view, const char*> kNotedFields[] = {
     {kLongestResponseMark, "rl.response_lengths.longest"},
     {kLogProbMicrobatchMark, "rl.log_prob_micro_batch_size"}};
@@ -95,7 +97,8 @@ RlScenario scenario_of_row(const CsvCells& cells, const Library& library) {
       changes.push_back(path + ("=" + rest.substr(0, rest.find_first_not_of("0123456789"))));
     }
   add_trainer(cells, library, changes);
-  // DAPO without dynamic sampling is GRPO, and with it only the trainer's phases are scored.
+  // Simulate DAPO as GRPO. They cost the same except for dynamic sampling, which is not modeled, so
+  // rows that use it are compared only on the trainer's phases and weight synchronization.
   if (cells.keyword("algorithm") == "dapo") changes.emplace_back("rl.algorithm=grpo");
   if (cells.keyword("gen_precision") == "fp8") changes.emplace_back("rl.generation.fp8=true");
   if (cells.keyword("batching") == "padded_to_max") changes.emplace_back("rl.padded=true");
@@ -212,9 +215,10 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
         asked);
     const Iteration decoding = decoder.iteration(batch, batch * context),
                     prefill = decoder.iteration(0, 0, kPrefillChunk);
-    // Depending on the scheduler, other requests' prefills delay either the first token or later
-    // ones. Only the total latency is independent of that, so compare it per token if the time to
-    // the first token is known. During one request, every slot of the batch is prefilled once.
+    // If the time to first token is known, compare the total latency per output token instead of
+    // TPOT. Depending on the scheduler, the prefills of other requests delay either the first token
+    // or later tokens, and only the total is unaffected by that choice. During one request, every
+    // slot of the batch is prefilled once.
     const auto tokens = static_cast<double>(output);
     const auto first = cells.number("ttft_ms");
     if (first) timing.measured_s += (*first / 1000 - timing.measured_s) / tokens;

@@ -12,23 +12,23 @@
 
 namespace stepcast {
 
-/// One measured time of a row.
+/// One measured time in a table row, together with a function that predicts it.
 struct RlTiming {
-  std::string quantity;  ///< "step", "generation", "decoding", ...
+  std::string quantity;  ///< what was timed, such as "step", "generation" or "decoding"
   double measured_s = 0;
   /// Returns the predicted time under the given costs, from stored simulation results.
   std::function<Seconds(const RlCosts&)> simulated;
 };
 
 struct SimulatedRl {
-  RlScenario scenario;  ///< Its measured step time excludes the reward time.
+  RlScenario scenario;  ///< the row's scenario; its measured step time excludes the reward time
   RlWork work;
 };
 
 struct RlRow {
   std::string id;
-  std::string source;            ///< the id up to its last "-"
-  std::string skipped = {};      ///< why the row is not predicted
+  std::string source;            ///< the data source, which is `id` up to its last "-"
+  std::string skipped = {};      ///< why the row was skipped, or empty if it was simulated
   std::string faulty_file = {};  ///< see RowAnswer::faulty_file
   std::string model = {}, gpu = {};
   bool was_oom = false;
@@ -39,8 +39,8 @@ struct RlRow {
 bool is_rl_table(const CsvTable& table);
 bool is_decode_table(const CsvTable& table);
 
-/// Simulates each row of `table`. A row that cannot be read gets a reason in RlRow::skipped.
-/// `progress` is called with the numbers of finished and of all rows.
+/// Simulates each row of `table`. If a row is invalid, the reason is stored in RlRow::skipped.
+/// After each row, calls `progress(finished rows, total rows)`.
 std::vector<RlRow> simulate_rows(const CsvTable& table, const Library& library,
                                  const std::function<void(std::size_t, std::size_t)>& progress);
 

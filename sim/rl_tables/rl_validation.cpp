@@ -31,7 +31,8 @@ RowAnswer blank_answer(const RlRow& row) {
   return answer;
 }
 
-/// Predicts the step of `row`, with the measurements of `given` if that is not null.
+/// Predicts the RL step of `row`. If `given` is not null, the prediction is calibrated with the
+/// times measured in that other run.
 RowAnswer step_answer(const RlRow& row, const RlRow* given) {
   RowAnswer answer = blank_answer(row);
   RlScenario scenario = row.step->scenario;
@@ -63,7 +64,8 @@ RowAnswer timing_answer(const RlRow& row, const RlTiming& timing) {
   return answer;
 }
 
-/// Returns the next timed row with the same source, model and GPU, wrapping around, or null.
+/// Returns the first row after rows[index], wrapping around, that has the same source, model and
+/// GPU. Both rows must have a measured step time. Returns null if there is no such row.
 const RlRow* next_sibling(const std::vector<RlRow>& rows, std::size_t index) {
   for (std::size_t i = 1; i < rows.size(); ++i)
     if (const RlRow& other = rows[(index + i) % rows.size()]; are_siblings(rows[index], other))
@@ -71,8 +73,9 @@ const RlRow* next_sibling(const std::vector<RlRow>& rows, std::size_t index) {
   return nullptr;
 }
 
-/// Reports how often the prediction picks the faster of two runs. A pair counts if it has the same
-/// GPUs and batch, mean lengths within 10 %, and measured steps at least 10 % apart.
+/// Returns a note on how often the prediction picks the faster of two runs. Two runs are compared
+/// only if they have the same source, model, GPUs and batch size, their mean sequence lengths are
+/// within 10 %, and their measured step times are at least 10 % apart.
 std::string order_note(const std::vector<RlRow>& rows, const std::vector<RowAnswer>& answers) {
   std::int64_t pairs = 0, right = 0;
   for (std::size_t a = 0; a < rows.size(); ++a)

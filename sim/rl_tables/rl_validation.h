@@ -1,5 +1,6 @@
-// Scores the predictions of RL steps or of decoding. A row whose source took part in the fit of the
-// shipped costs is predicted with the costs that were fitted without that source.
+// Compares predictions of reinforcement learning (RL) steps or of decoding with tables of
+// measurements. If a row's data source was used to fit the shipped cost parameters, the row is
+// predicted with parameters fitted without that source, so its error is a held-out error.
 #pragma once
 
 #include <string>
@@ -10,9 +11,10 @@
 
 namespace stepcast {
 
-/// Returns the errors of whole steps without rewards, or of the decoding benchmarks. The groups
-/// labeled "quantity" add the errors of each phase, and those of a step after correction by another
-/// run of the same source, model and GPU.
+/// Returns the prediction errors for `rows`, which are either RL steps (excluding reward
+/// computation) or decoding benchmarks, grouped by the labels in `by`. For RL steps, additional
+/// groups labeled "quantity" hold the error of each phase, and the step-time error after
+/// calibrating on another run with the same source, model and GPU.
 Validation validate_rl(const std::vector<RlRow>& rows, const std::vector<std::string>& by);
 
 }  // namespace stepcast

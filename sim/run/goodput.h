@@ -13,21 +13,23 @@
 namespace stepcast {
 
 struct FailureModel {
-  Seconds between_failures;  ///< M, for the whole job; infinite without failures
-  Seconds restart;           ///< R, from the failure until training resumes
-  Seconds blocking;          ///< d, for which a checkpoint stops training
+  Seconds between_failures;  ///< M: the job's mean time between failures; may be infinite
+  Seconds restart;           ///< R: the time from a failure until training resumes
+  Seconds blocking;          ///< d: the time for which saving a checkpoint blocks training
 };
 
-/// Returns the checkpoint interval tau with the highest goodput: the root of exp((tau + d) / M) (1
-/// - tau / M) = 1, about sqrt(2 d M) - d. It is infinite without failures, and zero if saving is
-/// free.
+/// Returns the checkpoint interval tau with the highest goodput, which is the root of
+///
+///   exp((tau + d) / M) (1 - tau / M) = 1
+///
+/// or about sqrt(2 d M) - d. The interval is infinite without failures, and zero if d is zero.
 Seconds best_checkpoint_interval(const FailureModel& model);
 
 /// Breakdown of the wall-clock time of a training job with failures, as fractions that add up to 1.
 struct Goodput {
   double progress = 0;
   double saving = 0;    ///< blocked by saving checkpoints
-  double repeated = 0;  ///< work since the last checkpoint, done again
+  double repeated = 0;  ///< redoing the work lost since the last checkpoint
   double restarts = 0;
 };
 /// Returns how wall-clock time divides into progress, checkpointing, lost work and restarts.

@@ -1,5 +1,6 @@
-// A training run's storage and data egress: fields of "run" that matter if an offer has a price for
-// them.
+// The data that a training run stores and transfers out of the data center. These fields of a
+// scenario's "run" object affect the cost only if the provider's offer has storage or egress
+// prices.
 #pragma once
 
 #include <cstdint>

@@ -20,7 +20,7 @@ enum class Term : std::uint8_t {
   kOnDemand,  ///< paid by the hour
   kSpot,      ///< paid by the hour, and preemptible
   kReserved,  ///< at least min_hours are paid, used or not
-  kBlock,     ///< whole days, paid ahead
+  kBlock,     ///< billed in whole days and paid in advance
   kOwned,     ///< GPUs are purchased
 };
 constexpr std::string_view name_of(Term term) {
@@ -40,33 +40,37 @@ struct RunData {
   double egress = 0;
 };
 
-/// Returns the data of a run that keeps `kept`, and whose checkpoints have `checkpoint_bytes`.
+/// Returns the stored and egress bytes of a run with the storage settings `kept`.
+/// `checkpoint_bytes` is the size of one checkpoint.
 RunData run_data(const KeptData& kept, double checkpoint_bytes);
 
 struct Offer {
   std::string
-      file;      ///< the user's file or flag that defines the offer; empty for a topology's price
+      /// The user's file or flag that defines the offer. Empty if the offer was made from the price
+      /// in a topology file.
+      file;
   int line = 0;  ///< the offer's line number in `file`; 0 if unknown
   std::string name;
   std::string topology;  ///< a shipped name, or a path relative to the working directory
   std::string provider, region, instance;
   Term term{};
   DollarsPerHour price;  ///< per GPU; for owned GPUs it is derived from `ownership`
-  DollarsPerHour market_low{}, market_high{};  ///< the range of other providers; 0 for a firm price
+  /// The range of hourly prices at other providers. Both are 0 if `price` is a firm price.
+  DollarsPerHour market_low{}, market_high{};
   std::optional<Ownership> ownership{};
-  /// The utilization of owned GPUs, as a fraction of all hours. Without it, they are priced in
-  /// constant use.
+  /// The utilization of owned GPUs, as a fraction of all hours. If unset, 100 % is assumed.
   std::optional<double> share_in_use{};
   double min_hours = 0;      ///< the minimum hours that are billed, even if unused
   Dollars upfront_per_gpu;   ///< one-time payment in addition to the hourly price
   double upfront_share = 0;  ///< fraction of the hourly charges that is prepaid
   DataPrices data_prices{};
-  double max_hours = 0;         ///< 0: unlimited
-  std::int64_t max_gpus = 0;    ///< 0: unlimited
-  bool has_fixed_size = false;  ///< All of `max_gpus` are paid, whether used or not.
+  double max_hours = 0;         ///< the maximum rental duration; 0 means unlimited
+  std::int64_t max_gpus = 0;    ///< the number of GPUs available; 0 means unlimited
+  bool has_fixed_size = false;  ///< If true, `max_gpus` GPUs are billed even if the run uses fewer.
   std::int64_t rented_in = 1;   ///< GPUs are billed in multiples of this.
-  std::string network;  ///< as the provider states it, such as "8x400G InfiniBand"; may be empty
-  double interruptions_per_node_day = 0;  ///< per node of 8 GPUs
+  /// The provider's description of the network, such as "8x400G InfiniBand". May be empty.
+  std::string network;
+  double interruptions_per_node_day = 0;  ///< preemptions per day and node of 8 GPUs
   Seconds notice;                         ///< warning time before a preemption
   Seconds wait;                           ///< time after a preemption until GPUs are available
   /// Electricity price for owned GPUs; overrides that of the topology.
@@ -82,8 +86,8 @@ struct Offer {
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems);
 Offer read_offer(const JsonValue& value, Problems& problems);
 
-/// Reads the terms of a rental, a scenario's "prices.terms": the fields of an offer without its
-/// names, cluster, hourly price, date and source.
+/// Reads a scenario's "prices.terms" object, which holds the conditions of a GPU rental. It has the
+/// fields of an offer, except for the names, cluster, hourly price, date and source.
 Offer read_rental_terms(const JsonValue& value, Problems& problems);
 /// Returns the terms of a rented `offer` as one line of JSON that read_rental_terms() reads.
 std::string rental_terms_json(const Offer& offer);
@@ -94,17 +98,18 @@ struct Bill {
   WholeRun run;  ///< the training run, including the offer's preemptions
   double paid_hours = 0;
   DollarsPerHour price;  ///< per GPU and paid hour
-  Dollars upfront;       ///< from offer.upfront_per_gpu
+  Dollars upfront;       ///< one-time payment: offer.upfront_per_gpu times `gpus`
   Dollars storage, egress;
   Dollars money;  ///< the total cost
-  /// The total cost with the full purchase price of owned GPUs, instead of this run's share of it.
+  /// The total cost if owned GPUs are counted at their full purchase price. In contrast, `money`
+  /// includes only the share of that price that is amortized during this run.
   Dollars spent;
   Dollars due_at_start;  ///< the part of the total that is paid before the first hour
   /// The cost breakdown of owned GPUs; `capital` and `operation` assume full utilization.
   std::optional<OwnedHour> owned{};
   double gpus = 0;  ///< billed GPUs, including spares
 
-  /// Returns whether the paid hours are clearly more than the run takes.
+  /// Returns whether more than 1 % of the paid hours are unused.
   bool pays_idle_hours() const { return run.time.value() < 0.99 * 3600 * paid_hours; }
 };
 

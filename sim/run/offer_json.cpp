@@ -95,7 +95,7 @@ void read_ownership(Fields& fields, Offer& offer) {
         fields.number("power_usage_effectiveness", {.min = 1, .max = 10});
 }
 
-/// Reads the commitment, which is in hours or in months.
+/// Returns the minimum rental commitment in hours, from the field "min_hours" or "months".
 double read_min_hours(Fields& fields, bool is_required) {
   constexpr double kHoursPerMonth = 365.0 * 24 / 12;
   const double hours = fields.number("min_hours", {.min = 0, .max = kMaxHours}, 0);
@@ -137,7 +137,8 @@ void read_term(Fields& fields, Offer& offer, std::span<const Term> allowed) {
   reject_fields_of_other_terms(fields, offer.term);
 }
 
-/// Reads what an offer bills besides the hours of a run, and its limits.
+/// Reads an offer's commitment, upfront payments, preemption settings, storage and egress prices,
+/// and limits on duration and GPU count.
 void read_conditions(Fields& fields, Offer& offer) {
   read_rent(fields, offer);
   offer.data_prices = {.stored_gb_month = price_of_data(fields, "storage_price", "/GB/month"),
@@ -217,7 +218,7 @@ std::string rental_terms_json(const Offer& offer) {
   if (offer.rented_in > 1) json.member("rented_in", offer.rented_in);
   json.end_object();
   std::string text = json.text();
-  text.pop_back();  // The writer ends it with a line break.
+  text.pop_back();  // Remove the line break that JsonWriter appends.
   return text;
 }
 

@@ -22,7 +22,7 @@ std::span<const FailurePreset> failure_presets();
 
 struct RunSettings {
   double tokens = 0;   ///< tokens to train on; 0: estimate a single step only
-  double samples = 0;  ///< samples of the data set, instead of `tokens`; 0: not stated
+  double samples = 0;  ///< dataset size, as an alternative to `tokens`; 0 if not given
   double epochs = 1;   ///< passes over the samples
   std::string failures = "llama3";
   double failures_per_node_day = 0;  ///< from the preset or the user
@@ -33,20 +33,20 @@ struct RunSettings {
   Seconds checkpoint_save{120};
   Seconds checkpoint_interval{0};  ///< zero: the optimal interval
   double evaluation = 0;           ///< evaluation time, as a fraction of training time
-  std::int64_t spare_nodes = 0;    ///< rented, and idle until one fails
-  /// The time to start the machines, load the model and save the result, and the least time that is
-  /// billed. Where they are unset, a prediction counts neither, and a comparison of clusters
-  /// assumes those of sim/offers/rental.h.
+  std::int64_t spare_nodes = 0;    ///< extra rented nodes that are idle until a node fails
+  /// `setup` is the time to start the machines, load the model and save the result. `min_rental` is
+  /// the minimum billed duration. A prediction treats an unset value as zero, whereas a comparison
+  /// of clusters uses the default in sim/offers/rental.h.
   std::optional<Seconds> setup = {}, min_rental = {};
   KeptData kept = {};  ///< storage and egress; billed if an offer prices them
 
-  /// Returns whether the length of the run is known. If both are set, `tokens` counts.
+  /// Returns whether `tokens` or `samples` is set. If both are, `tokens` takes precedence.
   bool has_length() const { return tokens > 0 || samples > 0; }
   bool counts_epochs() const { return tokens == 0 && samples > 0; }
 };
 
-/// Returns the length of a run: "15 T tokens" or "3 x 50 k samples". `unit` names what its `tokens`
-/// count. The run must have a length.
+/// Formats the length of a run, such as "15 T tokens" or "3 x 50 k samples". `unit` is the noun
+/// printed after the value of run.tokens. Requires run.has_length().
 std::string run_length_text(const RunSettings& run, const std::string& unit);
 
 /// Returns the failure and checkpoint settings of a scenario that has no "run" object.

@@ -28,7 +28,8 @@ WholeRun whole_run(const RunSettings& settings, const RunStep& step) {
   run.tokens = settings.tokens;
   run.steps = std::ceil(settings.tokens / step.tokens);
   if (settings.counts_epochs()) {
-    // As in Transformers' Trainer, an epoch ends with a step of its remaining samples.
+    // Round up the steps per epoch: as in Transformers' Trainer, the samples left at the end of an
+    // epoch form one more, smaller batch.
     run.steps = std::ceil(settings.epochs * std::ceil(settings.samples / step.samples));
     run.tokens = std::round(settings.epochs * settings.samples / step.samples * step.tokens);
   }

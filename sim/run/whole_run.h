@@ -18,7 +18,7 @@ struct RunStep {
   DollarsPerHour rent_per_gpu_hour;
   Watts power;                   ///< power draw of the whole job, at the wall
   DollarsPerHour network_price;  ///< hourly cost of the job's share of the network
-  double samples = 0;            ///< read from the data set; needed if the run counts epochs
+  double samples = 0;            ///< samples per step; needed if the run length is in epochs
 };
 
 struct WholeRun {
@@ -31,16 +31,17 @@ struct WholeRun {
   Seconds checkpoint_interval;
   Dollars rent;  ///< GPU rental cost, including spare nodes
   Dollars network;
-  Joules energy;     ///< assumes full power even while training is stalled
-  bool ends = true;  ///< false if failures outpace restarts; times are then infinite
+  Joules energy;  ///< assumes full power even while training is stalled
+  /// False if the run is interrupted too often to ever finish. `time` is then infinite.
+  bool ends = true;
 
-  /// Returns the share of the time after the setup that makes progress.
+  /// Returns the fraction of the run's time, excluding setup, that is spent on useful training.
   double goodput() const { return training / (time - setup); }
 };
 
 WholeRun whole_run(const RunSettings& settings, const RunStep& step);
 
-/// The inputs to the cost of an owned GPU, per hour in which it is available.
+/// The inputs from which owned_hour() computes the hourly cost of a purchased GPU.
 struct Ownership {
   Dollars capital;      ///< purchase price per node, with its share of the network
   double interest = 0;  ///< annual interest rate

@@ -15,10 +15,10 @@
 namespace stepcast {
 namespace {
 
-/// Returns "rtx4090-" for "rtx4090-8".
+/// Returns a topology name without its GPU count, such as "rtx4090-" for "rtx4090-8".
 std::string box_family(const std::string& name) { return name.substr(0, name.rfind('-') + 1); }
 
-/// Returns the number of GPUs of each smaller box, by its name.
+/// Returns a map from name to GPU count for the server variants listed in "smaller_boxes".
 std::map<std::string, std::int64_t> declared_boxes(const JsonValue& topology) {
   std::map<std::string, std::int64_t> boxes;
   const std::string family = box_family(std::filesystem::path(file_of(topology)).stem().string());
@@ -28,8 +28,8 @@ std::map<std::string, std::int64_t> declared_boxes(const JsonValue& topology) {
   return boxes;
 }
 
-/// Returns the JSON text of `object` with other values for some of its members. A value is JSON or
-/// plain text, as on a command line; an empty one removes the member.
+/// Returns the JSON text of `object`, with the members named in `values` replaced. Each new value
+/// is JSON or plain text, as on a command line. An empty string removes the member.
 std::string with_members(const JsonValue& object,
                          const std::map<std::string, std::string>& values) {
   JsonWriter json;
@@ -57,8 +57,8 @@ std::string bridges_json(const Node& node, std::int64_t gpus) {
   return list.empty() ? list : list + "]";
 }
 
-/// Returns the members of `node` for another number of GPUs and without NICs, as for
-/// with_members().
+/// Returns the JSON members to replace in order to resize `node` to `gpus` GPUs and remove its
+/// NICs. The result has the format of the `values` argument of with_members().
 std::map<std::string, std::string> members_of_box(const Node& node, std::int64_t gpus) {
   const double share = static_cast<double>(gpus) / static_cast<double>(node.gpus);
   const std::int64_t per_switch = std::gcd(gpus, node.gpus_per_pcie_switch);
@@ -112,7 +112,7 @@ std::vector<std::string> smaller_box_names(const std::string& file) {
   try {
     for (const auto& [name, gpus] : declared_boxes(read_json_file(file).root()))
       names.push_back(name);
-  } catch (const Error&) {  // A malformed file declares none, and is reported when it is used.
+  } catch (const Error&) {  // Ignore a malformed file here. Loading it reports the error.
   }
   return names;
 }
@@ -122,7 +122,8 @@ std::optional<JsonDocument> find_smaller_box(const std::string& name, const Libr
     if (box_family(name).empty() || box_family(larger) != box_family(name)) continue;
     const JsonValue root = read_json_file(file).root();
     auto boxes = declared_boxes(root);
-    // The usual server of a PCIe card is also available with 1 and with 8 cards.
+    // If this topology is the default server of a PCIe card, also accept its variants with 1 and 8
+    // GPUs, even if the file does not declare them.
     const GpuCatalog catalog = gpu_catalog(library);
     if (const auto device = std::ranges::find(catalog, larger, &DeviceNaming::usual_cluster);
         device != catalog.end()) {
@@ -160,7 +161,8 @@ ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Lib
     for (const auto& [key, value] : members_of_box(node, gpus))
       if (stated.member(key) && !key.starts_with("nic"))
         resized.changes.push_back("topology.node." + key + "=" + (value.empty() ? "null" : value));
-    // Scale the number of NICs with the number of GPUs, and reduce it to a divisor of that number.
+    // Scale the NIC count with the GPU count. The gcd ensures that the NIC count divides the GPU
+    // count.
     if (node.nics > 0)
       resized.changes.push_back(
           "topology.node.nics=" +

@@ -1,5 +1,6 @@
-// Machines of several sizes from one topology file. "rtx4090-8.json" with "smaller_boxes": [2, 4]
-// also provides the names "rtx4090-2" and "rtx4090-4".
+// Derives single-server topologies with fewer GPUs ("smaller boxes") from one topology file. For
+// example, "rtx4090-8.json" with "smaller_boxes": [2, 4] also provides the topologies "rtx4090-2"
+// and "rtx4090-4".
 #pragma once
 
 #include <optional>
@@ -11,12 +12,13 @@
 
 namespace stepcast {
 
-/// Returns the names of the smaller boxes that a topology file of the library declares.
+/// Returns the topology names, such as "rtx4090-2", that "smaller_boxes" in `file` declares.
 std::vector<std::string> smaller_box_names(const std::string& file);
 
-/// Returns the topology of the smaller box `name`, or nothing if no file of the library declares
-/// it. The box is one node of that file without NICs, with a share of its host's memory and power.
-/// The server of a PCIe card also provides the boxes with 1 and 8 GPUs.
+/// Returns the topology of a server variant such as "rtx4090-2", or nullopt if no library file
+/// declares `name`. The variant is one node of the declaring file, without NICs, and with host
+/// memory and power scaled by the GPU count. The default topology of a PCIe card implicitly
+/// declares variants with 1 and 8 GPUs.
 std::optional<JsonDocument> find_smaller_box(const std::string& name, const Library& library);
 
 struct ResizedNodes {
@@ -24,8 +26,10 @@ struct ResizedNodes {
   std::string assumption;  ///< the assumption to report to the user; empty if there is none
 };
 
-/// Gives each node of the topology `name` `gpus` GPUs, with their share of the host and the NICs. A
-/// single server becomes a cluster on Ethernet. Throws Error if the nodes differ or are too small.
+/// Returns the scenario overrides that change topology `name` to `gpus` GPUs per node, and scale
+/// the host resources and NICs in proportion. A server without NICs becomes a cluster on Ethernet.
+/// Throws Error if the topology has node groups or data centers, or if `gpus` exceeds both 8 and
+/// the node's GPU count.
 ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library);
 
 }  // namespace stepcast

@@ -16,7 +16,8 @@ std::string text_member(const JsonValue& root, std::string_view key) {
   return value ? value->as_string().value_or("") : "";
 }
 
-/// Part of the model format: lists hide a model whose `source` starts with these words.
+/// Listings hide a model whose `source` field starts with this prefix. The prefix is part of the
+/// model file format.
 constexpr std::string_view kLiveModelMark = "made for live runs";
 
 void describe_model(CatalogEntry& entry, const Library& library) {

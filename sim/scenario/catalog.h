@@ -15,8 +15,9 @@ struct CatalogEntry {
   bool hidden = false;  ///< If true, listings show the entry only on request, as for test files.
 };
 
-/// Returns the library's files of one kind, by name. The description of an invalid file says so.
-/// The smaller boxes of a topology are hidden entries, and its own description names them.
+/// Lists the library's files of one kind, ordered by name. An invalid file is listed with the
+/// description "invalid; ...". A topology's variants with fewer GPUs ("smaller_boxes") become
+/// hidden entries, and their names are appended to the topology's description.
 std::vector<CatalogEntry> catalog_of(const Library& library, ShippedFile kind);
 
 }  // namespace stepcast

@@ -14,16 +14,17 @@
 namespace stepcast {
 namespace {
 
-/// Words of a name that say who published a checkpoint, how it was tuned or how it is stored. None
-/// changes a size.
+/// Words in a checkpoint name that identify its publisher, tuning or storage format. They do not
+/// affect the model's dimensions, so name matching ignores them.
 constexpr std::string_view kWordsWithoutSizes =
     "meta unsloth instruct instruction chat it pt base hf thinking sft dpo 2507 1m fp16 bf16 "
     "sharded bnb nf4 4bit 8bit int4 int8 gptq awq dequantized deduped";
 
-/// Words that name one size of a family.
+/// Words in a checkpoint name that specify the model size within a model family.
 constexpr std::string_view kSizeWords = "tiny nano micro mini small medium large xl lite";
 
-/// Words that mark a model whose layers, vocabulary or head differ from those of its origin.
+/// Words in a checkpoint name that indicate that the layers, vocabulary or output head differ from
+/// the base model's.
 constexpr std::string_view kReshapingWords =
     "prun* minitron sheared width depth *layer *layers* moe *expert* upcycl* upscal* expan* pro "
     "draft eagle* medusa* mamba* hybrid mla random* dummy debug guard embed* rerank* reward rm prm "
@@ -32,8 +33,8 @@ constexpr std::string_view kReshapingWords =
 constexpr std::string_view kMultimodalWords =
     "vl vision llava* pixtral omni audio voxtral paligemma* internvl* smolvlm* idefics*";
 
-/// Checkpoints that have the sizes of a shipped model of another name. The names are in the form
-/// of bare_name().
+/// Maps space-separated checkpoint names to a differently named shipped model with the same
+/// dimensions. The checkpoint names are normalized with bare_name().
 constexpr std::pair<std::string_view, std::string_view> kSameSizes[] = {
     {"llama3.370b deepseekr1distillllama70b", "llama3.1-70b"},
     {"deepseekr1distillllama8b llama3.1tulu38b", "llama3.1-8b"},
@@ -81,7 +82,7 @@ bool has_word(NameWords words, std::string_view listed) {
                              [&](const std::string& word) { return is_listed(word, listed); });
 }
 
-/// Returns whether `word` is like "8b", "135m", "8x7b", "a3b" or "mini".
+/// Returns whether `word` specifies a model size, such as "8b", "135m", "8x7b", "a3b" or "mini".
 bool is_size_word(const std::string& word) {
   const std::size_t digit = word.starts_with('a') ? 1 : 0;
   return is_listed(word, kSizeWords) ||
@@ -94,8 +95,8 @@ bool hints_at_sizes(NameWords words) {
          has_word(words, kMultimodalWords);
 }
 
-/// Returns the words of one component of a path, in lower case. An underscore that stands for a
-/// decimal point, as in "qwen2_5" and "1_5b", becomes one.
+/// Splits a path component into lowercase words. An underscore that represents a decimal point, as
+/// in "qwen2_5" and "1_5b", is replaced by "." instead of separating words.
 std::vector<std::string> words_of_component(const std::string& component) {
   std::string text = "--" + lower_case(component) + "--";
   const auto is_digit = [&](std::size_t at) { return text[at] >= '0' && text[at] <= '9'; };

@@ -1,4 +1,4 @@
-// Finds the sizes of a model from the name of its checkpoint, without a network.
+// Infers a model's dimensions from the name of its checkpoint, without network access.
 #pragma once
 
 #include <optional>
@@ -10,17 +10,20 @@
 namespace stepcast {
 
 /// Returns the folder of the Hub repository `name`, such as "Qwen/Qwen3-8B", in the local Hugging
-/// Face cache, or "" unless the cache has its config.json.
+/// Face cache. Returns "" if the repository's config.json is not cached.
 std::string cached_checkpoint(const std::string& name);
 
 struct ModelOfName {
   std::string model = {};       ///< a shipped model; empty if none matches
-  std::string assumption = {};  ///< a sentence that states the match
-  bool is_exact = false;        ///< The name is that of the model, and not derived from it.
+  std::string assumption = {};  ///< a sentence that tells the user which model was matched
+  /// True if the checkpoint name identifies the model itself. False if it only contains the model's
+  /// name, as the output folder of a fine-tuning run might.
+  bool is_exact = false;
 };
-/// Returns the shipped model with the sizes of the checkpoint `name`: a name on the Hub, a path, or
-/// a name that is derived from either, such as "out/Qwen3-8B-merged/checkpoint-500". A name that
-/// hints at other sizes, such as "Qwen3-8B-pruned", matches nothing.
+/// Returns the shipped model that has the same dimensions as the checkpoint `name`. The name can be
+/// a Hugging Face Hub name or a path, possibly with additions, as in
+/// "out/Qwen3-8B-merged/checkpoint-500". A name that suggests changed dimensions, such as
+/// "Qwen3-8B-pruned", matches no model.
 ModelOfName shipped_model_for(const std::string& name, const Library& library);
 
 /// Returns whether `name` is that of a model with a vision or audio tower.
@@ -28,7 +31,8 @@ bool names_multimodal_model(const std::string& name);
 
 struct QuantizationOfName {
   bool is_quantized = false;
-  std::optional<BaseWeights> format = {};  ///< empty if it is unsupported, or not in the name
+  /// The weight format. Unset if the name specifies no format or an unsupported one.
+  std::optional<BaseWeights> format = {};
 };
 /// Returns how a checkpoint with a name such as "Llama-3.1-8B-bnb-4bit" stores its weights.
 QuantizationOfName quantization_of_name(const std::string& name);

@@ -1,5 +1,5 @@
-// A topology with its device and network profiles. Scenarios, tables of step times and `stepcast
-// check` of a topology all use this reader, so they reject the same inputs.
+// Reads a cluster: a topology with its device and network profiles. The scenario loader, the tables
+// of measured step times and `stepcast check` all use this reader, so they reject the same inputs.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ namespace stepcast {
 
 struct Cluster {
   Topology topology;
-  /// The kernel times of the cluster's main device type (topology.device). `network_profile`
-  /// describes that type too.
+  /// The kernel-time profile of the cluster's main device type, topology.device. `network_profile`
+  /// applies to the same device type.
   DeviceProfile device_profile;
   NetworkProfile network_profile;
   std::vector<DeviceKind> further_devices;  ///< other device types among the nodes
@@ -29,8 +29,9 @@ struct OwnProfiles {
   std::optional<JsonValue> device{}, network{};
 };
 
-/// Reads a cluster in two steps, because the plan determines which nodes are used. Keeps references
-/// to `references` and `problems`.
+/// Reads a cluster in two steps. The constructor reads the topology. Once the plan has determined
+/// which nodes are used, read_devices() reads the profiles of their devices. `references` and
+/// `problems` must outlive the reader.
 class ClusterReader {
  public:
   /// Reads the topology. If `topology` is missing (an error that was already reported), the
@@ -55,7 +56,7 @@ class ClusterReader {
   OwnProfiles own_;
   References& references_;
   Problems& problems_;
-  std::vector<std::string> names_;  // profile names of further devices, as the nodes give them
+  std::vector<std::string> names_;  // device profile name for each of cluster.further_devices
 };
 
 /// Reads and validates a whole cluster, as load_scenario() does. Throws one Error with all

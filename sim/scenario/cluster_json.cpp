@@ -15,8 +15,8 @@ std::string mismatch(const DeviceProfile& profile, const std::string& device) {
          "similar GPU";
 }
 
-/// Returns whether a device of the user's took the place of a shipped topology's device, whose
-/// profile the topology still names.
+/// Returns whether the topology has a user-defined device but still names a shipped profile for a
+/// different device. This happens when the user replaces the device of a shipped topology.
 bool has_own_device_with_shipped_profile(const Cluster& cluster, const Library& library) {
   const std::string& device = cluster.topology.device.name;
   const Library shipped{.root = library.further.empty() ? library.root : library.further.back()};

@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns the factor between two positive numbers, at least 1.
+/// Returns the ratio of the larger of two positive numbers to the smaller.
 double factor_between(double a, double b) { return std::max(a, b) / std::min(a, b); }
 
 /// Returns a sort key that is smaller the more `other` resembles `device`. It compares first the

@@ -1,4 +1,4 @@
-// The device profile of a GPU whose topology names none.
+// Chooses a GPU's kernel-time profile when the topology does not specify a device_profile.
 #pragma once
 
 #include "sim/scenario/scenario.h"

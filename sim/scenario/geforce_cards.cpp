@@ -14,14 +14,15 @@ namespace {
 
 constexpr std::int64_t kMaxCards = 8;
 
-/// Returns the library's consumer cards, which are the devices that name a desktop.
+/// Returns the library's consumer cards, which are the devices that have a `desktop` topology.
 GpuCatalog consumer_cards(const Library& library) {
   GpuCatalog cards = gpu_catalog(library);
   std::erase_if(cards, [](const DeviceNaming& device) { return device.desktop.empty(); });
   return cards;
 }
 
-/// Returns "4060ti16gb" for "NVIDIA GeForce RTX 4060 Ti (16 GB)".
+/// Lowercases a card's name and removes its brand prefixes and separators: "NVIDIA GeForce RTX 4060
+/// Ti (16 GB)" becomes "4060ti16gb".
 std::string card_without_brand(const std::string& name) {
   std::string text = lower_case(name);
   std::erase_if(text,

@@ -1,4 +1,5 @@
-// The names by which people know GeForce cards: "4090", "rtx5060ti", "GeForce RTX 3060 12GB".
+// Maps common names of GeForce cards, such as "4090", "rtx5060ti" or "GeForce RTX 3060 12GB", to
+// topologies.
 #pragma once
 
 #include <cstdint>
@@ -12,16 +13,18 @@
 
 namespace stepcast {
 
-/// Returns the topology with one card of the model `name`, or "" if `name` is not a consumer card.
-/// The name of a topology, such as "rtx3090-8", is not a card.
+/// Returns the name of the single-GPU desktop topology for the consumer card `name`. Returns "" for
+/// any other name, including a topology name such as "rtx3090-8".
 std::string desktop_of_card(const std::string& name, const Library& library);
 
-/// Returns the name of the topology with `gpus` such cards, or with as many as one machine holds:
-/// the desktop for one card, and for several the server or else a name such as "rtx3060-2".
+/// Returns the name of a topology for `gpus` cards of the type `card`. For one card, this is the
+/// card's desktop topology. For several, it is the card's server topology if one exists, and
+/// otherwise a desktop with up to 8 cards, such as "rtx3060-2".
 std::string machine_of_cards(const DeviceNaming& card, std::int64_t gpus);
 
-/// Returns the topology of a name such as "rtx3060-2": the card's desktop with 2 to 8 cards, each
-/// in a slot like the first. Returns nothing for any other name, and for a card that has a server.
+/// Generates the topology for a name such as "rtx3060-2": a copy of the card's single-GPU desktop
+/// with 2 to 8 cards in identical PCIe slots. Returns nullopt for any other name, and for a card
+/// that has a server topology.
 std::optional<JsonDocument> find_desktop_of_cards(const std::string& name, const Library& library);
 
 /// Returns the names of the three known cards whose model numbers are nearest to that in `name`,

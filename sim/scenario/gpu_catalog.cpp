@@ -13,11 +13,12 @@
 namespace stepcast {
 namespace {
 
-/// The text of device files, by the name of the device.
+/// Maps a device name to the contents of its JSON file.
 using DeviceTexts = std::map<std::string, std::string>;
 
-/// Returns the text of a regular file, or "". Unlike read_text_file(), this does not register the
-/// file as an input, so a command that merely looks up a name may still write a device file.
+/// Returns the contents of `file`, or "" if it is missing or too large. read_text_file() is avoided
+/// because it registers the file as an input, which protects it from being overwritten. A command
+/// that only looks up a GPU name must still be able to write a device file.
 std::string peek_at_device_file(const std::string& file) {
   std::error_code failed;
   const std::uintmax_t size = std::filesystem::file_size(file, failed);
@@ -48,8 +49,8 @@ GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
     } catch (const Error&) {
       continue;
     }
-    // Ignore a device whose usual cluster belongs to a different shipped device. That happens if a
-    // user copies a shipped file and leaves its cluster unchanged.
+    // Skip a device whose `usual_cluster` (its default topology) is that of a different shipped
+    // device. This happens if a user copies a shipped device file and leaves that field unchanged.
     const bool has_foreign_cluster = std::ranges::any_of(shipped, [&](const DeviceNaming& other) {
       return other.usual_cluster == naming.usual_cluster && other.device != naming.device;
     });
@@ -68,8 +69,8 @@ GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
 }  // namespace
 
 GpuCatalog gpu_catalog(const Library& library) {
-  // A server outlives edits of the user's files, so they are read each time, but parsed only when
-  // they have changed.
+  // The user's device files can change while stepcast runs as a server, so read them on every call.
+  // Parse them again only if their contents have changed.
   thread_local DeviceTexts parsed;
   thread_local GpuCatalog catalog;
   if (DeviceTexts added = added_device_files(library); catalog.empty() || added != parsed) {

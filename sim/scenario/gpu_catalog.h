@@ -8,13 +8,13 @@
 
 namespace stepcast {
 
-/// The devices that have aliases. A name means the first device that matches it.
+/// The devices that have aliases. If a GPU name matches several entries, the first entry is used.
 using GpuCatalog = std::vector<DeviceNaming>;
 
-/// Returns the shipped devices followed by the user's, each group sorted by variant_order and then
-/// by name. A user's file that shadows a shipped one keeps the shipped naming unless it has aliases
-/// itself. A malformed file is skipped here; its errors are reported when the device is used or
-/// checked.
+/// Returns the shipped devices followed by the user's devices, each group sorted by variant_order
+/// and then by name. If a user's file overrides a shipped device but defines no aliases, the
+/// shipped aliases still apply. A malformed file is skipped here; its errors are reported when the
+/// device is used or checked.
 GpuCatalog gpu_catalog(const Library& library);
 
 }  // namespace stepcast

@@ -42,8 +42,8 @@ bool are_aliases_of_one_device(std::string_view one, std::string_view other,
   });
 }
 
-/// Turns each alias of several words in `text` into one word, the longest alias first. Every word
-/// of `text` must be followed by one space.
+/// Removes the spaces inside each multi-word GPU alias in `text`, longest alias first, so that the
+/// alias is parsed as one word. Every word of `text` must be followed by one space.
 void join_aliases(std::string& text, const GpuCatalog& catalog) {
   std::vector<std::string> phrases;
   for (const DeviceNaming& device : catalog)
@@ -110,13 +110,16 @@ bool read_piece(std::string_view piece, DescribedGpu& name, const GpuCatalog& ca
   return true;
 }
 
-/// Reads a word that may consist of several pieces, such as "8xa100sxm80gb", longest piece first.
+/// Parses a word that may concatenate several attributes, such as "8xa100sxm80gb", into `name`.
+/// Tries the longest prefix first and backtracks. Returns false if the word cannot be parsed
+/// completely.
 bool read_word(std::string_view word, DescribedGpu& name, const GpuCatalog& catalog) {
   constexpr std::size_t kLongestWord = 40;
   if (word.empty()) return true;
   for (std::size_t size = word.size(); size > 0 && word.size() <= kLongestWord; --size) {
     const std::string_view piece = word.substr(0, size), rest = word.substr(size);
-    // Only a model may end within a run of digits: "sxm141gb" is not "sxm1" and "41gb".
+    // Split between two digits only after a GPU model name, as in "a10080gb". Otherwise "sxm141gb"
+    // would be parsed as "sxm1" and "41gb".
     if (is_digits(piece.substr(size - 1)) && is_digits(rest.substr(0, 1)) &&
         !is_gpu_model(piece, catalog))
       continue;
@@ -129,8 +132,8 @@ bool read_word(std::string_view word, DescribedGpu& name, const GpuCatalog& cata
   return false;
 }
 
-/// Returns whether `words[i]` describes another part of the server, as in "2x Xeon", "512GB RAM",
-/// "8x400G" and "PCIe x16".
+/// Returns whether `words[i]` describes a server component other than the GPU, as in "2x Xeon",
+/// "512GB RAM", "8x400G" and "PCIe x16".
 bool describes_host(const std::vector<std::string>& words, std::size_t i,
                     const DescribedGpu& name) {
   const std::string& word = words[i];
@@ -141,8 +144,9 @@ bool describes_host(const std::vector<std::string>& words, std::size_t i,
   return word.ends_with('x') && !name.model.empty() && !next.empty() && !next.ends_with("gb");
 }
 
-/// Returns whether the stated sizes are those of one GPU, or also of `count` GPUs. Vendors state
-/// the installed or the usable memory, which differ by up to a tenth.
+/// Returns whether every memory size in `name` matches either `gigabytes` (one GPU) or `count`
+/// times that size. The tolerance is 10 %, because vendors state either the installed or the usable
+/// memory.
 bool has_memory(const DescribedGpu& name, std::int64_t gigabytes, std::int64_t count) {
   return std::ranges::all_of(name.memory, [&](double stated) {
     const double ratio = stated / static_cast<double>(gigabytes);
@@ -150,8 +154,9 @@ bool has_memory(const DescribedGpu& name, std::int64_t gigabytes, std::int64_t c
   });
 }
 
-/// Returns whether each stated size is exactly that of one card or of all. A consumer card is often
-/// also sold with a slightly different size.
+/// Returns whether every memory size in `name` equals `gigabytes`, either directly or after
+/// division by the GPU count. There is no tolerance, because a consumer card often has distinct
+/// variants with similar memory sizes.
 bool has_exact_memory(const DescribedGpu& name, std::int64_t gigabytes) {
   return std::ranges::all_of(name.memory, [&](double stated) {
     return std::lround(stated) == gigabytes ||
@@ -159,7 +164,8 @@ bool has_exact_memory(const DescribedGpu& name, std::int64_t gigabytes) {
   });
 }
 
-/// Returns whether `name` can mean `variant`, if its memory may be the sum over `count` GPUs.
+/// Returns whether the memory size and form factor in `name` are consistent with `variant`. The
+/// memory size may be per GPU or the total of `count` GPUs.
 bool matches_variant(const DescribedGpu& name, const DeviceNaming& variant, std::int64_t count) {
   if (!variant.desktop.empty()) return has_exact_memory(name, variant.gigabytes);
   const std::vector<std::string>& forms = variant.form_factors;
@@ -181,7 +187,8 @@ DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog) {
   DescribedGpu name;
   const std::vector<std::string> words = gpu_name_words(text, catalog);
   for (std::size_t i = 0; i < words.size(); ++i) {
-    // Instance types such as "L40S-2-48G" have the count between the model and the memory.
+    // Read a bare number between the model and the memory size as the GPU count, as in the instance
+    // type "L40S-2-48G".
     if (!name.model.empty() && name.count == 0 && is_listed(words[i], "1 2 4 8") &&
         i + 1 < words.size() && is_listed(words[i + 1], "*0g *4g *8g")) {
       name.count = whole_number(words[i]);
@@ -192,7 +199,7 @@ DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog) {
     name.is_other_product |=
         is_listed(words[i], kOtherProductWords) || (words[i] == "ada" && name.model == "a6000");
   }
-  // A fraction of a GPU, as in "1/2 A100".
+  // Mark a fraction of a GPU, such as "1/2 A100", so that it does not match the full device.
   name.is_other_product |= text.starts_with("1/") || text.starts_with("0.");
   for (const DeviceNaming& device : catalog)
     if (device.has_alias(name.model)) name.variants.push_back(device);
@@ -224,7 +231,8 @@ std::string machine_of(const DescribedGpu& name, std::int64_t gpus) {
   const DeviceNaming* const variant = variant_of(name);
   if (variant == nullptr) return "";
   if (!variant->desktop.empty()) return machine_of_cards(*variant, gpus);
-  // A card's server comes in other sizes if its name ends in its number of GPUs.
+  // If the topology name of a PCIe card's server ends in a GPU count, replacing that suffix selects
+  // the variant with 1 or 8 GPUs.
   const std::string& cluster = variant->usual_cluster;
   const std::size_t suffix = cluster.rfind('-') + 1;
   const std::int64_t server_gpus = whole_number(cluster.substr(suffix));

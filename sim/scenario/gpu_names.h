@@ -10,12 +10,14 @@
 namespace stepcast {
 
 struct DescribedGpu {
-  std::string model;                ///< such as "h100" or "4060ti"; empty: no known model is named
-  std::string form;                 ///< "sxm", "pcie" or "nvl"; empty: not stated
-  std::vector<double> memory = {};  ///< each stated size in GB, of one GPU or of all
-  std::int64_t count = 0;           ///< the 8 of "8x H100"; 0: not stated
-  bool is_machine = false;          ///< The name is that of a server, such as "HGX H100".
-  /// The name means a fraction of a GPU, a derived model such as "4090 D", or two different models.
+  std::string model;  ///< such as "h100" or "4060ti"; empty if not recognized
+  std::string form;   ///< "sxm", "pcie" or "nvl"; empty: not stated
+  /// Every memory size in the name, in GB. A size may be per GPU or the total of all GPUs.
+  std::vector<double> memory = {};
+  std::int64_t count = 0;   ///< number of GPUs, as in "8x H100"; 0 if not stated
+  bool is_machine = false;  ///< True if the name describes a server, such as "HGX H100".
+  /// True if the name describes a fraction of a GPU, a derived model such as "4090 D", or two
+  /// different models. Such a name matches no device.
   bool is_other_product = false;
   bool has_unknown_words = false;
   GpuCatalog variants = {};  ///< the devices that have `model` as an alias
@@ -27,16 +29,17 @@ DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog);
 /// Returns the first of `name.variants` that has the stated form factor and memory, or null.
 const DeviceNaming* variant_of(const DescribedGpu& name);
 
-/// Returns the usual cluster of the GPU, or "" if no device has the model, the form
-/// factor and the memory. The most common variant fills in what `name` leaves open.
+/// Returns the name of the GPU's default topology, or "" if no device has the stated model, form
+/// factor and memory. If several variants match, the most common variant is chosen.
 std::string cluster_of(const DescribedGpu& name);
 
-/// Returns whether the model's usual variant is a PCIe card, so that its name means one GPU. The
-/// name of any other model means a node.
+/// Returns whether the most common variant of the GPU model is a PCIe card. Without a count, the
+/// name of such a card selects one GPU, whereas the name of any other model selects a full node.
 bool is_card(const DescribedGpu& name);
 
-/// Returns the name of the topology for `gpus` such GPUs. For a card, that is a machine with one,
-/// its usual server, or one with up to 8 if the usual server has too few.
+/// Returns the name of a topology for `gpus` GPUs of the type `name`, or "" if no device matches.
+/// This is normally the GPU's default topology. For a PCIe card, it is a single-GPU machine if
+/// `gpus` is 1, and a machine with up to 8 cards if the default server has fewer than `gpus`.
 std::string machine_of(const DescribedGpu& name, std::int64_t gpus);
 
 /// Returns the known variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".

@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// If `training`, which was read from `given`, has images, makes the vision tower a part of `model`
-/// and adds their tokens to the lengths of the samples. Errors are added to `problems`.
+/// If `training` has images, adds the vision tower to `model` and the image tokens to the sample
+/// lengths. `given` is the JSON object from which `training` was read, and provides the location of
+/// the errors that are added to `problems`.
 void add_images(const JsonValue& given, Model& model, Training& training, Problems& problems);
 
 }  // namespace stepcast

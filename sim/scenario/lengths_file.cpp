@@ -67,7 +67,8 @@ class LengthsFile {
     lengths_ = training.lengths->listed;
   }
 
-  /// Lines that begin with # are comments, as numpy.savetxt writes its header.
+  /// Reads a plain list of numbers. Lines that begin with #, such as the header that numpy.savetxt
+  /// writes, are skipped.
   void read_numbers() {
     const bool has_one_line = split_at(text_, "\r\n").size() == 1;
     int line = 0;

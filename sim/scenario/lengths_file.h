@@ -1,4 +1,4 @@
-// Reads the lengths of a data set's samples from a file, in the forms in which people save them.
+// Reads the sample lengths of a dataset, in tokens, from a text, JSON or CSV file.
 #pragma once
 
 #include <cstdint>
@@ -7,10 +7,10 @@
 
 namespace stepcast {
 
-/// Returns the lengths in the file at `path`: one number a line, all numbers in one line, a JSON
-/// list, or a CSV table with a header. A table of several columns must have one that is named like
-/// "length" or "num_tokens". Throws Error: kIo if the file cannot be read, and kInput with the line
-/// of the first mistake.
+/// Returns the sample lengths in the file at `path`. The file may hold one number per line, all
+/// numbers on one line, a JSON list, or a CSV table with a header. A table with several columns
+/// needs a column with a name such as "length" or "num_tokens". Throws Error: kIo if the file
+/// cannot be read, and kInput with the line number of the first invalid entry.
 std::vector<std::int64_t> read_lengths_file(const std::string& path);
 
 }  // namespace stepcast

@@ -5,9 +5,11 @@
 namespace stepcast {
 namespace {
 
-// These marks in `source` are part of the scenario format (tools/manual/scenario.md).
+// Markers that are appended to a measurement's `source` string. Their exact text is part of the
+// scenario format (tools/manual/scenario.md).
 constexpr std::string_view kRemarkMark = " (";
-constexpr std::string_view kGuessedMark = " (guessed without ";  // The options and ")" follow.
+// The marker continues with the guessed options and a closing parenthesis.
+constexpr std::string_view kGuessedMark = " (guessed without ";
 constexpr std::string_view kFirstStepMemoryMark = " (memory of the first step)";
 constexpr std::string_view kUnknownLongestMark = " (longest sample unknown)";
 

@@ -8,25 +8,27 @@
 
 namespace stepcast {
 
-/// The `source` of figures that the user has written into a scenario without one.
+/// The default value of `measured.source`. It identifies measurements that the user entered in the
+/// scenario by hand.
 inline constexpr std::string_view kTypedSourceMark = "the scenario";
 
-/// Appends a remark for people to the `source` of figures from a log: "run.log (remark)".
+/// Appends a human-readable remark in parentheses to figures.source, as in "run.log (remark)".
 void add_source_remark(Published& figures, std::string_view remark);
-/// These two functions record that the measured run's options were guessed, or that its memory
-/// measurement is incomplete. Each sets a member of `figures`, and appends a marker to its
-/// `source`, which is how a scenario file stores the fact.
+/// mark_as_guessed() records that the measured run's `options` were guessed, and
+/// mark_memory_as_partial() that its memory measurement is incomplete. Each sets a member of
+/// `figures` and also appends a marker to figures.source, because scenario files store these facts
+/// only in that string.
 void mark_as_guessed(Published& figures, const std::string& options);
 void mark_memory_as_partial(Published& figures, PartialMemory reason);
 
-/// Returns whether `source` is the file name `log`, with or without remarks and marks.
+/// Returns whether `source` is the file name `log`, optionally followed by remarks in parentheses.
 bool source_names_log(const std::string& source, const std::string& log);
 
-/// Reads `measured` or `published` from the fields of a scenario that has `num_gpus` ranks. Returns
-/// empty figures if it has neither.
+/// Reads the `measured` or `published` object of a scenario with `num_gpus` ranks. Returns a
+/// default-constructed value if the scenario has neither object.
 Published read_measurements(Fields& scenario, std::int64_t num_gpus, Problems& problems);
 
-/// Writes `figures`, with their key, as a member of a scenario.
+/// Writes the measurements as the "measured" or "published" member of a scenario's JSON object.
 void write_measurements(JsonWriter& json, const Published& figures);
 
 }  // namespace stepcast

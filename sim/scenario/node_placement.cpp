@@ -55,7 +55,8 @@ void read_scattered(Fields& fields, const Topology& topology, NodePlacement& pla
       "scattered over " + counted(among, "node") + " (seed " + std::to_string(seed) + ")";
 }
 
-/// Returns the number of GPUs that the job uses of a node; `first` is from first_gpus().
+/// Returns how many GPUs of `node` the job uses: `gpus_per_node`, or all of the node's GPUs if that
+/// is 0. `first` is the result of first_gpus().
 std::int64_t gpus_used(std::int64_t gpus_per_node, const std::vector<std::int64_t>& first,
                        std::size_t node) {
   return gpus_per_node > 0 ? gpus_per_node : first[node + 1] - first[node];

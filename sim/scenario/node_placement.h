@@ -1,4 +1,5 @@
-// Which nodes of the cluster a job gets: `placement` of a scenario (tools/manual/scenario.md).
+// Reads a scenario's `placement` field, which selects the cluster nodes that the job runs on
+// (tools/manual/scenario.md).
 #pragma once
 
 #include <string>
@@ -10,12 +11,15 @@
 namespace stepcast {
 
 struct NodePlacement {
-  std::vector<std::int64_t> nodes;  ///< in rank order; empty: the first nodes in cabling order
+  /// The job's node indices, in rank order. If empty, the job uses the cluster's first nodes in
+  /// cabling order.
+  std::vector<std::int64_t> nodes;
   std::string description = "in leaf order";  ///< for reports
   /// All nodes that the scenario allows the job to use; `nodes` is a prefix of this list. If it is
   /// empty, any node is allowed.
   std::vector<std::int64_t> allowed_nodes{};
-  std::int64_t gpus_per_node = 0;  ///< as the scenario sets it; 0: chosen for the plan
+  /// GPUs to use on each node; 0: derived from the parallelism plan.
+  std::int64_t gpus_per_node = 0;
 };
 
 /// Returns whether a job can use only some GPUs of each node: the nodes must be identical NVSwitch

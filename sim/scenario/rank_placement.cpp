@@ -18,8 +18,9 @@ std::int64_t nodes_for(std::int64_t num_gpus, std::int64_t per_node) {
   return (num_gpus + per_node - 1) / per_node;
 }
 
-/// Returns the sizes of the aligned blocks of consecutive ranks that hold whole tensor-, expert-
-/// and context-parallel groups, in the order in which they are worth keeping inside a node.
+/// Returns three sizes, for tensor, expert and context parallelism. Each is the size of an aligned
+/// range of consecutive ranks that contains complete groups of that kind. The order is the priority
+/// for keeping a group within one node.
 std::vector<std::int64_t> group_blocks(const Plan& plan) {
   const RankGrid grid(plan);
   const auto block_of = [&](Axis axis) {

@@ -18,10 +18,12 @@ namespace stepcast {
 /// for that, whole nodes are used.
 std::int64_t gpus_per_node(const Scenario& scenario, const Plan& plan);
 
-/// Returns the number of GPUs that the placement leaves idle on the job's nodes. They are paid for.
+/// Returns the number of GPUs that the placement leaves idle on the job's nodes. The job's cost
+/// includes these GPUs.
 std::int64_t idle_gpus(const Scenario& scenario);
 
-/// Returns the placement in words: "in leaf order, 64 of 72 GPUs on each of 4 nodes; ...".
+/// Describes the placement for reports, as in "in leaf order, 64 of the 72 GPUs of each NVLink
+/// domain on 4 nodes; ...".
 std::string placement_text(const Scenario& scenario);
 
 /// The tensor-parallel or the expert-parallel groups of a plan that have ranks on several nodes.
@@ -29,9 +31,12 @@ struct CrossingGroups {
   std::string field;  ///< the plan's field: "tp" or "ep"
   std::string name;   ///< the name in messages: "tensor-parallel group"
   std::int64_t degree = 1;
-  std::int64_t crossing = 0, all = 0;          ///< groups that span nodes, and all groups
-  std::int64_t first_rank = 0, last_rank = 0;  ///< the ranks of the first group that spans nodes
-  bool fits_a_node = false;                    ///< another placement could avoid the crossing
+  /// `crossing` counts the groups that span nodes, and `all` counts all groups of this kind.
+  std::int64_t crossing = 0, all = 0;
+  /// The lowest and highest rank of the first group that spans nodes.
+  std::int64_t first_rank = 0, last_rank = 0;
+  /// True if a group is small enough for one node, so another placement could avoid the crossing.
+  bool fits_a_node = false;
 };
 
 /// Returns one entry for each kind of group that crosses nodes. The plan must be feasible.

@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Flags that say what a change of a scenario's field invalidates. A field with kBesideTheRun, such
-/// as a price, may change without invalidating measurements of the run.
+/// Bit flags that specify what becomes invalid when a scenario field changes. kBesideTheRun marks
+/// fields that do not affect execution, such as prices: measurements of the run remain valid when
+/// they change.
 enum ScenarioEffect : std::uint8_t {
   kOfTheWorkload = 1,  ///< A change of the field invalidates published measurements.
   kOfOwnCluster = 2,   ///< The field's value does not carry over to another topology.

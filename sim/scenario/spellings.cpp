@@ -38,7 +38,7 @@ constexpr Alias kTopologyAliases[] = {{"p4d.24xlarge", "aws-p4d"},
                                       {"standard_nd96amsr_a100_v4", "azure-ndm-a100-v4"},
                                       {"standard_nd96isr_h100_v5", "azure-nd-h100-v5"}};
 
-/// Returns the usual cluster of the GPU or the instance type `name`, or "".
+/// Returns the default topology for the GPU or cloud instance type `name`, or "" if it is unknown.
 std::string cluster_of_gpu(const std::string& name, const Library& library) {
   if (std::string instance = topology_of_instance(name); !instance.empty()) return instance;
   const DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
@@ -57,7 +57,7 @@ DescribedGpu gpu_named(const std::string& name, const Library& library) {
 }
 
 /// Returns the shipped model for the Hugging Face Hub name `name`, or "". Derived and quantized
-/// checkpoints are not matched, because that takes an assumption that this lookup cannot report to
+/// checkpoints are not matched: such a match would be a guess, and this function has no way to warn
 /// the user.
 std::string model_meant_by(const std::string& name, const Library& library) {
   if (name.find_first_of("./") == 0 || std::ranges::count(name, '/') > 1 ||
@@ -71,7 +71,9 @@ std::string model_meant_by(const std::string& name, const Library& library) {
 std::string device_meant_by(const std::string& name, const Library& library) {
   const std::string cluster = cluster_of_gpu(name, library);
   if (cluster.empty()) return "";
-  // A user's cluster may itself name its device by this alias, so loading it could recurse.
+  // If the GPU's default topology is user-defined, take the device name from the catalog instead of
+  // loading the topology. That topology may refer to its device by this same alias, which would
+  // cause infinite recursion.
   const DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
   if (const DeviceNaming* const variant = variant_of(gpu);
       variant != nullptr && !gpu.has_unknown_words &&
@@ -85,8 +87,8 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
   for (const auto& [known, file] : shipped_files(library, kind))
     if (lower_case(known) == lower) return known;
   if (kind == &Library::model_file) return model_meant_by(name, library);
-  // A GPU's name selects its usual cluster, of which the scenario uses as many GPUs as it needs.
-  // machine_for() chooses a machine by the number of GPUs instead.
+  // Resolve a GPU name to its default topology, regardless of how many GPUs the scenario uses. To
+  // choose a machine by GPU count, use machine_for().
   if (kind == &Library::topology_file) return cluster_of_gpu(name, library);
   if (kind == &Library::device_file) return device_meant_by(name, library);
   if (kind == &Library::stack_file)
@@ -165,7 +167,7 @@ std::string usual_topology_of(const std::string& device, const Library& library)
     try {
       return !topology.empty() && load_topology(topology, library).device.name == device;
     } catch (const Error&) {
-      return false;  // A faulty file in the user's library is no candidate.
+      return false;  // Skip invalid topology files in the user's library.
     }
   };
   if (std::string named = cluster_of_gpu(device, library); has_device(named)) return named;

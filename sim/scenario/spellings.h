@@ -1,4 +1,5 @@
-// The other names by which users know the files of the library.
+// Resolves alternative names, such as GPU names, cloud instance types and Hugging Face model names,
+// to files in stepcast's library.
 #pragma once
 
 #include <cstdint>
@@ -9,26 +10,27 @@
 
 namespace stepcast {
 
-/// Returns the library's name for `name`, which may be in another case, a GPU ("H100"), a cloud
-/// instance type ("p5.48xlarge") or a model on the Hugging Face Hub ("Qwen/Qwen3-32B"). Returns
-/// `name` itself if it is none of these, or if it is a path that exists in `folder`.
+/// Resolves `name` to the name of a library file of the given `kind`. `name` may differ in letter
+/// case, or be a GPU ("H100"), a cloud instance type ("p5.48xlarge") or a model on the Hugging Face
+/// Hub ("Qwen/Qwen3-32B"). Returns `name` unchanged if nothing matches, or if it is a path that
+/// exists in `folder`.
 std::string library_name(const std::string& name, const Library& library, ShippedFile kind,
                          const std::string& folder = "");
 
 struct CountedCluster {
   std::string cluster;
-  std::int64_t gpus = 0;  ///< 0: the name has no count, and `cluster` is that name
+  std::int64_t gpus = 0;  ///< 0 if the name has no GPU count; `cluster` is then the unchanged name
 };
 
-/// Returns the machine and the count of a name such as "4x3090", "H100 x8" or "16xaws-p5".
+/// Splits a name such as "4x3090", "H100 x8" or "16xaws-p5" into a topology name and a GPU count.
 CountedCluster counted_cluster(const std::string& name, const Library& library);
 
 /// Returns the shipped machine with `gpus` cards, if `name` is that of a PCIe card such as "t4" or
 /// "4090". Returns any other name unchanged.
 std::string machine_for(const std::string& name, std::int64_t gpus, const Library& library);
 
-/// Returns the topology of a larger machine if `name` is a PCIe card whose usual machine has fewer
-/// than `gpus` cards. Otherwise returns `name`.
+/// Returns the topology of a larger machine if `name` is a PCIe card whose default machine has
+/// fewer than `gpus` cards. Otherwise returns `name`.
 std::string cluster_with_room(const std::string& name, std::int64_t gpus, const Library& library);
 
 /// Returns the shipped topology of a cloud's instance type, or "". The type may also be named with
@@ -38,8 +40,9 @@ std::string topology_of_instance(const std::string& name);
 /// Returns the name of a shipped topology whose GPU is called `device`, or "".
 std::string usual_topology_of(const std::string& device, const Library& library);
 
-/// Returns a warning for each alias in the device file `file` that does not lead to a cluster of
-/// that device, even with its form factor and memory. Throws the errors of the file.
+/// Returns a warning for each alias in the device file `file` that fails to resolve to a topology
+/// with that device, even when qualified with the device's form factor and memory size. Throws
+/// Error if the file is invalid.
 std::vector<Problem> alias_warnings(const std::string& file, const Library& library);
 
 }  // namespace stepcast

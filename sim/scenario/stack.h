@@ -1,9 +1,10 @@
-// A stack describes the training software: how it changes the program, and its overheads in
-// addition to kernel times. tools/manual/stacks.md documents the files.
+// A stack describes the training software. Its "traits" determine which operations run, and its
+// "costs" are the overheads in addition to kernel times. tools/manual/stacks.md documents the
+// files.
 //
-// A stack can inherit from another one with "like" and override the choices below, traits and
-// costs. Its "on" holds such overrides by GPU generation, so one name can represent current
-// software on any GPU.
+// A stack file can inherit from another stack with the key "like", and then override traits, costs
+// and framework options (StackChoice). The key "on" holds such overrides per GPU generation, so one
+// stack can describe the software on every GPU.
 #pragma once
 
 #include <functional>
@@ -19,8 +20,8 @@
 
 namespace stepcast {
 
-/// Ways to save memory that training software may have, besides smaller microbatches and full
-/// recomputation.
+/// Memory-saving techniques that a training framework may support, in addition to smaller
+/// microbatches and full activation recomputation.
 enum class MemoryOption : std::uint8_t {
   kFusedLoss,
   kChunkedLoss,
@@ -70,27 +71,29 @@ constexpr std::string_view name_of(Framework framework) {
 struct Software {
   std::string name;       ///< such as "Megatron-LM"; empty if unspecified
   std::int64_t year = 0;  ///< year of the version; 0: unspecified
-  std::string use;        ///< when to choose this software description
+  std::string use;        ///< advice for users on when to choose this stack
   std::string fitted_to;  ///< the measured training runs that its costs were fitted to
-  std::string newer;      ///< name of the shipped description of later versions, if any
+  std::string newer;      ///< name of the shipped stack for newer versions, if any
   /// The memory-saving options to suggest when a plan runs out of memory.
   EnumSet<MemoryOption> memory_options = {};
-  /// The JSON keys of the framework options that the scenario leaves unset although users set them
-  /// in different ways, such as the attention backend. They add uncertainty to a prediction.
+  /// The JSON keys of framework options, such as the attention backend, that vary between users and
+  /// that the scenario does not specify. Each such option adds uncertainty to the prediction.
   std::vector<std::string> open_switches = {};
-  bool hidden = false;  ///< `stepcast list` shows the stack only with --all.
+  bool hidden = false;  ///< If true, `stepcast list` shows the stack only with --all.
   Framework framework = Framework::kAny;
-  bool chunked_loss = false;  ///< The default of training.loss is "chunked".
-  bool pure_bf16 = false;     ///< The default of training.master_weights is false.
-  /// The user's own measured runs, which correct predictions and their intervals.
+  bool chunked_loss = false;  ///< If true, training.loss defaults to "chunked".
+  bool pure_bf16 = false;     ///< If true, training.master_weights defaults to false.
+  /// Runs that the user measured. They are used to correct the predicted step time and its
+  /// uncertainty interval.
   std::vector<Observation> measured_runs = {};
-  /// Whether the costs were fitted to a user's table or trace, whose runs are not in
-  /// `measured_runs`.
+  /// Whether the costs were fitted to the user's own measurement table or profiler trace. It is not
+  /// set for a fit that lists its runs in `measured_runs`.
   bool is_calibrated = false;
 };
 
-/// Part of the stack format: `costs.source` starts with the first mark, or equals the second, if
-/// the costs come from the user's own measurements. The reader then sets Software::is_calibrated.
+/// Values of `costs.source` that identify costs derived from the user's own measurements: the
+/// source starts with kFittedCostsMark or equals kDiagnosedCostsMark. StackReader uses them to set
+/// Software::is_calibrated. Both strings are part of the stack file format.
 inline constexpr const char* kFittedCostsMark = "stepcast fit to ";
 inline constexpr const char* kDiagnosedCostsMark = "measured by stepcast diagnose";
 
@@ -111,24 +114,28 @@ enum class StepPart : std::uint8_t {
   kMemoryBound,
   kRouting,
   kCpuWait,
-  kMoeCpuWait,  ///< the CPU wait, if the model has experts
+  kMoeCpuWait,  ///< like kCpuWait (the GPU waits for the CPU), but only for MoE models
 };
 
 /// An option of the training framework, such as the attention kernel or the gradient dtype.
 /// Choosing a value sets several low-level fields of the software description (Stack).
 struct StackChoice {
   std::string_view key;
-  std::string_view description;               ///< Markdown, for the manual
-  std::vector<std::string_view> values = {};  ///< Empty: the option is a boolean.
-  /// Applies the value with this index, or 1 for true.
+  std::string_view description;  ///< Markdown, for the manual
+  /// The allowed values. If empty, the option is a boolean or is parsed by `read_other`.
+  std::vector<std::string_view> values = {};
+  /// Applies the option to a stack. The second argument is an index into `values`, or 0 or 1 for a
+  /// boolean option.
   std::function<void(Stack&, std::size_t)> set = {};
-  /// Reads an option of another type from the JSON object `fields`, if its key is present.
+  /// A custom parser for an option that is neither a boolean nor one of `values`. It reads the
+  /// option from `fields` if its key is present.
   void (*read_other)(Fields& fields, Stack& stack) = nullptr;
-  /// Returns the option's value as text, such as "attention unfused". It is null for an option that
-  /// is simulated exactly.
+  /// Returns the option's value as text, such as "attention unfused". Comparing these texts reveals
+  /// whether an override changed the option. Null for an option that is simulated exactly, so that
+  /// changing it adds no uncertainty.
   std::string (*text)(const Stack& stack) = nullptr;
-  /// Uncertainty of the step time (one sigma) if `text` differs from the measured training runs
-  /// that the software's costs were fitted to.
+  /// The relative step-time uncertainty (one sigma) to add if the option's value differs from its
+  /// value in the measured runs that the stack's costs were fitted to.
   double sigma = 0;
   /// The portion of the step time that this framework option affects. If the scenario leaves the
   /// option unset (Software::open_switches), that time has the relative standard deviation

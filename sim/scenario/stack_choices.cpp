@@ -1,4 +1,5 @@
-// The switches of a stack. Each sets the traits and costs that follow from a framework option.
+// Defines the framework options of a stack, such as the attention backend or torch.compile. Each
+// option sets the stack's low-level behavior flags (traits) and timing parameters (costs).
 #include <algorithm>
 #include <array>
 #include <functional>
@@ -85,7 +86,8 @@ void set_operators(Stack& stack, std::size_t index) {
   stack.profile.update_traffic = fused ? 1 : kUnfusedUpdate;
 }
 
-/// torch.compile fuses the operators of the model, and leaves the optimizer as it is.
+/// Enables or disables torch.compile, which fuses the model's operators but does not affect the
+/// optimizer step.
 void set_compile(Stack& stack, bool compiled) {
   if (compiled == stack.traits.fused_norm) return;
   fuse_model(stack, compiled);
@@ -184,8 +186,9 @@ std::string sharding_text(const Stack& stack) {
   return stack.traits.fsdp2 ? "FSDP2" : "DeepSpeed's ZeRO";
 }
 
-/// DeepSpeed keeps 16-bit weights and gradients, with a master copy.
-/// FSDP1 is modeled as FSDP2, except for the tensors that it keeps of frozen layers.
+/// Selects the sharding library: `index` is 0 for FSDP2, 1 for DeepSpeed and 2 for FSDP1. DeepSpeed
+/// stores 16-bit weights and gradients, plus master weights. FSDP1 is modeled like FSDP2, except
+/// that it retains additional tensors of frozen layers.
 void set_sharding(Stack& stack, std::size_t index) {
   const bool fsdp = index != 1;
   Traits& traits = stack.traits;

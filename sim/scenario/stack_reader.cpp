@@ -38,8 +38,9 @@ std::vector<std::string> read_open_switches(const JsonValue& list, Problems& pro
   return keys;
 }
 
-/// Returns the entry of Software::open_switches that setting `key` resolves. "operators" resolves
-/// "compile", because both choose whether operators are fused.
+/// Returns the entry to remove from Software::open_switches (the unspecified options) when the user
+/// sets `key`. Setting "operators" removes "compile", because both options choose whether operators
+/// are fused.
 std::string_view switch_of(std::string_view key) { return key == "operators" ? "compile" : key; }
 
 /// Removes the options that `fields` sets from software.open_switches, the list of unspecified
@@ -79,11 +80,12 @@ bool is_about_figures(const std::string& key) {
          std::ranges::find(kAbout, key) != kAbout.end();
 }
 
-/// The name of a stack ends with this mark, once, if its settings differ from the fitted ones.
-/// Stored stacks may have it in `costs.name`.
+/// The suffix that is appended to a stack's name if its settings differ from those used in its fit.
+/// It is never appended twice: a saved stack may already have it in `costs.name`.
 constexpr std::string_view kChangedMark = " (changed)";
 
-/// Returns whether `stepcast fit` or `stepcast diagnose` wrote these costs for a user.
+/// Returns whether `stepcast fit` or `stepcast diagnose` derived `costs` from the user's own
+/// measurements.
 bool are_users_costs(const JsonValue& costs) {
   const auto source = costs.member("source");
   const std::string text = source ? source->as_string().value_or("") : "";
@@ -158,7 +160,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   const Stack before = stack;
   for (const StackChoice& choice : stack_choices()) choice.read(fields, stack);
   const auto traits = whole ? fields.required_child("traits") : fields.child("traits");
-  // An explicit p2p_overlap holds for every schedule.
+  // An explicit p2p_overlap applies to every pipeline schedule, so clear the flag that enables
+  // overlap for interleaved schedules only.
   if (traits && traits->member("p2p_overlap")) stack.traits.interleaved_p2p_overlap = false;
   const Stack chosen = stack;
   if (traits) stack.traits = read_traits(*traits, problems_, stack.traits);

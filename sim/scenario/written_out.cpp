@@ -68,7 +68,8 @@ struct FieldChanges {
   std::optional<JsonValue> value{};
   std::vector<FieldChanges> below{};
 
-  /// Returns the changed keys, and the paths of those one level further down.
+  /// Returns the paths of the overridden keys up to two levels deep, such as "node" and
+  /// "node.gpus". Second-level keys that are set to null are omitted.
   std::vector<std::string> paths() const {
     std::vector<std::string> all;
     for (const FieldChanges& change : below) {
@@ -91,7 +92,8 @@ bool is_key_of_stack(const std::string& key) {
          std::ranges::find(stack_choices(), key, &StackChoice::key) != stack_choices().end();
 }
 
-/// Returns the value of `change`, with an amount of money spelled as in files.
+/// Returns the text after the "=" at index `equals` of `change`. An amount of money is converted
+/// from command-line syntax to the syntax of JSON files.
 std::string typed_value(const std::string& change, std::size_t equals) {
   try {
     return typed_money(std::string_view(change).substr(equals + 1));
@@ -109,7 +111,7 @@ FieldChanges read_changes(std::span<const std::string> changes) {
                                          "\" must be a field and its value, such as "
                                          "plan.tp=4");
     FieldChanges* at = &root;
-    // The index in "wan[0].latency" is a key like any other.
+    // Treat list indices as keys, by rewriting "wan[0].latency" as "wan.0.latency".
     std::string rest = change.substr(0, equals);
     std::erase(rest, ']');
     std::ranges::replace(rest, '[', '.');
@@ -132,7 +134,8 @@ FieldChanges read_changes(std::span<const std::string> changes) {
 /// file's contents.
 class Copy {
  public:
-  /// With `keeps_names`, shipped files are inlined only where they are changed.
+  /// If `keeps_names` is true, a shipped file is inlined only if an override changes its contents.
+  /// Otherwise every file is inlined.
   Copy(const Library& library, std::vector<UsedFile>& files, bool keeps_names = false)
       : references_(library, problems_), files_(files), keeps_names_(keeps_names) {}
 
@@ -231,7 +234,8 @@ class Copy {
       if (key == "lengths" && (!changes || changes->below.empty())) return lengths_in(*value);
       if (key == "expert_load") value = read_json_file(noted_path(*value)).root();
     }
-    // A capture's record is too large to inline, so refer to it by its absolute path.
+    // The recording of a captured training script is too large to inline, so write its absolute
+    // path.
     if (in == Part::kCapture && key == "file" && value && value->is_string())
       return {.text = quoted(std::filesystem::absolute(noted_path(*value)).string())};
     const Reference* const reference = reference_at(in, key);
@@ -280,7 +284,7 @@ class Copy {
           {.file = file, .fingerprint = fingerprint(read_file_bytes(file, kMaxJsonBytes))});
   }
 
-  /// Returns the path of the data file that `name` stands for, and notes the file.
+  /// Resolves the data file name `name` to a path, adds the file to `files_`, and returns the path.
   std::string noted_path(const JsonValue& name) {
     std::string path = path_from(folder_of(name), *name.as_string(), references_.shipped());
     note(path);
@@ -294,8 +298,8 @@ class Copy {
     return {.text = json_list(lengths), .holds_others = true};
   }
 
-  /// Adds the name that a scenario or a Hugging Face config would otherwise take from its file
-  /// name, which inlining loses.
+  /// Adds an explicit name to a scenario or Hugging Face config that has none. The name defaults to
+  /// the file name, which is no longer available after inlining.
   static void add_name(const JsonValue& value, Part part,
                        std::vector<std::pair<std::string, Text>>& members) {
     const std::string stem = std::filesystem::path(file_of(value)).stem().string();
@@ -311,8 +315,9 @@ class Copy {
   bool keeps_names_;
 };
 
-/// Returns whether `change` leaves the run as it was measured. It may change the run's length and
-/// prices, and the costs with which the run is predicted.
+/// Returns whether the scenario's measurements remain valid after the override `change`. This holds
+/// for overrides that do not affect how a step executes, such as the run length, prices and the
+/// simulator's cost parameters.
 bool keeps_measured_run(const FieldChanges& change, const JsonValue& root, const Library& library) {
   if (change.key != "stack") {
     const FieldRow<Scenario>* const row = find_field(scenario_fields(), change.key);
@@ -328,11 +333,13 @@ bool keeps_measured_run(const FieldChanges& change, const JsonValue& root, const
   const Framework now = load_stack(*stack, library).software.framework;
   const Framework before = read_open_scenario_files(root, library).scenario.software.framework;
   return now == before ||
-         (now == Framework::kAny && is_path(*stack));  // A fitted stack may name no framework.
+         // Also accept a stack file that names no framework, because a fitted stack may omit it.
+         (now == Framework::kAny && is_path(*stack));
 }
 
-/// Returns the overrides of the scenario `root`. They remove its `measured` figures if they
-/// describe another run, unless they set these figures too.
+/// Parses the overrides `given` for the scenario `root`. If they invalidate the scenario's
+/// "measured" object, adds an override that removes the object. That removal is skipped if `given`
+/// itself sets fields of "measured".
 FieldChanges changes_of_scenario(const JsonValue& root, const Library& library,
                                  std::span<const std::string> given) {
   FieldChanges changes = read_changes(given);

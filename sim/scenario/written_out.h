@@ -24,17 +24,25 @@ struct InlinedScenario {
   std::vector<UsedFile> files;
 };
 
-/// Returns the scenario as one JSON document, with its files inlined and the overrides `changes`
-/// applied, such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology.wan[0].latency=5
-/// ms", "topology=dgx-h200" or "stack.gemm_efficiency=0.9" (a key that a stack does not have refers
-/// to its `costs`). Names and values are validated only when the document is read. The scenario's
-/// "quote" is removed, and so is "measured" if the changes describe another run. Throws
-/// Error(kUsage) for a malformed change, and the errors of load_scenario() for unreadable files.
+/// Returns the scenario as one JSON document, with its files inlined and the overrides in `changes`
+/// applied. Example overrides:
+///
+///   plan.tp=4
+///   topology=dgx-h200
+///   topology.node.nic_bandwidth=200 Gb/s
+///   topology.wan[0].latency=5 ms
+///   stack.gemm_efficiency=0.9   (short for stack.costs.gemm_efficiency)
+///
+/// Names and values are validated only when the document is loaded. The scenario's stored
+/// prediction ("quote") is removed. Its "measured" object is removed if the overrides invalidate
+/// the measurements. Throws Error(kUsage) for a malformed override, and the errors of
+/// load_scenario() for unreadable files.
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
-/// Returns the scenario as one JSON document with the overrides `changes` applied and its files
-/// inlined. Unlike in write_out(), unchanged files that ship with stepcast stay references by name.
+/// Returns the scenario as one JSON document with the overrides in `changes` applied. Unlike
+/// write_out(), it keeps a reference by name to a shipped file that no override changes, instead of
+/// inlining that file.
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes);
 

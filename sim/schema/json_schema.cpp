@@ -106,12 +106,12 @@ std::string table_schema(const Library&) {
 /// The types and members that the parsers have requested at one JSON path, from which its schema is
 /// derived.
 struct Observed {
-  std::set<std::string> types;  ///< one schema for each way in which the value was read
+  std::set<std::string> types;  ///< JSON Schemas of the types that parsers have requested
   /// Set if a parser takes the raw value, which may then also be a list or an object.
   bool is_untyped = false;
   std::map<std::string, Observed> members;
-  /// The nodes for a list's elements, and for members with user-defined keys. Each vector has at
-  /// most one entry.
+  /// `elements` describes the elements of a list, and `others` describes object members with
+  /// user-defined keys. Each vector has at most one entry.
   std::vector<Observed> elements, others;
 
   /// Returns the node at a JSON path below this one, creating it if necessary.
@@ -142,7 +142,8 @@ struct Observed {
     if (request.type == kChoice) known.insert(object_of(one_of(request.choices)));
   }
 
-  /// `known` has the schemas of the keys that are described elsewhere.
+  /// Returns the JSON Schema of this node. For a member whose key is in `known`, the schema in that
+  /// map is used instead of the recorded types.
   std::string schema(const std::map<std::string, std::string>& known) const {
     Members properties, nested;
     for (const auto& [key, member] : members)
@@ -165,7 +166,8 @@ class Observer {
   using Load = std::function<void(const std::string& file_or_text)>;
   explicit Observer(Load load) : load_(std::move(load)) {}
 
-  /// Reads a file, or JSON text, which may be incomplete: its errors do not matter.
+  /// Runs the parser on `source` (a file path or JSON text), and records the fields that it
+  /// requests. Parse errors are ignored, so `source` may be incomplete.
   Observer& read(const std::string& source) {
     std::optional<std::string> file;
     const FieldWatch watch([&](const JsonValue& object, const FieldRequest& request) {
@@ -183,13 +185,15 @@ class Observer {
     return *this;
   }
 
-  /// Returns the schema. Both arguments map keys to kinds of schema. A key in `named` accepts a
-  /// name, a path or an object of its kind, and a key in `objects` only an object.
+  /// Returns the schema of the recorded fields. Both arguments map a JSON key to another schema
+  /// that describes its value, such as "model". The value of a key in `objects` must be an object
+  /// with that schema. The value of a key in `named` may also be a string (a name or path).
   std::string schema(const Members& named = {}, const Members& objects = {}) const {
     std::map<std::string, std::string> known;
     for (const auto& [key, kind] : named) known[key] = any_of({kString, reference_to(kind)});
     for (const auto& [key, kind] : objects) known[key] = reference_to(kind);
-    // The observer does not see the elements of these lists of a device.
+    // Declare these two device fields as string arrays by hand, because the observer does not see
+    // their elements being read.
     for (const char* key : {"aliases", "form_factors"})
       known[key] = object_of({{"type", R"("array")"}, {"items", kString}});
     return root_.schema(known);
@@ -274,8 +278,8 @@ std::string observed_schema(const Library& library) {
   return observer_of<kLoad>(library).read_all(library, kFiles).schema();
 }
 
-/// The scenario of a job may omit its topology. The usual scenario schema allows that, so it is
-/// reused.
+/// Returns the schema of a shared-cluster file. A job's scenario in such a file may omit its
+/// topology. The regular scenario schema does not require a topology, so it is reused for the jobs.
 std::string shared_cluster_schema(const Library& library) {
   return observer_of<load_shared_cluster>(library)
       .read_all(library, &Library::shared_cluster_file)
@@ -312,7 +316,7 @@ constexpr SchemaKind kSchemaKinds[] = {
     {"layer", table_schema<layer_run_fields>, false},
 };
 
-/// Adds the definition of a kind, and those that it refers to.
+/// Adds the schema of `kind` to `definitions`, along with all schemas that it references.
 void define(const SchemaKind& kind, const Library& library, Members& definitions) {
   if (std::ranges::count(definitions, kind.name, &Members::value_type::first) > 0) return;
   const std::string schema = kind.schema(library);

@@ -24,9 +24,11 @@ namespace stepcast {
 namespace {
 
 constexpr double kTokens = 1e12;
-constexpr double kNear = 1e-4;  // the root finder's tolerance, in logarithms
+// The root finder's tolerance, on both ln(factor) and ln(time ratio).
+constexpr double kNear = 1e-4;
 
-/// A scenario with its programs and its prediction. Its times are expected ones, for kTokens.
+/// One of the two compared scenarios, with its programs and prediction. time() and time_with()
+/// return the expected time to train on kTokens tokens.
 struct Side {
   const Scenario& scenario;
   Job job;
@@ -48,7 +50,9 @@ bool is_shared(Unknown of, const Scenario& a, const Scenario& b) {
          (of == Unknown::kCpu || a.topology.device.name == b.topology.device.name);
 }
 
-/// The function ln(slower scenario's time / faster scenario's time) of the factor on one rate.
+/// Evaluates the gap between two scenarios, ln(slower scenario's time / faster scenario's time),
+/// after scaling one speed parameter (`rate`) by a factor. The gap is zero at the break-even
+/// factor.
 class Gap {
  public:
   Gap(const Side& slower, const Side& faster, Seconds faster_time, const Rate& rate)
@@ -73,9 +77,10 @@ class Gap {
   bool shared_;
 };
 
-/// Returns the ln(factor) between `inner` and `outer`, also logarithms, at which the gap is zero.
-/// The gap is nearly linear in ln(factor), so this uses regula falsi. Every third iteration
-/// bisects, in case that stalls.
+/// Finds the root of `gap`, and returns it as ln(factor). `inner` and `outer` are values of
+/// ln(factor) that bracket the root, and `gap_inner` and `gap_outer` are the gaps there. The gap is
+/// nearly linear in ln(factor), so this uses regula falsi. Every third iteration bisects, in case
+/// regula falsi stalls.
 double closed_between(const Gap& gap, double inner, double gap_inner, double outer,
                       double gap_outer) {
   for (int step = 0; step < 30; ++step) {
@@ -124,8 +129,8 @@ std::optional<DollarsPerHour> even_price(const Side& slower, Seconds slower_time
   return price * (faster_time * rented(faster) / (slower_time * rented(slower)));
 }
 
-/// Describes a break-even factor, with the bandwidths if it scales one: "140 Gb/s instead of 400
-/// Gb/s".
+/// Formats a break-even factor, such as "20.0 % faster". If the factor scales a network bandwidth,
+/// appends the scaled and the original bandwidth.
 std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   const Node& node = scenario.topology.node;
   BytesPerSec rate;
@@ -140,7 +145,8 @@ std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   return change + " (" + to_text(rate * factor) + " instead of " + to_text(rate) + ")";
 }
 
-/// Returns the lines on one side of the comparison, under the label `who`.
+/// Formats the name, training time, GPUs and plan of one compared scenario. `who` is its label,
+/// "faster" or "slower".
 std::string contender_text(const std::string& who, const Scenario& scenario, Seconds time) {
   constexpr int kIndent = 10;
   const std::string label = "  " + who + ": ";

@@ -1,6 +1,6 @@
-// Break-even analysis of two scenarios that train the same workload, on the same cluster or not.
-// Each rate (a throughput, bandwidth or inverse latency) is scaled alone until both take equally
-// long.
+// Break-even analysis of two scenarios that train the same workload, possibly on different
+// clusters. It scales one speed parameter (a throughput, bandwidth or inverse latency) at a time
+// until both scenarios take equally long.
 #pragma once
 
 #include <optional>
@@ -14,12 +14,15 @@ namespace stepcast {
 
 struct TurningPoint {
   std::string_view rate;  ///< name of the scaled throughput: "matrix products"
-  bool of_both = false;   ///< whether it is scaled in both scenarios, or the slower only
-  /// The factor, from 1/8 to 8, by which this throughput or bandwidth must be scaled for both
-  /// compared scenarios to be equally fast. If there are several, it is the one nearest to 1. It is
-  /// nullopt if scaling this rate alone cannot make them equal.
+  /// True if the parameter is scaled in both scenarios, false if only in the slower scenario.
+  bool of_both = false;
+  /// The factor, from 1/8 to 8, by which the parameter `rate` must be scaled for both scenarios to
+  /// be equally fast. If several factors work, this is the factor nearest to 1. It is nullopt if no
+  /// factor in that range works.
   std::optional<double> factor{};
-  double sigmas = 0;  ///< |ln factor| in standard deviations of the scaled rate
+  /// How implausible the change is: |ln factor| divided by the parameter's relative uncertainty
+  /// (one sigma).
+  double sigmas = 0;
 };
 
 /// The result of a break-even comparison of two scenarios.

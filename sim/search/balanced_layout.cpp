@@ -57,8 +57,8 @@ std::shared_ptr<const StagePlan> layout_by_speed(const std::shared_ptr<const Sta
     return static_cast<double>(counts[chunk] + 1 + (chunk + 1 == counts.size() ? head : 0)) /
            speeds[chunk % speeds.size()];
   };
-  // Greedily give each remaining layer to the virtual stage that is fastest with it. Ties go to the
-  // later stage.
+  // Greedily give each remaining layer to the virtual stage that has the shortest time after adding
+  // the layer. Ties go to the later stage.
   for (std::int64_t left = layers - chunks; left > 0; --left) {
     std::size_t best = 0;
     for (std::size_t chunk = 1; chunk < counts.size(); ++chunk)

@@ -1,4 +1,5 @@
-// Pipeline layouts for layers that do not divide evenly, or that share a stage with a costly head.
+// Computes uneven assignments of layers to pipeline stages. They help when the layer count is not
+// divisible by the stage count, or when an expensive output head slows down the last stage.
 #pragma once
 
 #include <cstdint>

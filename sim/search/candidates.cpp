@@ -9,9 +9,10 @@
 namespace stepcast {
 namespace {
 
-/// A simulated plan's error corrects another plan's estimate with a weight: the product of these
-/// factors over the entries of features_of() in which they differ. They are tuning choices, and
-/// lowest for the features that change the communication.
+/// Similarity factors, one for each entry of features_of(). When a simulated plan's error is used
+/// to correct another plan's estimate, its weight is the product of the factors of all features in
+/// which the two plans differ. The values are tuning choices, and are lowest for features that
+/// change the communication.
 constexpr double kResemblance[] = {0.3, 0.2, 0.3, 0.3, 0.3, 0.15, 0.15,
                                    0.1, 0.3, 0.4, 0.5, 0.7, 0.4,  0.7};
 
@@ -50,7 +51,8 @@ void CandidateQueue::apply(const Lesson& lesson, Entry& entry) {
 double CandidateQueue::estimate(const Entry& entry) const {
   const double excess =
       entry.candidate.bound.likely_memory_share() + entry.memory.mean() - memory_limit_;
-  // One percent of excess memory ranks like ten percent more time.
+  // Penalize a plan that is expected to exceed the memory limit: each 1 % of GPU memory above the
+  // limit adds 10 % to its estimate.
   return entry.candidate.likely * (1 + entry.time.mean()) * (1 + 10 * std::max(excess, 0.0));
 }
 

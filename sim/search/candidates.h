@@ -1,4 +1,5 @@
-// The plans that a search may simulate, and the order in which it does.
+// The queue of candidate parallelism plans, which determines the order in which a search simulates
+// them.
 #pragma once
 
 #include <array>
@@ -14,10 +15,10 @@ namespace stepcast {
 struct Candidate {
   Plan plan;
   PlanBound bound;
-  double least = 0;   ///< the lower bound on the goal: time, cost or energy per step
-  double likely = 0;  ///< the same bound plus an estimate of the delays that it omits
+  double least = 0;   ///< lower bound on the objective: time, cost or energy per step
+  double likely = 0;  ///< `least` plus an estimate of the delays that the bound omits
   bool is_sharp = false;
-  std::size_t order = 0;  ///< position among the plans as they were visited
+  std::size_t order = 0;  ///< index of the plan in enumeration order
 };
 
 /// A priority queue of the parallelism plans that a search may simulate, ordered by estimated cost.
@@ -59,8 +60,9 @@ class CandidateQueue {
 
  private:
   using Features = std::array<std::int64_t, 14>;
-  /// A correction to a plan's estimate: the weighted mean of the errors seen on similar plans. It
-  /// starts at zero with a small weight, so that plans unlike any simulated one look promising.
+  /// A correction to a plan's estimate: the weighted mean of the estimation errors of similar plans
+  /// that were simulated. It starts at zero with a small weight, so a plan that resembles no
+  /// simulated plan keeps its optimistic estimate and is tried early.
   struct Correction {
     double sum = 0, weight = 0;
     double mean() const { return sum / weight; }
@@ -70,10 +72,11 @@ class CandidateQueue {
     Features features{};
     Correction time{.weight = 0.02}, memory{.weight = 0.3};
   };
-  /// The errors of one simulated plan's estimates.
+  /// The differences between a plan's simulated and estimated results, which are used to correct
+  /// the estimates of similar plans.
   struct Lesson {
     Features features{};
-    std::optional<double> time;  ///< simulated value of the goal / Candidate::likely - 1
+    std::optional<double> time;  ///< relative error: simulated objective / Candidate::likely - 1
     double memory = 0;           ///< simulated minus estimated fraction of GPU memory
   };
   using Key = std::pair<double, std::size_t>;  ///< estimate, and index into `entries_`

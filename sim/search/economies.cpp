@@ -19,9 +19,12 @@ bool chunk_the_loss(Scenario& scenario) {
   return std::exchange(scenario.training.loss, Loss::kChunked) != Loss::kChunked;
 }
 
-/// Packs the samples of each microbatch. Unlike packing to seq_len, this keeps the samples of a
-/// step. TRL always pads for DPO and for images, and a recurrent mixer would carry its state from
-/// sample to sample. The joined samples need FlashAttention 2, which runs on the GPUs with bf16.
+/// Switches to padding-free batching, which concatenates the samples of each microbatch. Unlike
+/// packing to seq_len, it does not change which samples a step trains on.
+///
+/// It is not applicable to DPO or images, which TRL always pads, or to recurrent layers, which
+/// would carry their state from one sample to the next. It also needs FlashAttention 2, and
+/// therefore a GPU with bf16.
 bool remove_padding(Scenario& scenario) {
   Training& training = scenario.training;
   if (!has_lengths(training) || !training.lengths->pads() || is_dpo(training) ||
@@ -44,15 +47,15 @@ bool load_frozen_weights_in_bf16(Scenario& scenario) {
   return true;
 }
 
-/// Drops the fp32 master weights. It requires bf16 and FSDP2, since DeepSpeed and the loss scaling
-/// of fp16 need them.
+/// Drops the fp32 master weights. This is applicable only with bf16 and FSDP2, because DeepSpeed
+/// and fp16 loss scaling both require master weights.
 bool train_in_bf16(Scenario& scenario) {
   Training& training = scenario.training;
   return !training.adapters && training.precision == Dtype::kBf16 && scenario.traits.fsdp2 &&
          std::exchange(training.formats.master_weights, false);
 }
 
-/// Loads an fp32 model in bf16, and computes in that dtype.
+/// Switches fp32 training to bf16, for both the weights and the computation.
 bool compute_in_bf16(Scenario& scenario) {
   if (size_of(scenario.training.precision) < 4) return false;
   scenario.training.precision = Dtype::kBf16;
@@ -84,7 +87,8 @@ void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owne
   for (const FieldRow<Owner>& row : table) {
     if (row.spec.key == kAdaptersField.spec.key || same_value(row, before, after)) continue;
     const FieldValue value = row.get(after);
-    // A plan field at its default is written as `null`, except that "tp=1" is clearer than that.
+    // Write a plan field that has its default value as `null`. A default of 1 is written as a
+    // number, because "tp=1" is clearer than "tp=null".
     const bool is_unset = has_default(row, after) && std::is_same_v<Owner, Plan> &&
                           value != FieldValue(std::int64_t{1});
     settings.push_back(prefix + std::string(row.spec.key) + "=" +

@@ -1,5 +1,6 @@
 // An "economy" is a training setting that saves memory in fine-tuning, such as a chunked loss or
-// 8-bit Adam. The plan search and the memory remedies try them before sharding and offload.
+// 8-bit Adam. The plan search and the out-of-memory suggestions (memory_remedies.h) try these
+// settings before sharding and offloading.
 #pragma once
 
 #include <span>
@@ -13,19 +14,19 @@
 namespace stepcast {
 
 struct Economy {
-  std::string_view field;  ///< the path of the field that it changes
-  /// Changes the scenario, and returns false if it does not apply or is in use already. The result
-  /// may fail check_plan().
+  std::string_view field;  ///< path of the scenario field to change, such as "training.loss"
+  /// Enables the setting in `scenario`. Returns false if the setting is not applicable or is
+  /// already enabled. The changed scenario may fail check_plan().
   bool (*apply)(Scenario& scenario);
   /// Whether the setting also saves time, and still computes the same loss on the same samples.
   bool is_harmless = false;
 };
 
-/// Returns the economies, beginning with those that leave the training's numerics alone.
+/// Returns all memory-saving settings. The settings that do not change the numerics come first.
 std::span<const Economy> economies();
 
-/// Returns the fields of plan and training in which `after` differs from `before`, as --set takes
-/// them.
+/// Returns the plan, training and stack-trait fields in which `after` differs from `before`. Each
+/// is formatted as a --set argument, such as "training.loss=chunked".
 std::vector<std::string> settings_between(const Scenario& before, const Scenario& after);
 
 /// Returns `scenario` with the memory-saving settings that `settings` list. `settings` must come
@@ -35,7 +36,7 @@ Scenario with_economies(Scenario scenario, const std::vector<std::string>& setti
 /// Formats `settings` as command-line options: " --set A --set B".
 std::string set_options(const std::vector<std::string>& settings);
 
-/// Writes `settings` as the member "settings", unless there are none.
+/// Writes `settings` as the JSON array "settings". Writes nothing if the list is empty.
 void write_economies(JsonWriter& json, const std::vector<std::string>& settings);
 
 }  // namespace stepcast

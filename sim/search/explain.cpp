@@ -22,10 +22,12 @@ namespace stepcast {
 namespace {
 
 constexpr double kNudge = 1.1;
-/// The short answer omits the rates whose range moves the step by less than this share.
+/// The non-verbose report omits a speed parameter if varying it over its uncertainty interval
+/// changes the step time by less than this fraction.
 constexpr double kLeastEffect = 0.002;
 
-/// Most ops of a captured step allocate or free, which takes no time, but slows each simulation.
+/// Removes all Alloc and Free ops to speed up repeated simulation. They take no simulated time, but
+/// make up most of the ops of a captured step.
 void remove_allocations(Job& job) {
   for (Program& program : job.programs)
     for (Block& block : program.blocks)
@@ -34,7 +36,8 @@ void remove_allocations(Job& job) {
       });
 }
 
-/// A predicted step whose rates can be scaled.
+/// Simulates a predicted step again with one throughput, bandwidth or latency scaled, to measure
+/// that parameter's effect on the step time.
 class ScaledStep {
  public:
   ScaledStep(const Scenario& scenario, const Job& job, const Report& report)
@@ -53,7 +56,8 @@ class ScaledStep {
                        .slow = step,
                        .simulated_fast = report_.step_time,
                        .simulated_slow = report_.step_time};
-    // A rate that can fall to the lowest value without any effect never limits the step.
+    // If even the largest slowdown leaves the step time unchanged, this parameter never limits the
+    // step, so skip the remaining simulations.
     const Point lowest = at(rate, 1 / std::max(end, kNudge));
     if (lowest.busy == busy_) return effect;
     const Point next = at(rate, 1 / std::min(end, kNudge));
@@ -82,9 +86,10 @@ class ScaledStep {
     return {factor, busy, report_.expected_time_of(busy)};
   }
 
-  /// Moves the factor of `outer` towards 1 until its step time is inside the prediction's interval.
-  /// Near a bottleneck, the step reacts more strongly than the linear error model assumes, but one
-  /// rate should not appear more uncertain than the whole step.
+  /// Moves the scale factor of `outer` towards 1 until the resulting step time lies within the
+  /// prediction's uncertainty interval. That interval comes from a linear error model, and near a
+  /// bottleneck the step reacts more strongly. Without this limit, one parameter could appear to
+  /// cause more uncertainty than the whole prediction has.
   Point inside_interval(const Rate& rate, Point outer) const {
     constexpr int kBisections = 6;
     const auto is_inside = [&](const Point& point) {
@@ -102,13 +107,13 @@ class ScaledStep {
   const Scenario& scenario_;
   const Job& job_;
   const Report& report_;
-  // The unscaled time of job_. It can differ from the report's by rounding, if allocations were
-  // removed.
+  // The simulated time of job_ with no parameter scaled. If Alloc and Free ops were removed from
+  // job_, it can differ from report_.busy_time by a rounding error.
   Seconds busy_;
 };
 
-/// Writes one rate's effect. For a link type, `part_of` names the bandwidth that includes it;
-/// otherwise it is empty.
+/// Writes one speed parameter's effect on the step time as a JSON object. For a link type,
+/// `part_of` names the bandwidth that includes it; otherwise `part_of` is empty.
 void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
   json.begin_object(JsonWriter::Layout::kOneLine);
   json.member("name", effect.name);
@@ -154,8 +159,8 @@ const InputEffect* close_limit_of(const Explanation& explanation) {
       *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
   for (const InputEffect& input : explanation.inputs) {
     const double loss = input.slow / explanation.step_time - 1;
-    // A 10 % higher rate saves 1 / 11 of the time that depends on it. This gives that time, and
-    // from it the loss that a linear model predicts at the slowest rate.
+    // Extrapolate linearly to the relative slowdown at `slowest_rate`. A 10 % speedup saves 1/11 of
+    // the time that depends on this parameter, so that time is the fraction -11 * gain of the step.
     const double by_slope = -input.gain * kNudge / (kNudge - 1) * (1 / input.slowest_rate - 1);
     const bool is_widest = &input == &explanation.inputs.front();
     if (&input != &bottleneck && loss - (is_widest ? 0 : by_slope) >= kWorthNaming) return &input;

@@ -1,5 +1,5 @@
-// Sensitivity analysis: how the step time responds to each rate (a throughput, bandwidth or inverse
-// latency), varied one at a time.
+// Sensitivity analysis: how the step time responds to each speed parameter, varied one at a time. A
+// speed parameter (Rate) is a compute throughput, a bandwidth or an inverse latency.
 #pragma once
 
 #include <optional>
@@ -16,15 +16,20 @@ namespace stepcast {
 
 struct InputEffect {
   std::string_view name;  ///< name of the varied throughput: "matrix products"
-  /// Elasticity of the step time T in the rate x: (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1). At
-  /// -0.5, the step gains half as much as the rate. The elasticities sum to -1, since doubling
-  /// every rate halves the step; any remainder is not attributed to an input.
+  /// The elasticity of the step time T with respect to this speed parameter x:
+  ///
+  ///   (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1)
+  ///
+  /// A value of -0.5 means that raising x by 2 % shortens the step by 1 %. Doubling every speed
+  /// would halve the step, so the elasticities should sum to -1. Explanation::other holds any
+  /// remainder.
   double elasticity = 0;
-  double sigma = 0;    ///< relative standard deviation of the rate
-  Seconds fast, slow;  ///< expected step times at the ends of the rate's 90 % interval
+  double sigma = 0;  ///< relative standard deviation of the speed parameter
+  /// The expected step times with the parameter at the fast and the slow end of its 90 % interval.
+  Seconds fast, slow;
   Seconds simulated_fast{}, simulated_slow{};
-  double slowest_rate = 1;  ///< the factor on the rate that gives `slow`
-  double gain = 0;          ///< relative change of the step time when the rate is 10 % higher
+  double slowest_rate = 1;  ///< scale factor of the parameter that gives the time `slow`
+  double gain = 0;          ///< relative step-time change if the parameter is 10 % higher
   /// If this input is a bandwidth that covers several types of network links: the effect on the
   /// step time of scaling each type alone.
   std::vector<InputEffect> links = {};
@@ -33,9 +38,9 @@ struct InputEffect {
 struct Explanation {
   Seconds step_time;                ///< the expected step time
   std::vector<InputEffect> inputs;  ///< sorted by step-time interval, widest first
-  double other = 0;                 ///< unattributed elasticity: -1 minus those of `inputs`
+  double other = 0;                 ///< unattributed elasticity: -1 minus the sum over `inputs`
   Report report = {};
-  std::optional<Advice> advice = {};  ///< for a captured script
+  std::optional<Advice> advice = {};  ///< suggested edits; only for a captured training script
 };
 
 /// Returns the sensitivity of the scenario's step time to each throughput, bandwidth and latency.
@@ -46,7 +51,8 @@ Explanation explain(const Scenario& scenario, const AdviceOptions& options = {})
 /// latency.
 struct ExplanationRow {
   std::string label;
-  /// The row is one link type, indented under the bandwidth that includes it.
+  /// True if the row shows one link type. It is indented under the bandwidth that includes that
+  /// type.
   bool is_link = false;
   const InputEffect* effect = nullptr;
 };
@@ -61,20 +67,22 @@ const InputEffect& bottleneck_of(const Explanation& explanation);
 
 /// Formats a relative change of the step time: "-6.3 %".
 std::string gain_text(double gain);
-/// Converts an elasticity (d ln step time / d ln rate) to the relative change of the step time that
-/// a 10 % higher rate causes. It is used for the elasticity that no input accounts for.
+/// Converts an elasticity (d ln step time / d ln speed) to the relative change in step time for a
+/// 10 % higher speed. It is used to display Explanation::other.
 double gain_of(double elasticity);
 /// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
 /// step 6.3 % shorter." It also names the result of close_limit_of(), if any.
 std::string bound_by_text(const Explanation& explanation);
-/// Returns a rate that is not the bottleneck but could become one, or null. At the slow end of its
-/// interval, such a rate lengthens the step by at least 5 % more than its elasticity predicts. For
-/// the rate with the widest effect, 5 % in total suffices.
+/// Returns a speed parameter that is not the bottleneck but could become one, or null. A parameter
+/// qualifies if, at the slow end of its uncertainty interval, it lengthens the step by at least 5 %
+/// more than a linear extrapolation predicts. The parameter with the widest step-time interval
+/// qualifies if it lengthens the step by 5 % in total.
 const InputEffect* close_limit_of(const Explanation& explanation);
-/// Returns a sentence on how much the rate of close_limit_of() could lengthen the step, or "".
+/// Returns a sentence on how much a slowdown of the near-bottleneck from close_limit_of() would
+/// lengthen the step, or "" if there is no near-bottleneck.
 std::string limit_text(const Explanation& explanation);
 
-/// Returns the report of `stepcast explain`, which includes the chart "tornado".
+/// Returns the report of `stepcast explain`, including a tornado chart of the sensitivities.
 Document explanation_document(const Scenario& scenario, const Explanation& explanation,
                               Detail detail);
 std::string explanation_json(const Scenario& scenario, const Explanation& explanation);

@@ -6,11 +6,13 @@
 namespace stepcast {
 namespace {
 
-/// The cap on the recorded score ratio of a change, so that a change that was bad for one family
-/// can still be tried for others. Like the next constant, it is a tuning choice.
+/// The upper limit on the recorded ratio of new score to old score for a change of a setting. It
+/// ensures that a change that hurt one plan family can still be tried on others. The value is a
+/// tuning choice.
 constexpr double kWorstRatio = 1.15;
-/// If a ZeRO stage's best score is behind the overall best, its moves are penalized by this
-/// fraction of the gap.
+/// If the best score with a ZeRO stage is worse than the overall best score, the expected scores of
+/// moves from that ZeRO stage are raised by this fraction of the relative gap. The value is a
+/// tuning choice.
 constexpr double kWeightOfOtherShardings = 0.25;
 
 }  // namespace

@@ -1,5 +1,6 @@
-// Chooses the families of plans for which a search computes lower bounds. Each family requires
-// lowering a small model, which is too slow to do for all families of a large space.
+// Chooses the plan families for which a search computes lower bounds. A family is a set of plans
+// that differ only in their pipelines. Bounding a family requires generating a program for a small
+// model, which is too slow to do for every family of a large search space.
 #pragma once
 
 #include <functional>
@@ -13,18 +14,18 @@
 
 namespace stepcast {
 
-/// A best-first walk over families, the sets of plans that differ only in their pipelines. It
-/// begins at PlanSpace::starting_points(), and moves along one axis at a time from the families
-/// with the best scores. Scores are bounds, whose tightness depends on the sharding of the weights,
-/// so each is taken relative to the best one with the same sharding.
+/// A best-first search over plan families. It begins at PlanSpace::starting_points(), and changes
+/// one setting (axis) of a well-scoring family at a time. Scores are based on lower bounds, whose
+/// tightness depends on the ZeRO stage. Each score is therefore compared with the best score of the
+/// same ZeRO stage.
 class FamilyWalk {
  public:
   /// Starts a best-first search over the parallelism plans of `space`. Keeps a reference to
   /// `space`.
   explicit FamilyWalk(const PlanSpace& space);
 
-  /// Returns the unvisited family with the best expected score, or nothing if that is more than
-  /// `slack` times the best score with its sharding.
+  /// Returns the unvisited plan family with the best expected score. Returns nullopt if that score
+  /// exceeds `slack` times the best score with the same ZeRO stage.
   std::optional<PlanFamily> next_promising(double slack);
   /// Returns any unvisited plan family (plans that differ only in their pipelines), or nothing if
   /// all have been visited.
@@ -34,26 +35,28 @@ class FamilyWalk {
   void record(const PlanFamily& family, std::optional<double> score);
 
  private:
-  using Change = std::tuple<std::size_t, std::size_t, std::size_t>;  ///< axis, old and new value
+  /// The changed axis, and the indices of its old and new value.
+  using Change = std::tuple<std::size_t, std::size_t, std::size_t>;
   struct Move {
     double expected = 0;
     PlanFamily to{};
-    double from_score = 0;  ///< 0 for a starting point
+    double from_score = 0;  ///< score of the family being changed; 0 for a starting point
     std::size_t from_sharding = 0;
     Change change{};
     auto operator<=>(const Move&) const = default;
   };
 
-  /// Returns the expected score of the move's target, relative to the best score among families
-  /// with the ZeRO stage of its origin.
+  /// Returns the expected score of the family `move.to`, as a ratio to the best score among
+  /// families with the ZeRO stage `move.from_sharding`.
   double expected_score(const Move& move) const;
 
   const PlanSpace& space_;
   std::set<Move> moves_;
   std::set<PlanFamily> visited_;
   std::optional<Move> last_;
-  std::map<Change, double> ratios_;     ///< the best ratio of scores that each change has given
-  std::map<std::size_t, double> best_;  ///< the best score for each value of kShardingAxis
+  /// For each change of a setting, the lowest ratio of new score to old score seen so far.
+  std::map<Change, double> ratios_;
+  std::map<std::size_t, double> best_;  ///< the best score for each ZeRO stage (kShardingAxis)
   std::optional<PlanFamily> rest_ = PlanFamily{};
 };
 

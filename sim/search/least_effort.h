@@ -5,9 +5,9 @@
 
 namespace stepcast {
 
-/// Returns the lowest factor on SearchOptions::effort that keeps the result within about
-/// kSearchMargin of the best. MoE models keep the full effort: they have so many families of plans
-/// that a short search missed the best by up to 11 %.
+/// Returns the smallest multiplier for SearchOptions::effort with which a search still finds a plan
+/// within about kSearchMargin of the best plan. It is 1 for MoE models, whose search space is so
+/// large that a shortened search missed the best plan by up to 11 %.
 inline double least_effort(const Scenario& question) {
   return question.model.experts.are_used() ? 1 : 0.15;
 }

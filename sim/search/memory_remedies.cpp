@@ -16,7 +16,9 @@
 namespace stepcast {
 namespace {
 
-/// A way to save memory. `apply` takes it one step further, and returns false if it cannot.
+/// A memory-saving technique. Each call of `apply` makes one increment, such as halving the
+/// microbatch, and returns false if no further increment is possible. `needs` is the feature that
+/// the framework must support.
 struct Change {
   std::optional<MemoryOption> needs;
   bool (*apply)(Scenario&);
@@ -40,7 +42,8 @@ bool recompute_modules(Scenario& scenario) {
   return true;
 }
 
-/// Chooses a kind of recomputation, unless the plan recomputes as much already.
+/// Switches the plan to the recomputation mode `kKind`. Returns false if the plan already uses that
+/// mode or full recomputation.
 template <Recompute kKind>
 bool recompute(Scenario& scenario) {
   Plan& plan = scenario.plan;
@@ -50,7 +53,8 @@ bool recompute(Scenario& scenario) {
   return true;
 }
 
-/// Without DeepSpeed, the Trainer shards and offloads only through FSDP.
+/// Returns whether the scenario uses the Hugging Face Trainer without DeepSpeed, in which case
+/// sharding and offloading are available only through FSDP.
 bool has_only_fsdp(const Scenario& scenario) {
   return scenario.software.framework == Framework::kAccelerate && scenario.traits.fsdp2;
 }
@@ -65,7 +69,8 @@ bool shard(Scenario& scenario) {
   return true;
 }
 
-/// Moves a factor of two from data parallelism to `kDegree`, on the same GPUs.
+/// Doubles the parallel degree `kDegree` (tp, pp or cp) and halves dp, which keeps the GPU count
+/// unchanged.
 template <std::int64_t Plan::*kDegree>
 bool split_model(Scenario& scenario) {
   Plan& plan = scenario.plan;
@@ -77,7 +82,8 @@ bool split_model(Scenario& scenario) {
   return plan.tp <= scenario.topology.node.gpus;
 }
 
-/// Splits long sequences further. Accelerate has ring attention with FSDP2, and DeepSpeed Ulysses.
+/// Doubles the context-parallel size if the sequences are long enough. Accelerate uses ring
+/// attention with FSDP2, and Ulysses with DeepSpeed.
 bool split_context(Scenario& scenario) {
   constexpr std::int64_t kFewestTokens = 8192;  // per context-parallel rank
   Plan& plan = scenario.plan;
@@ -91,7 +97,8 @@ bool split_context(Scenario& scenario) {
   return split_model<&Plan::cp>(scenario);
 }
 
-/// DeepSpeed's buckets and sub-groups are still efficient with this many elements.
+/// The number of elements to which DeepSpeed's reduce buckets and optimizer sub-groups are shrunk.
+/// They are still efficient at this size.
 constexpr std::int64_t kSmallDeepspeedBuffer = 100'000'000;
 
 bool shrink_sub_groups(Scenario& scenario) {
@@ -106,12 +113,13 @@ bool shrink_deepspeed_bucket(Scenario& scenario) {
   std::int64_t& of_stack = scenario.traits.reduce_bucket_size;
   std::int64_t& size =
       of_stack == 0 && plan.replicas.bucket_elements > 0 ? plan.replicas.bucket_elements : of_stack;
-  // A size of 0 selects the default, which is large only in ZeRO-1 and ZeRO-2.
+  // A size of 0 selects the default bucket size. Shrink the default only for ZeRO-1 and ZeRO-2,
+  // where it is large.
   return (size > kSmallDeepspeedBuffer || (size == 0 && plan.zero_stage < 3)) &&
          set(size, kSmallDeepspeedBuffer);
 }
 
-/// These change only the size of temporaries, so they come before all others.
+/// Changes that only shrink temporary buffers, and are therefore tried first.
 constexpr Change kFreeChanges[] = {
     {{},
      [](Scenario& s) {
@@ -124,8 +132,8 @@ constexpr Change kFreeChanges[] = {
 
 using enum MemoryOption;
 
-/// combine() applies the changes in this order: those that leave the numerics alone and cost little
-/// time come first.
+/// Memory-saving changes in the order in which RemedySearch::combine() applies them. Changes that
+/// preserve the numerics and cost little time come first.
 constexpr Change kChanges[] = {
     {kZero, shard<1>},
     {kFusedLoss,
@@ -151,7 +159,8 @@ constexpr Change kChanges[] = {
      [](Scenario& s) { return set(s.plan.replicas.offload_activations, true); }},
     {kOptimizerOffload,
      [](Scenario& s) {
-       // FSDP2 offloads the weights and gradients with the optimizer state, or nothing.
+       // FSDP2 cannot offload the optimizer state alone, so it offloads the weights and gradients
+       // too. If FSDP is the only way to offload, enable it first.
        if (has_only_fsdp(s) && set(s.plan.zero_stage, 3)) s.plan.overlap_grad_reduce = false;
        const bool all = s.traits.fsdp2 && s.plan.zero_stage == 3;
        return s.plan.replicas.offload == Offload::kNone &&
@@ -169,7 +178,8 @@ bool reduce_every_microbatch(Scenario& scenario) {
   return defers == true && set(defers, false);
 }
 
-/// Returns the changes that `software` supports. To fine-tune, sharding and offload come last.
+/// Returns the memory-saving changes that `software` supports, in the order in which to try them.
+/// For fine-tuning frameworks, sharding and offloading come last.
 std::vector<Change> changes_for(const Software& software) {
   const bool fine_tunes = is_data_parallel_only(software.framework);
   std::vector<Change> changes(std::begin(kFreeChanges), std::end(kFreeChanges));

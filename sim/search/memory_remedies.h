@@ -10,24 +10,25 @@
 namespace stepcast {
 
 struct MemoryRemedy {
-  std::vector<std::string> settings;  ///< as --set takes them: "plan.recompute=full"
+  std::vector<std::string> settings;  ///< arguments for --set, such as "plan.recompute=full"
   Seconds step_time;
-  Bytes reserved;  ///< on the rank with the highest peak memory
+  Bytes reserved;  ///< reserved GPU memory of the rank with the highest peak
 };
 
 struct MemoryRemedies {
-  /// The scenario's step time with unlimited memory or, if that cannot be simulated, the fastest
-  /// remedy's.
+  /// The baseline for comparing remedies: the original scenario's step time with unlimited memory.
+  /// If that scenario cannot be simulated, it is the step time of the fastest remedy.
   Seconds step_time;
-  std::vector<MemoryRemedy> found;  ///< the fastest first
-  /// The options of the first remedy that fits but cannot be simulated, and the reason.
+  std::vector<MemoryRemedy> found;  ///< the remedies that fit in memory, fastest first
+  /// The --set options of the first remedy that fits in memory but cannot be simulated, followed by
+  /// the error message. Empty if there is no such remedy.
   std::string untimed = {};
 };
 
-/// Tries each way to save memory that the scenario's software supports (Software::memory_options,
-/// and to fine-tune the economies()), and returns those that make the plan fit. If none does alone,
-/// it returns a combination from which no change can be left out, or nothing. `progress` is told
-/// each setting before it is tried.
+/// Returns the memory-saving changes that each make the plan fit. The candidates are the techniques
+/// in Software::memory_options and, for fine-tuning frameworks, the settings in economies(). If no
+/// single change is enough, returns one minimal combination of changes, or an empty list if no
+/// combination fits. `progress` is called with each setting before it is tried.
 MemoryRemedies find_memory_remedies(const Scenario& scenario,
                                     const std::function<void(const std::string&)>& progress = {});
 

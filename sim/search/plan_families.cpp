@@ -1,4 +1,5 @@
-// The axes of a PlanSpace, and the moves between its families.
+// Defines the values that each setting (axis) of a PlanSpace can take, and how a search moves from
+// one combination of these values (a plan family) to another.
 #include <algorithm>
 #include <numeric>
 #include <optional>
@@ -17,13 +18,16 @@ namespace {
 
 using AxisValues = std::vector<std::int64_t>;
 
-/// The value of kTpOverlapAxis that leaves the overlap to the stack.
+/// The value of kTpOverlapAxis that leaves plan.tp_overlap unset, so that the training framework's
+/// default applies.
 constexpr std::int64_t kOverlapOfStack = -1;
-/// The first families that are explored have at most this many expert-parallel ranks.
+/// The largest expert-parallel size in a search's default starting points.
 constexpr std::int64_t kUsualEp = 64;
-/// FSDP hides its all-gathers behind a microbatch of this many tokens on a rank.
+/// The microbatch size, in tokens per rank, of the FSDP starting point with large microbatches. At
+/// this size, compute hides FSDP's all-gathers.
 constexpr std::int64_t kLargeMicrobatchTokens = 16384;
-/// The kernels of an MoE layer hide its CPU time from about this many tokens on a rank.
+/// The microbatch size, in tokens per rank, of the MoE starting point with large microbatches. From
+/// about this size, an MoE layer's kernels hide its CPU launch time.
 constexpr std::int64_t kMoeMicrobatchTokens = 8192;
 
 template <typename Value>
@@ -32,11 +36,12 @@ void add_value(AxisValues& values, Value value) {
     values.push_back(static_cast<std::int64_t>(value));
 }
 
-/// Returns the divisors of `number` up to `most`, and `own` if that is a larger one.
+/// Returns the divisors of `number` that are at most `most`. The scenario's current value `own` is
+/// included even if it is larger, provided that it is a divisor.
 AxisValues sizes_up_to(std::int64_t number, std::int64_t most, std::int64_t own) {
   AxisValues sizes = divisors(number);
   std::erase_if(sizes, [&](std::int64_t size) { return size > 1 && size > most && size != own; });
-  constexpr std::size_t kMaxValues = 255;  // PlanFamily holds bytes.
+  constexpr std::size_t kMaxValues = 255;  // PlanFamily stores each value's index in one byte.
   sizes.resize(std::min(sizes.size(), kMaxValues));
   return sizes;
 }
@@ -45,7 +50,8 @@ std::int64_t overlap_value(const Plan& plan) {
   return plan.tp_overlap ? static_cast<std::int64_t>(*plan.tp_overlap) : kOverlapOfStack;
 }
 
-/// Returns the tokens of a usual sequence; seq_len is only their limit if microbatches vary.
+/// Returns the typical sequence length in tokens. If microbatches vary in length, seq_len is only
+/// the maximum, so the length distribution is used instead.
 std::int64_t usual_seq_len(const Training& training) {
   if (!has_lengths(training) || !training.lengths->varies_tokens()) return training.seq_len;
   return static_cast<std::int64_t>(std::max(1.0, sequence_content(training).attended));
@@ -97,7 +103,8 @@ void PlanSpace::choose_degrees() {
   if (own.replicas.shard_group > 0 || pins("shard_group")) values_[kShardGroupAxis].push_back(-1);
 }
 
-/// The first value of each axis is the one that is explored first.
+/// Sets the candidate values of the axes that select a technique, such as the ZeRO stage and the
+/// recomputation mode. The search tries the first value of each axis first.
 void PlanSpace::choose_techniques() {
   using enum ContextExchange;
   using Dispatcher = ExpertPlan::Dispatcher;
@@ -113,10 +120,11 @@ void PlanSpace::choose_techniques() {
       add_value(values_[kDispatcherAxis], dispatcher);
     add_value(values_[kTpOverlapAxis], kOverlapOfStack);
     add_value(values_[kTpOverlapAxis], TensorOverlap::kRing);
-    // Fused attention saves nothing that selective recomputation would free.
+    // Drop selective recomputation with FlashAttention, which does not store the attention scores
+    // that it would free.
     if (scenario_.traits.flash_attention) recomputes_.erase(recomputes_.begin() + 1);
-    // Frameworks restrict which modules combine with FP8 or with EP overlap, so several sets are
-    // tried.
+    // Try several sets of modules to recompute, because frameworks restrict which modules can be
+    // recomputed together with FP8 or EP overlap.
     using enum LayerModule;
     const EnumSet<LayerModule> cheap =
         with_cheap_recompute(scenario_, own).recompute_detail.modules;
@@ -145,7 +153,8 @@ void PlanSpace::choose_techniques() {
   std::iota(values_[kRecomputeAxis].begin(), values_[kRecomputeAxis].end(), 0);
 }
 
-/// The value 1 turns a kind of offload on, and 0 leaves it as the scenario has it.
+/// Sets the candidate values of the optimizer-offload and activation-offload axes. The value 1
+/// enables offloading, and 0 keeps the scenario's setting.
 void PlanSpace::choose_offload() {
   const ReplicaPlan& own = scenario_.plan.replicas;
   const auto values = [&](MemoryOption option, bool is_on) {
@@ -260,7 +269,8 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     const auto below = std::ranges::upper_bound(values_[axis], most) - values_[axis].begin();
     return static_cast<std::size_t>(std::max<std::ptrdiff_t>(below - 1, 0));
   };
-  // A framework may lack the first value of an axis, so the others are tried as well.
+  // Returns `family` if it has a valid plan. The framework may not support an axis's default value,
+  // so otherwise this tries other values for the CP exchange, etp and ep.
   const auto runnable = [&](const PlanFamily& family) -> std::optional<PlanFamily> {
     if (has_plans(family)) return family;
     for (const LayerAxis axis : {kExchangeAxis, kEtpAxis, kEpAxis})
@@ -278,8 +288,9 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
   const auto cheap =
       std::ranges::find(recomputes_, Recompute::kModules, &RecomputeChoice::recompute);
   const std::int64_t node = scenario_.topology.node.installed_gpus();
-  // FSDP and MoE have a second optimum: large recomputed microbatches of `tokens` on each GPU, and
-  // experts inside a node.
+  // Returns a variant of `family` with full recomputation, microbatches of up to `tokens` tokens
+  // per GPU, and expert parallelism within one node. FSDP and MoE plans have a second local optimum
+  // there.
   const auto recomputed = [&](PlanFamily family, std::int64_t tokens) {
     const Training& training = scenario_.training;
     const std::int64_t split =

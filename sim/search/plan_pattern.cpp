@@ -27,7 +27,8 @@ bool is_schedule(std::string_view name) {
   return std::ranges::find(table, name, &Schedule::name) != table.end();
 }
 
-/// Returns the row of a field that patterns may name. Throws Error(kUsage) for any other.
+/// Returns the declaration of the plan field `name`. Throws Error(kUsage) if the field does not
+/// exist or cannot be set in a partial plan.
 const FieldRow<Plan>& pinnable_field(std::string_view name) {
   std::vector<std::string> names;
   for (const FieldRow<Plan>& row : plan_fields()) {

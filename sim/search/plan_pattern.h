@@ -1,6 +1,6 @@
-// Partial plans such as "tp 4, pp 2, one_f_one_b"; omitted fields match any value. Users query
-// plans, restrict a search and read its results in this notation (to_text of plan/plan.h writes
-// complete plans the same way).
+// Partial plans such as "tp 4, pp 2, one_f_one_b", in which omitted fields match any value. Users
+// write this notation to ask about a plan or to restrict a search. Search results use it too:
+// to_text() in plan/plan.h formats complete plans the same way.
 #pragma once
 
 #include <string>

@@ -1,4 +1,5 @@
-// The plans of one family. plan_families.cpp has the axes that span the families.
+// Enumerates the plans within one plan family: its pipeline schedules, layer layouts and on/off
+// options. plan_families.cpp enumerates the families themselves.
 #include "sim/search/plan_space.h"
 
 #include <algorithm>
@@ -21,8 +22,10 @@
 namespace stepcast {
 namespace {
 
-/// Returns the numbers of virtual stages that divide `slots` layers on a rank. With uneven stages,
-/// adds the smallest number for each length of the longest chunk.
+/// Returns the virtual-stage counts above 1 to try on each pipeline rank. For even layouts, these
+/// are the divisors of `slots`, the number of layers per rank. `uneven_slots` is the layers per
+/// rank in an uneven layout, or 0. For each limit on the layers per virtual stage, the smallest
+/// count that holds `uneven_slots` layers is added.
 std::vector<std::int64_t> chunk_counts(std::int64_t slots, std::int64_t uneven_slots) {
   std::vector<std::int64_t> counts = divisors(std::max<std::int64_t>(slots, 1));
   for (std::int64_t longest = 1; longest < uneven_slots; ++longest)
@@ -37,7 +40,8 @@ bool is_feasible(const Scenario& scenario, const Plan& plan) {
   return plan_problems(scenario, plan).empty();
 }
 
-/// Returns whether the framework can run `plan`. It need not be possible to export the model.
+/// Returns whether the framework can run `plan`, regardless of whether stepcast can export the
+/// model to that framework.
 bool framework_runs(Framework framework, const Scenario& scenario, const Plan& plan) {
   return reasons_not_to_run(framework, scenario, plan).empty();
 }
@@ -53,7 +57,7 @@ Plan with_pipeline(Plan plan, const Plan& pipeline) {
 
 using Switch = void (*)(Plan&);
 
-/// Each function toggles one minor option of a plan. The most promising come first.
+/// Each function changes one minor option of a plan. The changes most likely to help come first.
 constexpr Switch kSwitches[] = {
     [](Plan& plan) {
       plan.replicas.reshard_after_forward = plan.replicas.reshard_root =
@@ -67,8 +71,9 @@ constexpr Switch kSwitches[] = {
     [](Plan& plan) { plan.experts.shared_overlap ^= true; },
     [](Plan& plan) { plan.replicas.overlap_param_gather ^= true; },
 };
-/// These turn off the options that a reduced search presets. A search with `every_switch`
-/// enumerates those options anyway.
+/// Functions that turn off the options that a search enables by default: ZeRO-1, overlap of
+/// data-parallel communication, and sequence parallelism. They are not needed with `every_switch`,
+/// which enumerates all values of these options.
 constexpr Switch kPresetSwitches[] = {
     [](Plan& plan) { plan.zero_stage -= plan.zero_stage == 1 ? 1 : 0; },
     [](Plan& plan) { plan.overlap_grad_reduce = plan.replicas.overlap_param_gather = false; },
@@ -82,7 +87,8 @@ constexpr Switch kPresetSwitches[] = {
 
 Plan canonical(Plan plan, const Scenario& scenario) {
   if (plan.dp * plan.cp == 1) {
-    // Frameworks offload only sharded state, even on one GPU.
+    // ZeRO has no effect with one replica. Keep it if the plan offloads, because frameworks require
+    // ZeRO for offloading even on one GPU.
     if (plan.replicas.offload == Offload::kNone) plan.zero_stage = 0;
     plan.overlap_grad_reduce = false;
   }

@@ -32,7 +32,9 @@ enum LayerAxis : std::uint8_t {
   kTpAxis,
   kCpAxis,
   kEpAxis,
-  kMicrobatchAxis,  ///< This is the last axis whose values are sizes in ascending order.
+  /// The axes up to and including this one have sizes in ascending order as their values.
+  /// values_near() relies on this.
+  kMicrobatchAxis,
   kExchangeAxis,
   kEtpAxis,
   kDispatcherAxis,
@@ -55,10 +57,10 @@ class PlanSpace {
   PlanSpace(const Scenario& scenario, const PlanPattern& pattern, const OptionalSearchAxes& axes);
 
   /// Calls `visit` for each plan of `family` (plans that differ only in their pipelines) that
-  /// matches the partial plan and can run, ignoring memory. Plans are in canonical() form. For a
-  /// plan with Recompute::kToFit, the caller chooses the number of recomputed layers. Without
-  /// pipeline parallelism, it skips GPipe and split backward passes, which would only need more
-  /// memory.
+  /// matches the partial plan and is valid, ignoring memory. Plans are in canonical() form. For a
+  /// plan with Recompute::kToFit, the caller must choose the number of recomputed layers. With pp =
+  /// 1, GPipe and schedules that split backward passes are skipped, because they would only use
+  /// more memory.
   void for_each_plan(const PlanFamily& family, const std::function<void(const Plan&)>& visit) const;
 
   /// Advances `family`, one combination of layer settings (tp, cp, ep, ...), to the next
@@ -79,8 +81,9 @@ class PlanSpace {
   /// for_each_plan() does not enumerate.
   std::vector<Plan> with_one_switch_changed(const Plan& plan) const;
 
-  /// Returns `plan`, which was made for another number of GPUs, with the data-parallel size and the
-  /// microbatch that this scenario allows. Returns nothing if that plan is not in this space.
+  /// Adapts `plan`, which was chosen for a different GPU count, to this scenario by adjusting its
+  /// data-parallel size and microbatch size. Returns nullopt if the result is not in this search
+  /// space.
   std::optional<Plan> resized(Plan plan) const;
 
  private:
@@ -109,11 +112,12 @@ class PlanSpace {
   const PlanPattern& pattern_;
   const OptionalSearchAxes& axes_;
   std::array<std::vector<std::int64_t>, kNumLayerAxes> values_;
-  std::vector<RecomputeChoice> recomputes_;  ///< The values of kRecomputeAxis index this.
+  /// Candidate recomputation modes, indexed by the values of kRecomputeAxis.
+  std::vector<RecomputeChoice> recomputes_;
   std::int64_t head_in_layers_ = 0;
   /// A cache of balanced layer layouts, keyed by the number of virtual stages.
   mutable std::map<std::int64_t, std::shared_ptr<const StagePlan>> layouts_;
-  /// The results of pipelines(), which depend only on the numbers of stages and microbatches.
+  /// A cache of the results of pipelines(), keyed by the numbers of stages and microbatches.
   mutable std::map<std::pair<std::int64_t, std::int64_t>, std::vector<Plan>> pipelines_;
 };
 

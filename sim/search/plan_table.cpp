@@ -31,7 +31,8 @@ std::string duration_cell(const Report& report) {
     return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
   return report.run->ends ? duration_text(report.run->time) : "never ends";
 }
-/// Returns the rent for the same tokens, else the owned cost, or the energy if there are no prices.
+/// Formats the rental cost of the run, or of 10^12 tokens if the scenario has no run. Without a
+/// rental price, it uses the cost of owning the GPUs, and without any price, the energy.
 std::string cost_cell(const Scenario& scenario, const Report& report) {
   if (report.run && !report.run->ends) return "";
   const double steps = report.steps_per_trillion_tokens;
@@ -42,7 +43,8 @@ std::string cost_cell(const Scenario& scenario, const Report& report) {
   return to_text(report.run ? report.run->energy : report.energy_per_step * steps);
 }
 
-/// Returns the rent or the energy that ranks the plans, which does not count failures.
+/// Returns the column with the rental cost or energy by which the plans are ranked. Its values
+/// exclude the time lost to failures.
 PlanColumn goal_column(const SearchResult& result) {
   const Report& report = *result.plans.front().report;
   const double steps =
@@ -100,15 +102,16 @@ std::vector<PlanColumn> plan_columns(const SearchResult& result, const std::vect
   return columns;
 }
 
-/// Returns the row of `plan`, which is added unless there is one.
+/// Returns the row of `plan`, after appending a new row if none exists.
 PlanRow& row_for(std::vector<PlanRow>& rows, const FoundPlan& plan) {
   for (PlanRow& row : rows)
     if (is_same_choice(*row.plan, plan)) return row;
   return rows.emplace_back(PlanRow{.plan = &plan});
 }
 
-/// Raises the display priority of the rows that add a combination of parallelisms, or are the
-/// simplest so far, so that a shortened table keeps them.
+/// Raises the display priority of two kinds of rows, so that a shortened table keeps them: the
+/// first row with each combination of parallelisms, and any row whose plan is simpler than all
+/// plans above it.
 void mark_distinct(std::vector<PlanRow>& rows) {
   std::set<std::array<bool, 5>> kinds;
   int least_complexity = complexity_of(rows.front().plan->plan);

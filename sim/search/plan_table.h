@@ -1,4 +1,4 @@
-// The table of a plan search.
+// Builds the table of plans in the report of a plan search.
 #pragma once
 
 #include <string>
@@ -10,26 +10,27 @@
 namespace stepcast {
 
 struct PlanRow {
-  const FoundPlan* plan;   ///< Its `report` is always set.
+  const FoundPlan* plan;   ///< the plan in this row; plan->report is always set
   std::size_t number = 0;  ///< the row number for --row
   bool is_recommended = false, is_own = false, is_safer = false;
   std::size_t colour = 0;
   Need need = Need::kLow;
 };
 
-/// The colors of the best plan, of those tied with it, of worse ones, and of the user's own.
+/// Color indices for the best plan, plans tied with the best, worse plans, and the user's plan.
 inline constexpr std::size_t kBestPlanColour = 2, kTiedPlanColour = 0, kWorsePlanColour = 6,
                              kOwnPlanColour = 1;
 
-/// Returns each plan that a report shows once, sorted by the search's goal.
+/// Returns one row for each distinct plan that the report shows, sorted by the search objective
+/// (time, cost or energy).
 std::vector<PlanRow> shown_plans(const SearchResult& result);
 
 /// Returns the number of the row that has `plan`, or 0.
 std::size_t row_of(const std::vector<PlanRow>& rows, const FoundPlan& plan);
 
-/// Returns each plan's degrees, step time, memory and other settings, and the figure that sorts
-/// them. With `is_full`, every row also has its throughput and cost. Degrees that are 1 in every
-/// row have no column.
+/// Returns a table of each plan's parallel degrees, step time, memory, other settings, and value of
+/// the search objective. If `is_full` is true, the table also shows throughput and cost. Optional
+/// parallel degrees that are 1 in every row get no column.
 Table plan_table(const SearchResult& result, const std::vector<PlanRow>& rows, bool is_full);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// Simulates many plans of one scenario. Plan-independent state is built once, and state that
-// depends on the parallel degrees once per combination of them.
+// Simulates many plans of one scenario, and reuses setup work between them. State that is
+// independent of the plan is built once. State that depends on the parallel degrees is built once
+// per combination of degrees.
 #pragma once
 
 #include <memory>
@@ -37,7 +38,8 @@ class PlanTimer {
   /// Returns how many ranks the last simulation ran after merging equivalent ranks into one, or 0
   /// if that is unknown.
   std::size_t simulated_ranks() const { return simulated_ranks_; }
-  /// Returns the number of simulations so far. A plan needs one for each shape of its microbatches.
+  /// Returns the number of simulations run so far. A plan takes one simulation per microbatch
+  /// shape.
   std::int64_t simulations() const { return simulations_; }
 
  private:

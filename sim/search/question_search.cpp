@@ -19,14 +19,18 @@ constexpr double kInfinity = std::numeric_limits<double>::infinity();
 /// The tolerance for rounding errors: bounds add up times in a different order than the engine.
 constexpr double kRounding = 1 + 1e-9;
 
-// Work is counted in lowered ops. Each phase examines every plan until its kThorough budget is
-// spent, and then only promising plans until its kMax budget. These constants are tuning choices.
+// Work budgets of the search's phases, such as computing bounds and simulating. One unit of work is
+// the cost of generating one program op. A phase examines every plan until its kThorough* budget is
+// spent, and then only promising plans until its kMax* budget is spent. All values are tuning
+// choices.
 constexpr std::int64_t kThoroughBounding = 250'000, kMaxBoundingWork = 3'000'000;
 constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
-/// At least this many families are bounded, even if large MoE layers exhaust kThoroughBounding.
+/// Lower bounds are computed for at least this many plan families, even if large MoE layers exhaust
+/// the kThoroughBounding budget earlier.
 constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
-/// At least this many plans are tried before the estimates are trusted to end the search.
+/// The minimum number of plans to try before the search may stop because the remaining plans have
+/// poor estimates.
 constexpr std::size_t kThoroughTrials = 6;
 constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
@@ -34,18 +38,21 @@ constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork
 /// Lower bounds are computed for the plan families whose expected score is within this factor of
 /// the best one.
 constexpr double kFamilySlack = 1.1;
-/// After kThoroughSimulation, a plan is simulated only if its estimate exceeds the best plan by at
-/// most min(kErrorOfEstimates * relative error of the best plan's bound, kMaxEstimateSlack).
+/// Once the kThoroughSimulation budget is spent, a plan is simulated only if its estimate is within
+/// a margin of the best plan. The margin is kErrorOfEstimates times the relative error of the best
+/// plan's own estimate, but at most kMaxEstimateSlack.
 constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
 /// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
 /// simulated plans is skipped unless it might beat the best plan by this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are usually below the simulated peak by about this fraction of GPU memory.
 constexpr double kMemoryBoundGap = 0.02;
-/// If no plan fits when the time or work runs out, up to this many more are tried.
+/// The number of additional plans to try if the time limit or work budget runs out before any plan
+/// has fit in memory.
 constexpr int kLastTries = 5;
 
-/// Returns the number of GPUs of each device type, each busy for `compute` per step.
+/// Returns one DeviceUse per device type, with that type's GPU count and with `compute` as its
+/// kernel time per step.
 std::vector<DeviceUse> devices_busy_for(const Scenario& scenario, Seconds compute) {
   std::vector<DeviceUse> devices(scenario.further_devices.size() + 1);
   for (DeviceUse& device : devices) device.compute = compute;
@@ -126,8 +133,10 @@ bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
          static_cast<double>(work() - since) > static_cast<double>(budget) * options_.effort;
 }
 
-/// Returns the value above which a lower bound prunes a plan. Plans are ranked by expected time but
-/// bounded in simulated time, so the limit allows for the most favorable correction seen so far.
+/// Returns the pruning threshold: a plan whose lower bound exceeds it is discarded. Plans are
+/// ranked by expected time (simulated time times a correction factor), but the bounds apply to
+/// simulated time. The best result is therefore divided by the smallest correction factor seen so
+/// far.
 double QuestionSearch::limit() const {
   if (options_.exhaustive) return kInfinity;
   if (!best_) return options_.to_beat.value_or(kInfinity);
@@ -145,8 +154,9 @@ Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
       .order = order};
 }
 
-/// Queues a plan, and returns its score. A plan that does not fit is scored with a penalty, which
-/// leads the walk towards those that do.
+/// Computes the lower bounds of `plan`, queues it if it may fit in memory, and returns its score
+/// (lower is better). The score includes a penalty for excess memory, which steers FamilyWalk
+/// towards plans that fit.
 double QuestionSearch::bound_plan(const Plan& plan) {
   const auto order = static_cast<std::size_t>(result_.counts.plans++);
   Candidate candidate = candidate_of(plan, placed(plan).bounds.of(plan), order);
@@ -164,7 +174,8 @@ double QuestionSearch::bound_plan(const Plan& plan) {
   return score;
 }
 
-/// Queues the plans of a family, and returns the score of the best.
+/// Calls bound_plan() for each plan of `family`. Returns the lowest score, or nullopt if the family
+/// has no plans.
 std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
   std::optional<double> score;
   work_ += kWorkOfFamily;
@@ -187,14 +198,16 @@ void QuestionSearch::bound_shortlist() {
   result_.is_exact = false;
 }
 
-/// Returns whether the family is left to try_offload(). On one GPU, offload helps only if memory is
-/// short, so a search for just the best plan first tries the families without it.
+/// Returns whether `family` uses offloading and should be postponed until try_offload(). On one
+/// GPU, offloading helps only if memory is short, so a search for only the best plan first tries
+/// the families that do not offload.
 bool QuestionSearch::is_deferred(const PlanFamily& family) const {
   return question_.num_gpus == 1 && options_.within == 0 && options_.pattern.fields.empty() &&
          !options_.exhaustive && (family[kOffloadAxis] > 0 || family[kActivationOffloadAxis] > 0);
 }
 
-/// Searches the deferred families, unless the best plan has no need to save memory.
+/// Searches the offloading families that is_deferred() postponed. This is skipped if the best plan
+/// fits without recomputation, because memory is then not short.
 void QuestionSearch::try_offload() {
   if (question_.num_gpus > 1 || (best_ && result_.plans[*best_].plan.recompute == Recompute::kNone))
     return;
@@ -209,7 +222,8 @@ void QuestionSearch::bound_families() {
   FamilyWalk walk(space_);
   for (double families = 0;
        !has_spent(queue_.size() == 0 ? kMaxWorkWithoutFit : kMaxBoundingWork);) {
-    // Half of the time limit is left for simulations. Without any plan there would be no answer.
+    // Stop at half of the time limit, to leave time for simulations. Continue if no plan has been
+    // found yet, since the search would otherwise have no result.
     if (deadline_.has_passed(0.5) && result_.counts.plans > 0) {
       result_.complete = false;
       break;
@@ -252,7 +266,8 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());
   work_ += work_of_simulating(job, on.timer.simulated_ranks());
-  // Further microbatch shapes take time, but do not count against the budgets of this search.
+  // Add the simulations of additional microbatch shapes to the reported work (result_.work) only,
+  // so that they do not use up this search's budgets.
   if (const std::int64_t shapes = on.timer.simulations() - simulations_before; shapes > 1)
     result_.work += (shapes - 1) * (work_ - work_before);
   found.figure = options_.goal == Goal::kEnergy
@@ -280,15 +295,15 @@ void QuestionSearch::simulate(const Candidate& candidate) {
     trial.found->order = candidate.order;
     result_.plans.push_back(std::move(*trial.found));
   } catch (const Error& error) {
-    // The search goes on without a plan that stepcast does not support, and its result says so.
+    // Skip a plan that stepcast does not support, and record the first such error in the result.
     if (error.kind() != ErrorKind::kUnsupported) throw;
     if (result_.counts.failed++ == 0)
       result_.failure = to_text(candidate.plan) + ": " + error.what();
   }
 }
 
-/// Retries a plan that did not fit with more recomputed layers, since their number was only
-/// estimated.
+/// If a plan that recomputes its first N layers did not fit in memory, queues it again with N + 1,
+/// because N was only an estimate.
 void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
   Plan plan = candidate.plan;
   if (plan.recompute != Recompute::kBlock || !options_.techniques.refinements) return;
@@ -300,8 +315,9 @@ void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
                            static_cast<std::size_t>(result_.counts.plans++)));
 }
 
-/// Returns whether the simulated variants of a plan show that it cannot clearly beat the best one.
-/// Each gives an estimate, and their spread serves as its error.
+/// Returns whether `candidate` can be skipped because nearly identical plans that were already
+/// simulated show that it cannot clearly beat the best plan. Each of those plans yields an estimate
+/// for the candidate, and the spread of these estimates is used as the error margin.
 bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   std::vector<double> estimates;
   bool has_room = false;
@@ -309,7 +325,8 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
     if (!CandidateQueue::are_variants(found.plan, candidate.plan)) continue;
     if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
       estimates.push_back(found.figure * candidate.likely / likely);
-    // A slower variant is still of use if it relieves tight memory.
+    // Do not skip the candidate if all simulated variants are nearly out of memory and it needs
+    // less than they do. It is then useful even if it is slower.
     has_room |= found.memory_share <= kTightFrom ||
                 found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
   }
@@ -318,8 +335,8 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
 }
 
-/// Returns the highest estimate that is still worth simulating. The closer the best plan is to its
-/// bound, the more the estimates are trusted.
+/// Returns the highest estimated cost at which a plan is still worth simulating. The more accurate
+/// the best plan's own estimate was, the smaller is the margin above the best result.
 double QuestionSearch::highest_promising_estimate() {
   const FoundPlan& best = result_.plans[*best_];
   const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
@@ -400,7 +417,8 @@ void QuestionSearch::try_switches() {
   }
 }
 
-/// Returns whether plans with this ZeRO stage were simulated, but all with smaller shard groups.
+/// Returns whether `plan` uses ZeRO-2 or ZeRO-3 with a larger shard group than every simulated plan
+/// of the same ZeRO stage. Returns false if no such plan was simulated.
 bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
   const auto gpus = [](const Plan& of) { return of.sharers() * of.tp; };
   std::int64_t largest = 0;
@@ -409,9 +427,11 @@ bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
   return plan.zero_stage > 1 && largest > 0 && gpus(plan) > largest;
 }
 
-/// A plan with a small shard group can take twice as long as its bound, which spoils the estimates
-/// of all plans with its ZeRO stage. So one plan of each larger group is simulated regardless of
-/// its estimate, if its Candidate::likely is below `to_beat`. If one wins, the search resumes.
+/// Simulates one plan for each shard group size that is larger than the sizes tried so far. A plan
+/// with a small shard group can take twice as long as its bound, which inflates the corrected
+/// estimates of all plans with its ZeRO stage. This function therefore picks plans whose
+/// uncorrected estimate (Candidate::likely) is below `to_beat`. If one of them becomes the best
+/// plan, the search resumes.
 void QuestionSearch::try_larger_shard_groups(double to_beat) {
   const auto suits = [&](const Candidate& candidate) {
     return candidate.likely < to_beat && has_untried_shard_group(candidate.plan) &&
@@ -432,8 +452,8 @@ void QuestionSearch::try_larger_shard_groups(double to_beat) {
   try_switches();
 }
 
-/// Estimates may have left out the best plan's counterpart with even stages, which users want to
-/// compare it with.
+/// If the best plan has uneven pipeline stages, also simulates it with evenly split layers. Users
+/// want to compare the two, and the search may have skipped the even plan because of its estimate.
 void QuestionSearch::try_even_stages() {
   if (!best_ || queue_.size() == 0 || !result_.complete) return;
   Plan even = result_.plans[*best_].plan;
@@ -469,7 +489,8 @@ SearchResult QuestionSearch::run() {
   result_.counts.bounded = queue_.num_discarded();
   (result_.complete ? result_.counts.estimated : result_.counts.left) =
       static_cast<std::int64_t>(queue_.size());
-  // A family that was not visited has no bound.
+  // Report a lower bound for the unsimulated plans only if all plan families were visited
+  // (is_exact), because an unvisited family has no bound.
   if (!result_.complete && result_.is_exact)
     result_.least_left = least_left.value_or(limit()) * (best_ ? least_correction_ : 1);
   result_.is_exact &= !least_left;

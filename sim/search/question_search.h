@@ -1,4 +1,5 @@
-// The search of one scenario on one number of GPUs. search.cpp combines and ranks the results.
+// Searches for the best plan of one "question", which is a scenario with a fixed GPU count.
+// search.cpp combines and ranks the results of several such searches.
 #pragma once
 
 #include <chrono>
@@ -41,17 +42,18 @@ class QuestionSearch {
   /// Runs the plan search; call it only once. The result has every simulated plan, unsorted, the
   /// plan counts, and whether the search was complete and exact.
   SearchResult run();
-  /// Returns the lowest fraction of GPU memory that run() has seen any plan need.
+  /// Returns the smallest memory requirement of any plan that run() examined, as a fraction of GPU
+  /// memory.
   double least_memory_share() const { return least_memory_; }
   /// Evaluates the plan that the scenario itself specifies. Unlike searched plans, it may use all
   /// GPU memory, without a safety margin.
   OwnPlan try_own_plan();
-  /// Lowers `plan` in full, which verifies its programs.
+  /// Builds the programs of `plan` with verification, which the search skips for its candidates.
   void verify_programs(const Plan& plan);
 
  private:
-  /// A copy of the searched scenario for one number of GPUs used per node, with its simulator and
-  /// lower bounds.
+  /// A copy of the scenario that uses a specific number of GPUs on each node, with its own
+  /// simulator and lower bounds.
   struct Placed {
     Placed(Scenario placed, SharedPasses* shared)
         : scenario(std::move(placed)), timer(scenario), bounds(scenario, shared) {}
@@ -59,8 +61,8 @@ class QuestionSearch {
     PlanTimer timer;
     PlanBounds bounds;
   };
-  /// The outcome of trying one plan: the memory of its fullest stage and, if that fits, the
-  /// simulation result.
+  /// The outcome of trying one plan. `fullest` is the memory use of the pipeline stage with the
+  /// highest peak. `found` is the simulation result, and is set only if the plan fits in memory.
   struct Trial {
     StageMemory fullest;
     std::optional<FoundPlan> found;
@@ -102,10 +104,13 @@ class QuestionSearch {
   CandidateQueue queue_;
   SearchResult result_;
   std::set<std::string> tried_;
-  std::optional<std::size_t> best_;  // index into result_.plans
+  std::optional<std::size_t> best_;  // index of the best plan so far in result_.plans
   double least_memory_;
-  double least_correction_;  // the lowest ratio of an expected to a simulated step so far
-  std::int64_t work_ = 0;    // work in ops, excluding PlanBounds::work()
+  // The lowest ratio seen so far of the expected step time (corrected with measured runs) to the
+  // simulated step time.
+  double least_correction_;
+  // Search effort spent so far, in generated ops, excluding PlanBounds::work().
+  std::int64_t work_ = 0;
 };
 
 }  // namespace stepcast

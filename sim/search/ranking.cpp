@@ -16,7 +16,8 @@ using FoundPlans = std::vector<FoundPlan>;
 
 bool has_room(const FoundPlan& plan) { return plan.memory_share <= kTightFrom; }
 
-/// Returns the user's plan if it is one that the search may recommend for `question`.
+/// Returns the user's own plan if it belongs to result.questions[question] and satisfies the
+/// search's constraints, so that it can be recommended. Otherwise returns null.
 const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& options,
                                std::size_t question) {
   if (!result.own || !result.own->found) return nullptr;
@@ -30,7 +31,9 @@ const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& 
   return is_allowed ? &own : nullptr;
 }
 
-/// Returns the plan to recommend for the question of `fastest`, which is the first of its plans.
+/// Returns the plan to recommend for one searched scenario, given `fastest`, the best-scoring plan
+/// for that scenario. A simpler plan or the user's own plan is preferred if it is within
+/// kEqualWithin.
 FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
                       const SearchOptions& options) {
   const double most = fastest.figure * (1 + std::min(kEqualWithin, options.within));
@@ -51,8 +54,9 @@ Strategy strategy_of(const Plan& plan) {
           plan.zero_stage > 1, plan.recompute == Recompute::kFull};
 }
 
-/// Returns a few plans whose figure exceeds `most`, each the best with its Strategy on the winner's
-/// number of GPUs. `plans` must be sorted.
+/// Returns up to three plans to show as alternatives although their objective value exceeds the
+/// cutoff `most`. Each is the best plan of a distinct Strategy, on the same number of GPUs as the
+/// winner. `plans` must be sorted, best first.
 FoundPlans alternatives_among(const FoundPlans& plans, double most) {
   constexpr std::size_t kMaxAlternatives = 3;
   std::set<Strategy> seen;
@@ -64,8 +68,9 @@ FoundPlans alternatives_among(const FoundPlans& plans, double most) {
   return alternatives;
 }
 
-/// A plan is a slower variant of an earlier one with the same degrees and strategy, unless it is
-/// simpler or relieves tight memory.
+/// Removes each plan that has the same parallel degrees and Strategy as a better plan, and returns
+/// the number removed. Such a plan is kept if it is simpler, or if it saves memory where the better
+/// plan is nearly out of memory. `plans` must be sorted, best first.
 std::int64_t remove_variants(FoundPlans& plans) {
   constexpr double kRelief = 0.03;  // the fraction of GPU memory that a variant must save
   struct Kept {

@@ -5,8 +5,9 @@
 
 namespace stepcast {
 
-/// Plans within this fraction of the best are equals. Among them, the user's own is recommended,
-/// and otherwise the simplest one that is not tight on memory.
+/// Plans within this fraction of the best plan count as equally good. The user's own plan is
+/// recommended if it is among them. Otherwise the simplest plan that is not nearly out of memory is
+/// recommended.
 inline constexpr double kEqualWithin = 0.02;
 
 /// Sorts `result.plans`, keeps the plans within the fraction `options.within` of the best, and
@@ -15,10 +16,12 @@ inline constexpr double kEqualWithin = 0.02;
 /// best.
 void rank_plans(SearchResult& result, const SearchOptions& options);
 
-/// Returns whether both are one plan, perhaps with different values in fields that have no effect.
+/// Returns whether `a` and `b` are the same plan for the same scenario, ignoring fields that have
+/// no effect.
 bool is_same_choice(const FoundPlan& a, const FoundPlan& b);
 
-/// Sets the probability that `plan` beats the first of `result.plans`, and whether they are tied.
+/// Sets plan.chance, the probability that `plan` beats the recommended plan (result.plans.front()),
+/// and plan.tied.
 void compare_with_best(const SearchResult& result, FoundPlan& plan);
 
 }  // namespace stepcast

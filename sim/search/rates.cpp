@@ -48,7 +48,7 @@ void scale_in_fabrics(Scenario& scenario, double factor) {
   change_fabrics(scenario, [&](FabricSpec& spec) { spec.*bandwidth = spec.*bandwidth * factor; });
 }
 
-/// Scales NVLink, or the links between the chips of a grid.
+/// Scales the NVLink bandwidth, or the chip-to-chip bandwidth of a node whose chips form a grid.
 void scale_nvlink(Scenario& scenario, double factor) {
   change_nodes(scenario, [&](Node& node) {
     BytesPerSec& rate =
@@ -63,8 +63,9 @@ void scale_pcie(Scenario& scenario, double factor) {
   });
 }
 
-// A topology gives the uplinks of a switch tier relative to the tier below. To scale one tier
-// alone, the oversubscription of the tier above makes up for it.
+// A topology specifies each switch tier's uplink bandwidth as an oversubscription ratio to the tier
+// below, so scaling one tier would also scale the tiers above it. The following functions cancel
+// that effect by adjusting the next tier's oversubscription.
 void scale_spine_uplinks(Scenario& scenario, double factor) {
   change_fabrics(scenario, [&](FabricSpec& spec) { spec.spine_oversubscription /= factor; });
 }

@@ -1,5 +1,5 @@
-// The rates (throughputs, bandwidths, inverse latencies) that determine the step time. Each can be
-// scaled alone.
+// Lists the speed parameters (compute throughputs, bandwidths and inverse latencies) that determine
+// the step time. Sensitivity analysis scales them one at a time.
 #pragma once
 
 #include <span>
@@ -14,26 +14,28 @@
 
 namespace stepcast {
 
-/// The names of the two rates that scale all links inside nodes, and all links between them.
+/// The names of the parameters that scale the bandwidth of all intra-node links and of all
+/// inter-node links.
 inline constexpr std::string_view kInsideNodes = "bandwidth inside nodes";
 inline constexpr std::string_view kBetweenNodes = "bandwidth between nodes";
 
 /// A throughput, bandwidth or inverse latency that sensitivity analysis can scale. With several
 /// device types, it is scaled on all of them.
 struct Rate {
-  std::string_view name;  ///< as in JSON: "matrix products"
-  Unknown of;             ///< the part of the error model that says how uncertain it is
+  std::string_view name;  ///< the name in JSON output, such as "matrix products"
+  Unknown of;             ///< the error-model category that gives this parameter's uncertainty
   void (*scale)(Scenario&, double factor);
   /// An optional callback that returns whether this throughput, bandwidth or latency exists in a
   /// scenario, given the scenario's network (Fabric). If it is null, the rate exists in every
   /// scenario.
   bool (*exists)(const Scenario&, const Fabric&) = nullptr;
-  /// If this rate is the bandwidth of one type of network link: the name of the broader rate that
-  /// scales this type together with others. Otherwise it is empty.
+  /// For the bandwidth of one link type, the name of the aggregate bandwidth that includes it:
+  /// kInsideNodes or kBetweenNodes. Empty for all other parameters.
   std::string_view part_of = {};
 };
 /// Returns all throughputs, bandwidths and inverse latencies that sensitivity analysis can scale.
-/// The bandwidth of a single link type follows the broader rate that includes it.
+/// The entries for single link types come directly after the aggregate bandwidth that includes
+/// them.
 std::span<const Rate> rates();
 /// Returns the throughputs, bandwidths and inverse latencies that exist in `scenario` and that
 /// sensitivity analysis can scale.

@@ -23,9 +23,9 @@ namespace {
 /// Returns the exponent of the largest power of two that divides `number`.
 int twos(std::int64_t number) { return std::countr_zero(static_cast<std::uint64_t>(number)); }
 
-/// Returns the scenario with a default for the stage balance, if the user has set none. The
-/// embedding and the loss count as a layer each if that allows more pipeline depths, as with 126 +
-/// 2 layers. The unequal modules of a composed model are balanced by their cost.
+/// Returns the scenario to search, with a default stage_balance if the user has set none. The
+/// embedding and the loss count as one layer each if that allows more pipeline depths, as when 126
+/// layers become 128. A model composed of unequal modules is balanced by their compute cost.
 Scenario searched(const OpenScenario& open, const OptionalSearchAxes& axes) {
   Scenario scenario = open.scenario;
   const std::int64_t layers = scenario.model.num_layers;
@@ -50,8 +50,9 @@ void require_prices(const Scenario& scenario, Goal goal) {
           .code = problem_code::kMissing}});
 }
 
-/// Rejects the features that the bounds do not cover. They assume identical steps, and gradients
-/// that are reduced without compression.
+/// Throws Error(kUnsupported) if the scenario uses a feature that the lower bounds do not cover.
+/// The bounds assume that all steps are identical and that gradients are reduced without
+/// compression.
 void require_plain_sums(const Scenario& scenario) {
   if (const char* const other = unsearchable_field(scenario))
     throw Error(ErrorKind::kUnsupported,
@@ -61,7 +62,9 @@ void require_plain_sums(const Scenario& scenario) {
                              "and predict the resulting plan"}});
 }
 
-/// Throws the problems of the plan that comes nearest to what was asked for.
+/// Throws Error(kInfeasible) to explain why the search found no valid plan. The error lists the
+/// problems of one representative plan: the user's plan, or else pure data parallelism, with
+/// options.pattern applied.
 [[noreturn]] void refuse(const Scenario& scenario, bool has_plan, const SearchOptions& options) {
   Plan plan = has_plan ? scenario.plan : Plan{};
   if (!has_plan) plan.dp = scenario.num_gpus;
@@ -83,11 +86,14 @@ void require_plain_sums(const Scenario& scenario) {
                                           "training.global_batch_size");
 }
 
-/// The result of one question, and the search that can report on its plans.
+/// The search result for one scenario, with the QuestionSearch that produced it, which is needed
+/// later to verify the best plan.
 struct Answer {
   std::unique_ptr<QuestionSearch> search;
   SearchResult result;
-  std::unique_ptr<Scenario> changed = {};  ///< the question with economies, which `search` reads
+  /// If memory-saving settings were enabled, this owns the modified scenario that `search`
+  /// references.
+  std::unique_ptr<Scenario> changed = {};
 };
 
 const FoundPlan& fastest_of(const Answer& answer) {
@@ -99,8 +105,9 @@ bool fits_with_headroom(const Scenario& scenario, const Plan& plan, double headr
   return fits_in_memory(scenario, plan, Bytes(std::llround(budget)));
 }
 
-/// Returns whether the fastest plan offloads on one GPU although it fits without. Offload brings
-/// FSDP's mixed precision, which can be faster, but that is no reason to offload.
+/// Returns whether the fastest single-GPU plan offloads although it would fit without offloading.
+/// Such a plan can win because offloading also enables FSDP's mixed precision, but it should not be
+/// recommended for that reason.
 bool offloads_needlessly(const Scenario& question, const Answer& answer) {
   if (question.num_gpus > 1 || answer.result.plans.empty()) return false;
   Plan plan = fastest_of(answer).plan;
@@ -111,8 +118,9 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
          fits_with_headroom(question, plan, answer.result.headroom);
 }
 
-/// If no plan fits, searches again without headroom, and then with the optimizer on the host or,
-/// for the Trainer, with context parallelism and activation offload.
+/// Searches for the best plans of one scenario. If no plan fits in memory, it searches again
+/// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
+/// resort is context parallelism and activation offloading instead.
 Answer answer_question(const Scenario& question, std::size_t index, SearchOptions options,
                        const Deadline& deadline) {
   while (true) {
@@ -202,7 +210,8 @@ class EconomySearch {
         first_(first.result.plans.empty() ? std::nullopt : std::optional(fastest_of(first))),
         best_(std::move(first)) {}
 
-  /// Returns the result with the lowest Burden, using only the settings that are needed for it.
+  /// Returns the search result that needs the least sharding or offloading (the lowest Burden).
+  /// Settings that are not needed to reach that result are disabled again.
   Answer run() && {
     std::vector<const Economy*> tried, adopted;
     for (const Economy& economy : options_.economies) {
@@ -229,17 +238,17 @@ class EconomySearch {
     return changed;
   }
 
-  /// Returns whether the fastest plan of `answer` needs the last setting of `chosen` to fit in
-  /// memory. A setting may instead avoid sharding merely by being incompatible with it, as 8-bit
-  /// Adam is.
+  /// Returns whether the fastest plan of `answer` would not fit in memory without the last setting
+  /// in `chosen`. This check rejects a setting that avoids sharding only because it is incompatible
+  /// with sharding, such as 8-bit Adam.
   bool needs_last(const Answer& answer, const std::vector<const Economy*>& chosen) const {
     const Scenario without = with({chosen.begin(), chosen.end() - 1});
     return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);
   }
 
-  /// Searches with the settings `chosen`, and returns whether the result replaces best_. That
-  /// requires compares(its Burden, the best Burden), a clear speedup over the first search, and no
-  /// loss of headroom.
+  /// Searches with the settings in `chosen`. Stores the result in best_ and returns true if all of
+  /// these hold: compares(new Burden, Burden of best_) is true, the plan beats the initial search
+  /// by kSearchMargin, no memory headroom is given up, and the plan needs the last setting to fit.
   template <typename Compare>
   bool adopts(const std::vector<const Economy*>& chosen, Compare compares) {
     if (deadline_.has_passed()) return false;
@@ -265,7 +274,8 @@ class EconomySearch {
   Answer best_;
 };
 
-/// Searches the layouts of measured runs near `winner`, which may be far slower than it.
+/// Runs short searches restricted to the parallel layouts of measured runs with a workload similar
+/// to that of `winner`, and returns their plans. These plans may be much slower than `winner`.
 std::vector<FoundPlan> plans_like_measured(const SearchResult& result, const FoundPlan& winner,
                                            SearchOptions options, const Deadline& deadline) {
   const Scenario& question = result.questions[winner.question];
@@ -286,7 +296,8 @@ std::vector<FoundPlan> plans_like_measured(const SearchResult& result, const Fou
   return plans;
 }
 
-/// Ranks the plans, and finds the best one on the winner's GPUs that measured runs support.
+/// Ranks the plans. If no similar measured run backs the winner's prediction, also sets
+/// result.supported to the best plan on the same GPU count that has such evidence.
 void rank_with_support(SearchResult& result, const SearchOptions& options,
                        const Deadline& deadline) {
   std::vector<FoundPlan> all = result.plans;
@@ -295,7 +306,8 @@ void rank_with_support(SearchResult& result, const SearchOptions& options,
   const double least = std::ranges::min_element(all, {}, &FoundPlan::figure)->figure;
   std::vector<FoundPlan> further =
       plans_like_measured(result, result.plans.front(), options, deadline);
-  // A search that relied on estimates may have missed these plans.
+  // Add the new plans that beat all earlier plans, and rank again. The main search may have skipped
+  // them because of their estimates.
   result.plans = all;
   for (const FoundPlan& plan : further) {
     if (plan.figure >= least) continue;
@@ -385,7 +397,7 @@ std::optional<SmallestFit> smallest_fit(const Scenario& question, SearchOptions 
   if (!question.further_devices.empty()) return std::nullopt;
   const Deadline deadline(options.time_limit);
   const std::int64_t node = question.topology.node.gpus, all = question.topology.num_gpus();
-  // Any plan that fits will do.
+  // Any plan that fits in memory is enough, so search with no headroom and a tenth of the effort.
   options.within = options.headroom = 0;
   options.exhaustive = false;
   options.effort /= 10;

@@ -1,6 +1,7 @@
-// Searches for the best plan. Lower bounds prune plans, and the rest are simulated, the most
-// promising first. Within a fixed amount of work the result equals that of an exhaustive search;
-// beyond it, estimates choose the plans. README.md describes the method and its limits.
+// Searches for the best parallelism plan. Plans are pruned by lower bounds, and the rest are
+// simulated, the most promising first. If the search finishes within its work budget, the result
+// equals that of an exhaustive search. Otherwise, heuristic estimates decide which plans are
+// simulated. README.md describes the method and its limits.
 //
 //   const OpenScenario open = load_open_scenario("llama3-70b-256xh100", find_library());
 //   const SearchResult result = search({open}, {});
@@ -31,8 +32,8 @@ constexpr std::string_view name_of(Goal goal) {
   return kNames[static_cast<std::size_t>(goal)];
 }
 
-/// The margin that a non-exhaustive search reports: a plan that it missed is expected to be better
-/// than its result by less than this fraction. README.md has the measurement.
+/// The error margin of a non-exhaustive search. A plan that the search missed is expected to beat
+/// the search's result by less than this fraction. README.md has the measurement.
 inline constexpr double kSearchMargin = 0.05;
 
 struct SearchOptions {
@@ -42,10 +43,12 @@ struct SearchOptions {
   std::size_t top = 10;     ///< number of plans that are reported in full
   PlanPattern pattern = {};
   OptionalSearchAxes techniques = {};
-  /// If not empty, only these plans are tried, each resized to the question's GPUs and batch.
+  /// If not empty, only these plans are tried, after adapting each to the scenario's GPU count and
+  /// batch size.
   std::vector<Plan> shortlist = {};
-  /// The memory-saving settings that a fine-tuning search may adopt: the harmless ones always, and
-  /// the others to avoid sharding or offload.
+  /// The memory-saving settings that a fine-tuning search may enable. Settings with
+  /// Economy::is_harmless are enabled whenever they apply. The others are enabled only to avoid
+  /// sharding or offloading, or to fit in memory at all.
   std::vector<Economy> economies = {};
   /// The fraction of GPU memory that a plan must leave free as a safety margin. The search gives up
   /// the margin if no plan fits with it.
@@ -54,29 +57,36 @@ struct SearchOptions {
   /// of guaranteed lower bounds. Work is counted in ops, so the result does not depend on the
   /// machine.
   double effort = 1;
-  bool verifies = true;  ///< checks the winner's programs; off if the caller predicts it again
-  bool relaxes = true;   ///< If nothing fits, it tries again without headroom, and with offload.
-  bool keeps_variants = false;   ///< also lists the plans that are slower variants of another
-  bool exhaustive = false;       ///< simulate every plan that fits in memory
-  bool finds_supported = false;  ///< fill SearchResult::supported and alternatives
-  std::optional<double> time_limit = {};  ///< seconds
+  /// Whether to verify the programs of the best plan. A caller that predicts that plan afterwards
+  /// can turn this off.
+  bool verifies = true;
+  /// Whether to search again without headroom, and then with offloading, if no plan fits in memory.
+  bool relaxes = true;
+  /// Whether the result includes plans that are only slower variants of another listed plan.
+  bool keeps_variants = false;
+  bool exhaustive = false;                ///< simulate every plan that fits in memory
+  bool finds_supported = false;           ///< fill SearchResult::supported and alternatives
+  std::optional<double> time_limit = {};  ///< wall-clock limit of the search, in seconds
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
   /// they are simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
-  /// Plans whose bound on the goal exceeds this are not simulated, so the result may have no plan.
+  /// A known value of the objective (per step) to improve on. Plans whose lower bound exceeds it
+  /// are not simulated, so the result may contain no plan.
   std::optional<double> to_beat = {};
-  SharedPasses* shared_passes = nullptr;  ///< speeds up the searches of one model on many clusters
+  /// An optional cache that speeds up searches for the same model on several clusters.
+  SharedPasses* shared_passes = nullptr;
 };
 
 /// A plan that was simulated.
 struct FoundPlan {
   std::size_t question = 0;  ///< its scenario, as an index into SearchResult::questions
   Plan plan;
-  double figure = 0;  ///< expected seconds, dollars or joules per step, depending on the goal
+  /// The value of the search objective: expected seconds, dollars or joules per step.
+  double figure = 0;
   Seconds step_time, expected_step_time;
-  double memory_share = 0;  ///< reserved fraction of GPU memory on the fullest stage
+  double memory_share = 0;  ///< peak reserved fraction of GPU memory over all stages
   PlanBound bound;
-  std::size_t order = 0;  ///< position among all plans by lower bound; breaks ties
+  std::size_t order = 0;  ///< index of the plan in enumeration order; breaks ties
   /// The plan's full prediction. `report`, `chance` and `tied` are set only for the best
   /// SearchOptions::top plans.
   std::optional<Report> report = {};
@@ -87,8 +97,8 @@ struct FoundPlan {
 /// The result for the plan that the scenario file specifies, for comparison with the plans that the
 /// search found.
 struct OwnPlan {
-  std::vector<Problem> refused = {};       ///< why it can't run
-  std::optional<StageMemory> too_large{};  ///< the stage that does not fit
+  std::vector<Problem> refused = {};       ///< the reasons why the plan cannot run, if any
+  std::optional<StageMemory> too_large{};  ///< memory use of a stage that does not fit, if any
   std::optional<FoundPlan> found = {};
 };
 
@@ -96,38 +106,49 @@ struct SearchCounts {
   std::int64_t plans = 0;      ///< feasible plans, ignoring memory; sum of the other counts
   std::int64_t too_large = 0;  ///< plans that do not fit in memory with the headroom
   std::int64_t bounded = 0;    ///< plans pruned by their lower bound
-  std::int64_t estimated = 0;  ///< plans left out by their estimate
+  std::int64_t estimated = 0;  ///< plans skipped because of a poor heuristic estimate
   std::int64_t simulated = 0;
-  std::int64_t failed = 0;  ///< plans that stepcast cannot time
+  std::int64_t failed = 0;  ///< plans that stepcast cannot simulate
   std::int64_t left = 0;    ///< plans not simulated within the time limit
 };
 
 struct SearchResult {
   std::vector<Scenario> questions;  ///< the searched scenarios, one per number of GPUs
-  /// The memory-saving settings that the search adopted for each scenario, as --set takes them.
+  /// For each scenario in `questions`, the memory-saving settings that the search enabled,
+  /// formatted as --set arguments.
   std::vector<std::vector<std::string>> economies;
   Goal goal{};
   Dollars value_per_day{};  ///< value of finishing one day earlier; counts in every plan's cost
   double within = 0;
   OptionalSearchAxes techniques = {};
   SearchCounts counts;
-  std::vector<FoundPlan> plans;  ///< the recommended one, then all within `within` of the best
+  /// The recommended plan, followed by the other plans that are at most the fraction `within` worse
+  /// than the best.
+  std::vector<FoundPlan> plans;
   /// The best plan for each searched scenario in `questions` (one per number of GPUs); nullopt if
   /// no plan fits in memory.
   std::vector<std::optional<FoundPlan>> best_of_question;
-  std::int64_t variants = 0;  ///< plans within `within` that `plans` omits as slower variants
-  double headroom = 0;        ///< the lowest memory headroom that any scenario's search used
-  bool is_exact = true;       ///< whether every plan was bounded or simulated
-  bool uses_one_route_draw = false;  ///< ECMP routes were sampled once, not as in predict()
-  std::optional<OwnPlan> own;        ///< set if the scenario has a plan
-  /// The best plan that measured runs support, if they do not support the winner (is_supported()).
+  /// The number of near-best plans that are omitted from `plans` because they are slower variants
+  /// of a listed plan.
+  std::int64_t variants = 0;
+  double headroom = 0;   ///< the lowest memory headroom that any scenario's search used
+  bool is_exact = true;  ///< whether every plan was simulated or pruned by a lower bound
+  /// True if plans were timed with one random sample of ECMP routes. predict() takes the median of
+  /// several samples.
+  bool uses_one_route_draw = false;
+  std::optional<OwnPlan> own;  ///< result for the scenario's own plan, if it has one
+  /// The best plan whose prediction is backed by similar measured runs (see is_supported()). It is
+  /// set only if the recommended plan lacks such evidence.
   std::optional<FoundPlan> supported;
   /// Simulated plans that are more than `within` worse than the best. Each uses a combination of
   /// parallelisms and memory savings that no better plan uses.
   std::vector<FoundPlan> alternatives;
-  bool complete = true;      ///< false if the time limit was reached
-  double least_left = 0;     ///< if incomplete: lower bound of the remaining plans
-  std::int64_t work = 0;     ///< the ops that were lowered or simulated (SearchOptions::effort)
+  bool complete = true;  ///< false if the time limit was reached
+  /// If `complete` is false, a lower bound on the objective of the plans that were not simulated,
+  /// or 0 if no bound is known.
+  double least_left = 0;
+  /// The work spent, measured in generated or simulated ops (see SearchOptions::effort).
+  std::int64_t work = 0;
   double seconds = 0;        ///< wall time of the search
   std::string failure = {};  ///< error of the first plan that failed
 };
@@ -138,7 +159,8 @@ struct SearchResult {
 /// empty.
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options);
 
-/// Returns the field of `scenario` that keeps it from being searched, or null.
+/// Returns the path of a field that `scenario` uses but the search does not support, such as
+/// "plan.sites", or null if there is none.
 const char* unsearchable_field(const Scenario& scenario);
 
 /// Returns `question` with each applicable memory-saving setting of `options` that also saves time
@@ -150,9 +172,10 @@ struct SmallestFit {
   std::int64_t num_gpus = 0;
   Plan plan;
 };
-/// Returns the first number of GPUs above that of `question` on which a search finds a plan that
-/// fits: it adds up to four nodes, then doubles. Returns nullopt if the cluster is too small or has
-/// several kinds of devices, or when options.time_limit has passed.
+/// Finds a larger GPU count on which the scenario `question` fits in memory, and a plan for it. It
+/// tries adding one to four nodes, then repeatedly doubling the GPU count, and returns the first
+/// count that works. Returns nullopt if the cluster is too small or has several device types, or if
+/// options.time_limit has passed.
 std::optional<SmallestFit> smallest_fit(const Scenario& question, SearchOptions options);
 
 }  // namespace stepcast

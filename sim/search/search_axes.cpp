@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// The plan fields that a search varies only with OptionalSearchAxes::refinements, including those
-/// that a searched pipeline_layout overrides.
+/// The plan fields that a search varies only if OptionalSearchAxes::refinements is set. The list
+/// includes fields such as first_stage_layers, which the search overrides by choosing a
+/// pipeline_layout.
 constexpr std::string_view kRefinedFields[] = {
     "dispatcher",         "ep_overlap",        "shared_expert_overlap", "pipeline_layout",
     "first_stage_layers", "last_stage_layers", "embedding_as_layer",    "loss_as_layer",
@@ -25,7 +26,8 @@ OptionalSearchAxes OptionalSearchAxes::of(const Scenario& scenario) {
   if (software.framework != Framework::kAny)
     axes = {.refinements = true, .every_switch = false, .framework = software.framework};
   axes.varies_offload = is_data_parallel_only(software.framework);
-  // Export has no context parallelism for the Trainer, so a search adds it only if nothing fits.
+  // stepcast cannot export a context-parallel plan to the Hugging Face Trainer, so disable context
+  // parallelism for it here. The search enables it again if no plan fits in memory.
   axes.context_parallel &= software.framework != Framework::kAccelerate;
   axes.shared_gradients |= software.memory_options.contains(MemoryOption::kFsdp);
   axes.add(scenario.plan);

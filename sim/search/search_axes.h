@@ -19,14 +19,15 @@ struct OptionalSearchAxes {
   /// Whether the search also tries uneven pipeline stages, other MoE dispatchers, overlap of EP and
   /// TP communication, and partial recomputation.
   bool refinements = false;
-  bool offload = false;  ///< Every plan offloads its optimizer state.
-  /// Whether plans are tried with and without the kinds of offload that the software has.
+  bool offload = false;  ///< If true, every plan offloads its optimizer state.
+  /// Whether to try plans both with and without each kind of offloading that the framework
+  /// supports.
   bool varies_offload = false;
   /// Whether the search tries sequence parallelism, ZeRO-1 and the overlap of data-parallel
   /// communication both on and off. If false, they are on wherever possible, and plans stay within
   /// kLeastTokensPerCpRank and kMaxTokensPerMicrobatch.
   bool every_switch = true;
-  Framework framework = Framework::kAny;  ///< Only plans that it can run are tried.
+  Framework framework = Framework::kAny;  ///< Only plans that this framework can run are tried.
 
   static OptionalSearchAxes none() { return {false, false, false}; }
   /// Returns the optional optimizations (such as context parallelism or ZeRO-3) to search for
@@ -37,7 +38,8 @@ struct OptionalSearchAxes {
   void add(const Plan& plan);
 };
 
-/// Returns whether a search may set OptionalSearchAxes::offload if nothing else fits.
+/// Returns whether a search may fall back to optimizer offloading (OptionalSearchAxes::offload)
+/// when no plan fits in memory.
 bool can_offload_optimizer(const Scenario& scenario, const OptionalSearchAxes& axes);
 
 /// The limits of a reduced plan search (OptionalSearchAxes::every_switch is false): the fewest

@@ -41,7 +41,8 @@ std::string row_name(const std::vector<PlanRow>& rows, const FoundPlan& plan) {
   return std::to_string(row_of(rows, plan));
 }
 
-/// Warns if measured runs do not support the recommended plan.
+/// Returns a warning if the recommended plan's prediction is not backed by similar measured runs,
+/// or else "".
 std::string support_warning(const SearchResult& result, const std::vector<PlanRow>& rows) {
   const Report& report = *result.plans.front().report;
   if (is_supported(report)) return "";
@@ -54,7 +55,8 @@ std::string support_warning(const SearchResult& result, const std::vector<PlanRo
                            : "");
 }
 
-/// Says why the recommended plan is not the first row, or returns "".
+/// Returns a sentence that explains the recommendation if it is the user's own plan or is not the
+/// best-scoring row. Otherwise returns "".
 std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>& rows) {
   const PlanRow &chosen = *std::ranges::find_if(rows, &PlanRow::is_recommended),
                 &first = rows.front();
@@ -90,7 +92,8 @@ std::string job_text(const SearchResult& result) {
          ", global batch " + facts.batch + ", " + facts.precision_name;
 }
 
-/// Returns why the scenario's own plan has no row, or "".
+/// If the user's own plan is invalid or does not fit in memory, returns a message that explains
+/// why. Otherwise returns "".
 std::string own_text(const SearchResult& result) {
   if (!result.own || result.own->found) return "";
   const OwnPlan& own = *result.own;
@@ -165,7 +168,8 @@ std::string counts_text(const SearchResult& result) {
   return text + "." + (counts.failed > 0 ? " The first that can't: " + result.failure : "");
 }
 
-/// Describes the limits of the searched space, or the techniques that --free would add.
+/// Returns a sentence on the restrictions of the search space. For a search that is not tied to a
+/// framework, it lists the omitted techniques that the --free flag would add.
 std::string left_out(const OptionalSearchAxes& axes) {
   if (is_data_parallel_only(axes.framework))
     return "Tried: the microbatch sizes, checkpointing, sharding and offload that the stack has.";

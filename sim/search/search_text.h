@@ -1,4 +1,4 @@
-// Formats search results for people, as JSON or as CSV.
+// Formats search results as a human-readable report, as JSON or as CSV.
 #pragma once
 
 #include <string>
@@ -8,11 +8,13 @@
 
 namespace stepcast {
 
-/// Describes the recommended plan and the table of plans. `why` is the answer to --why, or empty.
-/// It includes the charts "plans" and "more plans".
+/// Returns the report of a search: the recommended plan, the table of plans and, if verbose, the
+/// charts "plans" and "more plans". `why` is the explanation that the --why flag requested (see
+/// why_text()), or empty.
 Document search_document(const SearchResult& result, Detail detail, const std::string& why = "");
 
-/// Returns the statements about the extent of the search, one paragraph each.
+/// Returns paragraphs that describe how thorough the search was: how many plans it examined,
+/// whether a better plan may exist, and which techniques it did not try.
 std::vector<std::string> certificate_paragraphs(const SearchResult& result);
 
 /// Returns a text that explains why a requested plan is or is not the best. It compares the best
@@ -26,8 +28,8 @@ std::string search_json(const SearchResult& result);
 /// Returns CSV with a row for every plan that was found, best first.
 std::string search_csv(const SearchResult& result);
 
-/// Returns the rest of a sentence that begins with "The plans": " use --set ...", with the
-/// memory-saving `settings` and the reason for them.
+/// Returns the text " use --set ...; without that, ...", which lists the memory-saving `settings`
+/// and explains why they are needed. Callers prepend a subject such as "The plans on 8 GPUs".
 std::string economies_text(const std::vector<std::string>& settings);
 
 }  // namespace stepcast

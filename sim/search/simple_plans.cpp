@@ -34,7 +34,8 @@ std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
   return plans;
 }
 
-/// Returns the variants of `usual` with the common ways to save memory, by their complexity.
+/// Returns variants of the plan `usual` that save memory with tensor, pipeline or expert
+/// parallelism, ZeRO-3 or full recomputation. They are grouped by complexity_of().
 std::map<int, std::vector<Plan>> simple_variants(const Scenario& question, const Plan& usual) {
   constexpr std::int64_t kMaxTp = 8, kMaxPp = 16;
   std::map<int, std::vector<Plan>> variants;
@@ -47,7 +48,8 @@ std::map<int, std::vector<Plan>> simple_variants(const Scenario& question, const
         for (const Recompute recompute : std::set{usual.recompute, Recompute::kFull}) {
           plan.sequence_parallel = plan.tp > 1;
           plan.zero_stage = zero_stage;
-          // FSDP overlaps its own communication.
+          // Disable both overlap options for ZeRO-3, because FSDP overlaps its communication by
+          // itself.
           plan.overlap_grad_reduce = usual.overlap_grad_reduce && zero_stage < 3;
           plan.replicas.overlap_param_gather =
               usual.replicas.overlap_param_gather && zero_stage < 3;
@@ -65,8 +67,8 @@ bool needs_offload(const Scenario& question) {
          static_cast<double>(memory_of_rank(question, 0).value());
 }
 
-/// Returns the plan that a search with `options` recommends, or nothing if no plan fits, can run or
-/// can be searched.
+/// Returns the plan that a search with `options` recommends. Returns nullopt if no valid plan fits
+/// in memory, or if the search does not support the scenario.
 std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options) {
   try {
     const SearchResult result = search({{.scenario = question, .has_plan = false}}, options);
@@ -80,16 +82,17 @@ std::optional<Recommendation> first_plan(const Scenario& question, const SearchO
   }
 }
 
-/// Returns the effort with which a search takes under a second, or a few for an MoE model. The
-/// effort does not bound the work of one simulation, which is high for the pipelines of a deep
-/// model, and for microbatches that differ.
+/// Returns a SearchOptions::effort with which a search takes under a second, or a few seconds for
+/// an MoE model. The value is lower for deep models and for variable-length microbatches, because
+/// their individual simulations are slow and the effort does not limit a single simulation.
 double quick_effort(const Scenario& question) {
   constexpr std::int64_t kDeepModel = 64;
   if (microbatches_differ(question.training)) return least_effort(question) / 4;
   return std::max(least_effort(question), question.model.num_layers > kDeepModel ? 0 : kFairEffort);
 }
 
-/// Returns the options of a search for any plan that fits.
+/// Returns the options for a very short search that only needs to find some plan that fits in
+/// memory.
 SearchOptions hasty_options(const Scenario& question) {
   SearchOptions options;
   options.within = 0;
@@ -100,7 +103,8 @@ SearchOptions hasty_options(const Scenario& question) {
   return options;
 }
 
-/// Searches with ten times the effort until a plan fits or the effort is the full one.
+/// Repeats the search, with ten times more effort each time, until a plan fits in memory or the
+/// effort reaches 1.
 std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& question,
                                                              SearchOptions options) {
   if (needs_offload(question) && !options.techniques.varies_offload) {
@@ -143,7 +147,8 @@ std::optional<Recommendation> quick_recommendation(const Scenario& question,
   if (!needs_offload(question)) {
     options.within = kEqualWithin;
     options.effort = quick_effort(question);
-    // The layouts of measured runs can beat all plans that the estimates have chosen.
+    // If the effort allows it, also search the parallel layouts of measured runs. They can beat
+    // every plan that the heuristic estimates selected.
     options.finds_supported = options.effort >= kFairEffort;
   }
   return first_plan_with_growing_effort(question, std::move(options));

@@ -10,25 +10,27 @@
 
 namespace stepcast {
 
-/// Returns a score for how hard a plan is to set up and tune; the points are a judgment. Data
-/// parallelism with ZeRO-1 has 0, and so has expert parallelism, the usual way to train an MoE.
+/// Returns a subjective score for how hard a plan is to set up and tune; higher is harder. Data
+/// parallelism with ZeRO-1 scores 0. Expert parallelism adds nothing, because it is the standard
+/// way to train an MoE model.
 int complexity_of(const Plan& plan);
 
 struct Recommendation {
   Plan plan;
-  std::string summary;                 ///< the plan as a report shows it
-  std::vector<std::string> economies;  ///< the memory-saving settings that it needs, for --set
+  std::string summary;                 ///< one-line description of the plan, for reports
+  std::vector<std::string> economies;  ///< memory-saving settings, as --set arguments
   Seconds expected_step_time;
 };
 
-/// Returns the plan that a search with little effort recommends for `question`, which has no plan.
-/// Returns nothing if no plan fits, or if the question cannot be searched.
+/// Runs a short search for `question`, a scenario without a plan, and returns the recommended plan.
+/// Returns nullopt if no plan fits in memory, or if the search does not support the scenario.
 std::optional<Recommendation> quick_recommendation(const Scenario& question,
                                                    std::vector<Economy> economies);
 
-/// Returns the fastest of the simplest variants of `usual` that fit and are not tight. If none
-/// does, it returns the result of a plan search, which is nothing if no plan fits. `question` has
-/// no plan.
+/// Chooses a simple plan for `question`, a scenario without a plan. It tries variants of the
+/// default plan `usual` in order of increasing complexity_of(). At the first complexity where some
+/// variants fit with memory to spare, it returns the fastest of them. If no variant fits, it falls
+/// back to a plan search, and returns nullopt if that also fails.
 std::optional<Plan> simplest_fitting_plan(const Scenario& question, const Plan& usual);
 
 }  // namespace stepcast

@@ -55,8 +55,9 @@ Seconds kernel_floor(Scenario scenario, const SearchOptions& options) {
   if (!scenario.further_devices.empty()) return Seconds(0);
   scenario = with_harmless_economies(std::move(scenario), options);
   scenario.topology.device.memory_capacity = kUnlimitedMemory;
-  // Large microbatches give the most efficient GEMMs, like those that experts get under expert
-  // parallelism. Small ones need the least padding.
+  // Try both small and large microbatches. Small microbatches need the least padding. Large
+  // microbatches give the most efficient GEMMs, comparable to the expert GEMMs under expert
+  // parallelism.
   std::set<std::int64_t> sizes;
   for (const std::int64_t size : {1, 4, 64})
     sizes.insert(std::gcd(size, scenario.training.global_batch_size));

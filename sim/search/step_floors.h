@@ -1,18 +1,21 @@
-// Lower bounds on the step time of all plans, which rule out a cluster without a plan search.
+// Lower bounds on the step time that hold for every plan. They let a comparison of clusters discard
+// a cluster without running a plan search.
 #pragma once
 
 #include "sim/search/search.h"
 
 namespace stepcast {
 
-/// Returns the time of the kernels of one step on one GPU with unlimited memory: without
-/// recomputation, communication or the optimizer, and with the best of a few microbatch sizes. A
-/// parallel plan only adds to that. Returns 0 if no such plan is valid. `scenario` has one GPU.
+/// Returns a lower bound on the total GPU time of one step under any plan. It is the kernel time on
+/// a single GPU with unlimited memory, using the best of a few microbatch sizes, and excluding
+/// recomputation, communication and the optimizer. `scenario` must have one GPU. Returns 0 if no
+/// single-GPU plan is valid.
 Seconds kernel_floor(Scenario scenario, const SearchOptions& options);
 
-/// Returns the lowest time bound of the plans that may fit on the GPUs of `scenario`, with any of
-/// the economies of `options`, or infinity if none may. It enumerates all plans, which is only
-/// affordable if the framework has data parallelism alone; otherwise it returns 0.
+/// Returns the smallest lower bound on the step time over all plans that may fit in the GPU memory
+/// of `scenario`, with or without the memory-saving settings in options.economies. Returns infinity
+/// if no plan can fit. Enumerating all plans is affordable only for frameworks limited to data
+/// parallelism, so the result is 0 for other frameworks.
 Seconds plan_floor(const Scenario& scenario, const SearchOptions& options);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// Tells whether measured runs support a plan, and proposes plans that they would support.
+// Checks whether a plan's prediction is backed by measurements of similar runs, and proposes plans
+// that resemble measured runs.
 #pragma once
 
 #include <vector>
@@ -8,18 +9,24 @@
 
 namespace stepcast {
 
-/// Returns whether a similar run has been measured. If the network or the CPU is nearly the
-/// bottleneck, that run must be the user's. A calibrated cluster and stack always count.
+/// Returns whether the prediction in `report` is backed by measurements. This is always true if the
+/// cluster and the software stack are calibrated. Otherwise a similar run must have been measured.
+/// If the network or the CPU is close to being the bottleneck, that run must be one of the user's
+/// own.
 bool is_supported(const Report& report);
 
-/// Returns the reasons to distrust the recommended plan's prediction, or its gain over the user's.
+/// Returns the reasons to distrust the recommended plan's prediction, or its predicted speedup over
+/// the user's plan.
 std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result);
 
-/// Returns the step time that the scenario's file states for its own plan, or 0.
+/// Returns the measured step time that the scenario file gives for its own plan, or 0 if there is
+/// none.
 Seconds measured_own_step(const SearchResult& result);
 
-/// Returns `fixed` with the parallel degrees and the sharding of each of a few measured runs whose
-/// workload is near that of `regime`, the nearest first. Fields that `fixed` sets stay.
+/// Returns up to four partial plans, each with the parallel degrees and ZeRO stage of a measured
+/// run whose workload is similar to `regime`. The most similar run comes first. Both the user's
+/// runs (`own`) and the shipped runs are considered. Fields that are set in `fixed` override a
+/// run's values.
 std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const Observation> own,
                                           const PlanPattern& fixed);
 

@@ -34,7 +34,7 @@ std::string plan_setting(const Plan& plan) {
   JsonWriter json(JsonWriter::Layout::kOneLine);
   write_plan(json, plan);
   std::string text = json.text();
-  text.pop_back();  // The writer ends it with a line break.
+  text.pop_back();  // Remove the line break that JsonWriter appends.
   return "plan=" + text;
 }
 

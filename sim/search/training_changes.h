@@ -1,5 +1,6 @@
-// Overrides of a scenario: those that a plan search does not make because they affect the training,
-// and the one that saves its result.
+// Builds scenario overrides of two kinds: suggestions that make training cheaper by changing the
+// training itself (such as FP8 or a larger batch), and the override that stores a search's plan in
+// a scenario.
 #pragma once
 
 #include <string>
@@ -10,17 +11,19 @@
 namespace stepcast {
 
 struct TrainingChange {
-  std::string what;       ///< the change's name, such as "FP8"
-  std::string setting;    ///< the override, as --set takes it
-  std::string flags;      ///< the command-line flags that apply the change
-  std::string condition;  ///< what the user has to check; empty if the change is harmless
+  std::string what;     ///< the change's name, such as "FP8"
+  std::string setting;  ///< the override, formatted as a --set argument
+  std::string flags;    ///< the command-line flags that apply the change
+  /// What the user must verify, such as that the model still converges. Empty if the change cannot
+  /// affect the training result.
+  std::string condition;
 };
 
 /// Returns the changes that may make `scenario` cheaper: padding-free batches, FP8, packing and,
 /// last, a larger batch.
 std::vector<TrainingChange> cheaper_trainings(const Scenario& scenario);
 
-/// Returns the override that replaces a scenario's plan.
+/// Returns the --set argument, "plan={...}", that replaces a scenario's plan with `plan`.
 std::string plan_setting(const Plan& plan);
 
 }  // namespace stepcast

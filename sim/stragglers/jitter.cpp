@@ -47,7 +47,8 @@ class StepTimes {
     }
   }
 
-  /// Returns the mean step time over the job's kinds of steps, weighted by how often each occurs.
+  /// Returns the mean step time. If the job's steps are not all identical, each kind of step is
+  /// simulated once and weighted by how often it occurs.
   Seconds of(const Scenario& scenario, const SimulateOptions& options) const {
     const Fabric fabric = build_fabric(scenario);
     const SimulateOptions with = with_sharing(options, scenario.topology, num_ranks(scenario));
@@ -69,7 +70,8 @@ class StepTimes {
   double steps_ = 0;
 };
 
-/// Returns `topology` with each node in a separate group, whose NICs get a random slowdown.
+/// Returns `topology` with an independent random NIC slowdown on each node. Each node becomes a
+/// separate node group, so that it can have its own NIC bandwidth.
 Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double deviation,
                           RandomDraws& draws) {
   std::vector<NodeGroup> nodes = single_nodes(topology, num_gpus);
@@ -80,9 +82,10 @@ Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double devia
   return topology;
 }
 
-/// Gives all ranks of a tensor-parallel group the largest of their `delays`, which are indexed by
-/// rank. These ranks wait for each other at every collective, so this overestimates only the
-/// kernels between a pipeline message and the nearest collective.
+/// Sets each rank's entry in `delays` to the maximum within its tensor-parallel group, so that the
+/// group's ranks can be simulated as one. This is nearly exact, because the ranks wait for each
+/// other at every collective. Only the kernels between a pipeline message and the nearest
+/// collective are overestimated.
 template <typename Delay>
 void level_tensor_groups(const Job& job, std::vector<Delay>& delays) {
   if (delays.empty()) return;
@@ -146,7 +149,8 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
       options.slowdown.push_back(usual * (1 + jitter.kernels * draws.normal()));
       if (jitter.hosts > Seconds(0)) options.start.push_back(jitter.hosts * (2 * draws.uniform()));
     }
-    // Ranks that share a GPU add up their work, so the slowest one does not set the pace alone.
+    // Give each tensor-parallel group the delays of its slowest rank. Skip this if ranks share a
+    // GPU: their kernel times then add up, so the slowest rank alone does not determine the time.
     if (!jitter.every_rank && scenario.topology.ranks_per_gpu == 1) {
       level_tensor_groups(job, options.slowdown);
       level_tensor_groups(job, options.start);

@@ -20,17 +20,20 @@ struct Jitter {
   Seconds hosts{};
   int draws = 100;
   std::uint64_t seed = 1;
-  /// Simulates every rank separately. Otherwise the ranks of a tensor-parallel group, which wait
-  /// for each other in every layer, all take the largest delays among them, and are folded.
+  /// If true, every rank is simulated separately. If false, each tensor-parallel group is simulated
+  /// as one rank with the largest delays of its members, since the members wait for each other in
+  /// every layer.
   bool every_rank = false;
-  std::vector<double> slowdown = {};  ///< each rank's fixed factor on kernel times; may be empty
+  /// A constant multiplier on the kernel times of each rank. Empty means no slowdown.
+  std::vector<double> slowdown = {};
 };
 
-/// Parses "kernels=1%, links=5%, hosts=2 ms"; one item is enough. Throws Error(kInput).
+/// Parses a jitter specification such as "kernels=1%, links=5%, hosts=2 ms", which needs at least
+/// one of the three items. Throws Error(kInput) if it is invalid.
 Jitter read_jitter(const std::string& text);
 
-/// Receives the index of the random step that is being simulated, from 0, and the fraction of it
-/// that is done.
+/// A progress callback. `draw` is the zero-based index of the randomized step being simulated, and
+/// `share` is the completed fraction of that step.
 using DrawProgress = std::function<void(int draw, double share)>;
 
 /// Simulates `jitter.draws` steps with random delays, and returns their times in ascending order,

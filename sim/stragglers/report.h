@@ -17,10 +17,12 @@ struct Unevenness {
 };
 
 struct UnevenSteps {
-  /// The simulated and the expected step time without the stragglers; zero if there are none.
+  /// The step time without the stragglers: `without` is the simulated time, and `expected_without`
+  /// is that time after correction with measured runs. Both are zero if no straggler was requested.
   Seconds without{}, expected_without{};
   Seconds expected_with{};
-  /// The sampled step times in ascending order, as simulated and as expected; empty without jitter.
+  /// The step times sampled with jitter, in ascending order: `drawn` holds the simulated times, and
+  /// `expected_drawn` the times after correction with measured runs. Both are empty without jitter.
   std::vector<Seconds> drawn, expected_drawn;
   /// The mean idle time that the stragglers add to a rank's step.
   Seconds straggler_wait{};
@@ -30,12 +32,16 @@ struct UnevenSteps {
 };
 
 /// Returns the step times with the stragglers and jitter in `asked`. `even` is the scenario without
-/// stragglers, and `slow` and `report` are the scenario and its report with them. The expected time
-/// of `report` is raised if the evidence alone would make a straggler shorten the step.
+/// stragglers, `slow` is the scenario with stragglers, and `report` is the prediction for `slow`.
+///
+/// The two scenarios may get different corrections from measured runs. If that difference would
+/// make the step with stragglers appear faster, the expected step time in `report` is raised to
+/// compensate.
 UnevenSteps uneven_steps(const Scenario& even, const SlowCluster& slow, Report& report,
                          const Unevenness& asked, const DrawProgress& progress = {});
 
-/// Returns the answer's lines on stragglers and jitter; there are none if nothing was requested.
+/// Returns the lines of the text report that describe stragglers and jitter. Returns no lines if
+/// neither was requested.
 LabeledLines uneven_steps_lines(const Unevenness& asked, const UnevenSteps& steps);
 /// Writes the step times with stragglers and with jitter under the JSON keys "slow_parts" and
 /// "jitter", each only if it was requested.

@@ -16,12 +16,13 @@ struct SlowPart {
     kGpu,     ///< slows the kernels of the ranks on one GPU
     kNode,    ///< slows the kernels of all ranks of one node
     kNic,     ///< slows all NICs of one node, or the one in `nic`
-    kUplink,  ///< slows one uplink of a leaf
+    kUplink,  ///< slows one uplink of a leaf switch
     kLeaf,
     kSpine,
   };
   What what{};
-  /// The index of the GPU or node in rank order, or of the leaf or spine switch.
+  /// The index of the slow GPU, node, leaf switch or spine switch. GPUs and nodes are numbered in
+  /// rank order.
   std::int64_t index = 0;
   double factor = 1;  ///< slowdown factor; infinite for a part of the network that has failed
   std::optional<std::int64_t> nic = {};  ///< the index of a single NIC in its node
@@ -39,8 +40,9 @@ struct SlowCluster {
   Scenario scenario;
   SimulateOptions options;
 };
-/// Applies the stragglers `parts` to a scenario and its options. Factors for the same GPU, node or
-/// NIC multiply. Throws Error(kInput) for one that the job does not have.
+/// Applies the stragglers `parts` to a scenario and its options. Slowdown factors for the same GPU,
+/// node or NIC are multiplied. Throws Error(kInput) if a straggler names a component that the job
+/// does not have.
 SlowCluster with_slow_parts(Scenario scenario, SimulateOptions options,
                             std::span<const SlowPart> parts);
 

@@ -21,9 +21,9 @@ std::optional<std::size_t> number_in(const char* variable) {
                                      variable + "/64, or --shard 0/1 for the whole study");
 }
 
-/// Returns this task's shard of a Slurm array, whose task IDs may have any start and stride. An
-/// array of resubmitted tasks (--array=3,7 or --array=7) does not reveal the original number of
-/// tasks.
+/// Returns the shard of this task of a Slurm array, whose task IDs may have any start and stride.
+/// Throws Error(kUsage) if the array looks like a resubmission of selected tasks (--array=3,7 or
+/// --array=7), because the original number of shards is then unknown.
 Shard shard_of_slurm_array() {
   const auto task = number_in("SLURM_ARRAY_TASK_ID");
   if (!task) return {};
@@ -44,7 +44,9 @@ Shard shard_of_slurm_array() {
 struct LauncherVariables {
   const char *rank, *size;
 };
-/// MPI launchers come first, because they start their own daemons through srun.
+/// The environment variables in which each launcher passes the rank and the number of processes.
+/// MPI launchers are checked first: they start their daemons through srun, so Slurm's variables
+/// then describe the daemons.
 constexpr LauncherVariables kLaunchers[] = {
     {"OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"},  // Open MPI
     {"MV2_COMM_WORLD_RANK", "MV2_COMM_WORLD_SIZE"},    // MVAPICH
@@ -57,7 +59,8 @@ Shard shard_of_launcher() {
     if (const auto rank = number_in(launcher.rank), size = number_in(launcher.size);
         rank && size && *rank < *size)
       return {.index = *rank, .count = *size};
-  // A batch script has rank 0 and SLURM_NTASKS too, but it is the only process.
+  // Use SLURM_NTASKS only for ranks above 0. Slurm also sets it, with rank 0, for a batch script,
+  // which is a single process and must not be sharded.
   if (const auto rank = number_in("SLURM_PROCID"), size = number_in("SLURM_NTASKS");
       rank && size && *rank > 0 && *rank < *size)
     return {.index = *rank, .count = *size};

@@ -23,7 +23,8 @@ namespace {
 class SqliteStore final : public AnswerStore {
  public:
   explicit SqliteStore(std::string path) : path_(std::move(path)) {
-    // Exceeding the file size limit then fails the write, instead of killing the process.
+    // Ignore SIGXFSZ, so that exceeding the file size limit fails the write instead of killing the
+    // process.
     std::signal(SIGXFSZ, SIG_IGN);
     open();
     note_input(path_);
@@ -55,8 +56,9 @@ class SqliteStore final : public AnswerStore {
  private:
   static constexpr int kFirstWithStrictTables = 3'037'000;
 
-  /// Earlier releases declared the table STRICT, which an older SQLite cannot parse. The keyword
-  /// does not affect how rows are stored, so it can be removed from the schema.
+  /// Removes the STRICT keyword from the schema of a file written by an earlier stepcast release,
+  /// because SQLite before 3.37 cannot parse it. This is safe because the keyword does not affect
+  /// how rows are stored.
   void remove_strict() {
     if (sqlite3_exec(database_.get(), "SELECT 1 FROM sqlite_master", nullptr, nullptr, nullptr) !=
         SQLITE_CORRUPT)
@@ -69,7 +71,8 @@ class SqliteStore final : public AnswerStore {
   void open() {
     sqlite3* opened = nullptr;
     const int result = sqlite3_open(path_.c_str(), &opened);
-    database_.reset(opened);  // Even after a failure, the handle holds the error message.
+    // Keep the handle even if opening failed, because it holds the error message.
+    database_.reset(opened);
     require(result);
     sqlite3_busy_timeout(opened, 10'000);
   }

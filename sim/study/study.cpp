@@ -27,7 +27,8 @@ struct Question {
 
 OpenScenario open(const Question& question, const Library& library) {
   OpenScenario open = read_open_scenario(parse_json(question.scenario, "question").root(), library);
-  open.has_plan = false;  // The scenario's own plan suits only one of the configurations.
+  // Ignore the scenario's own parallelism plan, which suits only one of the configurations.
+  open.has_plan = false;
   return open;
 }
 
@@ -110,7 +111,8 @@ std::vector<Question> questions_of(const Study& study, const Library& library,
   return questions;
 }
 
-/// Returns the key under which a version of stepcast stores its answer.
+/// Returns the key under which stepcast `version` stores the result of a configuration: the
+/// overrides, followed by a hash of the search options, the version and the scenario.
 std::string key_of(const Question& question, const StudyOptions& options,
                    std::string_view version = stepcast_version()) {
   const std::uint64_t print =

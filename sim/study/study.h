@@ -18,7 +18,8 @@ namespace stepcast {
 
 struct Study {
   std::string name;
-  std::string scenario;  ///< a shipped name, or a path relative to the working directory
+  /// The name of a built-in scenario, or a path relative to the working directory.
+  std::string scenario;
   /// The swept scenario fields with their values, as load_changed_scenario() takes them. Every
   /// combination is one configuration, the last field changing fastest.
   std::vector<std::pair<std::string, std::vector<std::string>>> vary;
@@ -41,9 +42,10 @@ struct Shard {
 };
 /// Parses a shard of a parameter sweep, written as "3/64". Throws Error(kUsage).
 Shard parse_shard(const std::string& text);
-/// Returns the shard of a parameter sweep that this process computes in a Slurm array, under srun
-/// or mpirun, or both; otherwise all configurations. Throws Error(kUsage) if the process is one of
-/// several whose number is unknown.
+/// Returns the shard of a parameter sweep that this process computes, based on the environment
+/// variables of a Slurm array, srun or mpirun. If none are set, the shard covers all
+/// configurations. Throws Error(kUsage) if the variables show that there are several processes but
+/// not how many.
 Shard shard_of_environment();
 
 /// Persistent storage for the results of a parameter sweep. Keys and results are lines of text.
@@ -70,13 +72,15 @@ struct StudyAnswer {
   /// The result of one configuration of the sweep, as a line of JSON. It has the key `plan` with
   /// the predicted numbers, or the key `refused` with the error. It is nullopt if not computed yet.
   std::optional<std::string> answer{};
-  std::string failure{};               ///< set if a worker crashed twice; not stored
-  std::string_view earlier_version{};  ///< set if an earlier release has computed `answer`
+  /// The error message if the worker crashed on both attempts. It is not written to the store.
+  std::string failure{};
+  /// The stepcast version that computed `answer`; empty if it is the current version.
+  std::string_view earlier_version{};
 };
 
 /// Runs a parameter sweep: computes the results that `store` (may be null) lacks, and returns the
-/// shard's results in order. A stored result is valid while its input files, the options and the
-/// version are unchanged.
+/// shard's results in order. A stored result is reused if its input files and the options are
+/// unchanged, and if it was computed by this version of stepcast or by one in kEarlierVersions.
 std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
                                    const StudyOptions& options, AnswerStore* store);
 

@@ -1,4 +1,4 @@
-// Reads studies.
+// Reads a study (a parameter sweep) from a JSON file.
 #include <filesystem>
 #include <utility>
 

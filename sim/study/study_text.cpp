@@ -55,7 +55,8 @@ std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
   const JsonValue root = parse_json(*answer.answer, "answer").root();
   if (const auto why = root.member("refused")) return {*why->as_string()};
   const auto number = [&](const char* key) { return *root.member(key)->as_number(); };
-  // A store of an earlier release has only the simulated time.
+  // Results stored by an earlier release lack the expected step time, so fall back to the simulated
+  // time.
   const char* const time =
       root.member("expected_step_time_s") ? "expected_step_time_s" : "step_time_s";
   return {to_text(Seconds(number(time))),

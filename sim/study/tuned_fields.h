@@ -1,4 +1,5 @@
-// What `stepcast tune` varies: fields of a scenario, each with the values that it may take.
+// Describes the scenario fields that `stepcast tune` varies, and enumerates or samples combinations
+// of their values.
 #pragma once
 
 #include <cstddef>
@@ -9,8 +10,10 @@
 namespace stepcast {
 
 struct TunedField {
-  std::string name;                 ///< a scenario field such as "plan.tp", or "learning_rate"
-  std::vector<std::string> values;  ///< in order of preference; empty: the range `from` to `to`
+  std::string name;  ///< a scenario field such as "plan.tp", or "learning_rate"
+  /// The values to try, in order of preference. If empty, values are sampled from the range `from`
+  /// to `to`.
+  std::vector<std::string> values;
   double from = 0, to = 0;
 
   bool is_range() const { return values.empty(); }
@@ -27,9 +30,10 @@ using TunedValues = std::vector<std::string>;
 /// a range.
 std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields);
 
-/// Returns at most `count` combinations by Latin hypercube sampling (McKay et al. 1979). Each value
-/// of a field occurs about equally often, and a range has one sample in each of `count` equal
-/// intervals.
+/// Returns at most `count` random combinations of the fields' values. If no field is a range, they
+/// are a random subset of all combinations. Otherwise they come from Latin hypercube sampling
+/// (McKay et al. 1979): each listed value occurs about equally often, and a range has one sample in
+/// each of `count` intervals of equal width on a log scale.
 std::vector<TunedValues> some_combinations(const std::vector<TunedField>& fields, std::size_t count,
                                            std::uint64_t seed);
 

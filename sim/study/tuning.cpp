@@ -91,7 +91,8 @@ void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& li
 
 std::string row_name(std::size_t index) { return "Row " + std::to_string(index + 1); }
 
-/// Adds the owned costs of clusters with different GPUs.
+/// Adds the ownership cost of each cluster in `clusters` to `tuning`, with notes that name the
+/// cheapest cluster and any network that cannot be built.
 void add_owned_clusters(Tuning& tuning, FabricComparison clusters) {
   tuning.compares_clusters = true;
   if (clusters.cheapest_tokens)
@@ -108,8 +109,8 @@ void add_owned_clusters(Tuning& tuning, FabricComparison clusters) {
   if (clusters.cheapest_tokens) tuning.fabrics = std::move(clusters);
 }
 
-/// Describes what a combination trades for its speed: memory, traffic between sites, or the
-/// staleness and load imbalance of parameter servers.
+/// Returns the last table cell of a combination, which lists its costs other than time: memory use,
+/// traffic between sites, and the staleness or load imbalance of parameter servers.
 std::string remark(const Report& report, bool shows_memory) {
   std::string text;
   if (shows_memory)
@@ -127,7 +128,8 @@ std::string remark(const Report& report, bool shows_memory) {
   return text;
 }
 
-/// Significant digits of the values that the table also compares as percentages.
+/// The number of significant digits with which the table prints the metric being minimized. The
+/// table's percentages are computed from these rounded values.
 constexpr int kTunedDigits = 4;
 
 /// Returns a table with a row for each combination, in the user's order of preference.

@@ -1,6 +1,7 @@
-// Predicts a scenario with each combination of tuned values. Minimizing time alone would always
-// pick the least communication, so the result is the first combination that is nearly as good as
-// the best. Users list first the values that affect training least, or cost least.
+// Predicts a scenario with each combination of tuned values, and chooses one combination.
+// Minimizing time alone would always pick the values that communicate least, even if they harm
+// training. So users list their preferred values first (those that affect training least, or cost
+// least), and the tuner chooses the first combination that is within a tolerance of the best.
 //
 //   const Tuning tuning = tune("opendiloco-1.1b-32xh100",
 //                              {read_tuned_field("plan.between_sites.period=50,100,500")}, {},
@@ -22,7 +23,8 @@
 
 namespace stepcast {
 
-/// Returns the goal that name_of() calls `name`, or kTime.
+/// Parses the name of an optimization goal; the inverse of name_of(). Returns kTime for an unknown
+/// name.
 inline Goal goal_named(const std::string& name) {
   for (const Goal goal : {Goal::kRent, Goal::kEnergy})
     if (name == name_of(goal)) return goal;
@@ -31,18 +33,22 @@ inline Goal goal_named(const std::string& name) {
 
 struct TuningOptions {
   Goal goal = Goal::kTime;
-  double within = 0.05;  ///< tolerance relative to the best
+  /// The fraction by which the chosen combination may be worse than the best combination.
+  double within = 0.05;
   std::function<void(std::size_t done, std::size_t total)> progress = {};
   /// Optional hooks: `combinations` replaces the full grid of values, and `load` replaces the
   /// default way to build the scenario for one combination.
   std::vector<TunedValues> combinations = {};
   std::function<Scenario(const TunedValues&)> load = {};
-  bool shows_memory = false;  ///< The table has each row's peak memory.
-  double headroom = 0;        ///< the share of a GPU's memory that needed_share() must leave free
-  std::vector<std::string> sets = {};  ///< see VariedScenario
+  bool shows_memory = false;  ///< whether the result table shows each combination's peak memory
+  /// The fraction of GPU memory that must stay free. A combination is rejected if its
+  /// needed_share() exceeds 1 - headroom.
+  double headroom = 0;
+  std::vector<std::string> sets = {};  ///< the user's fixed overrides; see VariedScenario::sets
 };
 
-/// Returns the seconds, dollars or joules for 10^12 tokens.
+/// Returns the metric that `goal` minimizes: the seconds, dollars or joules needed to train on
+/// 10^12 tokens.
 double tuned_figure(const Report& report, Goal goal);
 
 /// Returns the fraction of a GPU's memory that the job needs. This excludes the allocator's cached
@@ -51,12 +57,14 @@ double needed_share(const Report& report);
 
 struct TunedPrediction {
   TunedValues values;
-  std::string refused = {};  ///< why there is no report
+  std::string refused = {};  ///< the error message if the combination was rejected
   std::optional<Report> report = {};
-  double figure = 0;  ///< seconds, dollars or joules per 10^12 tokens, by goal
+  /// The metric that the goal minimizes: seconds, dollars or joules per 10^12 tokens.
+  double figure = 0;
   /// The cost per 10^12 tokens, if the cluster is owned or Tuning::compares_clusters is set.
   Dollars owned_cost = {};
-  std::vector<std::string> changes = {};  ///< the overrides for `values`; none with a custom `load`
+  /// The scenario overrides that apply `values`; empty if TuningOptions::load builds the scenario.
+  std::vector<std::string> changes = {};
 };
 
 struct Tuning {
@@ -64,24 +72,26 @@ struct Tuning {
   std::vector<TunedField> fields;
   TuningOptions options;
   std::vector<TunedPrediction> predictions;  ///< in the order of all_combinations()
-  double best = 0;                           ///< the lowest time, cost or energy of all
+  double best = 0;  ///< the lowest time, cost or energy among `predictions`
   /// The index of the chosen combination of values: the first whose prediction is within the
   /// tolerance of the best. It is nullopt if all combinations were rejected.
   std::optional<std::size_t> chosen = {};
-  std::vector<std::string> notes = {};  ///< sentences that follow the table
-  /// Whether the combinations differ in their GPUs and purchase prices. The choice is then still
-  /// made by `options.goal`.
+  std::vector<std::string> notes = {};  ///< notes to print after the result table
+  /// Whether the combinations are clusters with different GPUs and purchase prices. If so, their
+  /// ownership costs are reported, but `options.goal` still determines `chosen`.
   bool compares_clusters = false;
-  /// Set if the values change only the network, or if all compared clusters have an owned cost.
+  /// The cost and performance comparison of the combinations' networks. It is set if the
+  /// combinations differ only in their network, or if they are clusters that all have an ownership
+  /// cost.
   std::optional<FabricComparison> fabrics = {};
 
   bool chooses_network() const { return fabrics && !compares_clusters; }
 };
 
-/// Predicts the scenario with every combination of the fields' values, and chooses the first one
-/// within `options.within` of the best. Throws Error(kUsage) for a range and for a field that
-/// affects no prediction. Throws what load_scenario() throws if every combination is rejected for
-/// the same reason.
+/// Predicts the scenario with every combination of the fields' values, and chooses the first
+/// combination within `options.within` of the best. Throws Error(kUsage) if a field has a range
+/// instead of a list of values, or does not affect predictions (learning_rate). If every
+/// combination is rejected, throws the error of the first.
 Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
             const TuningOptions& options, const Library& library);
 

@@ -30,7 +30,7 @@ std::string comma_separated(const std::vector<T>& items, Text text_of = {}) {
   return list;
 }
 
-/// Returns the path in a scenario that a field's name stands for.
+/// Expands a short field name, such as "rails", to its full path in a scenario.
 std::string path_of_field(const std::string& name) {
   if (name == "nic_bandwidth") return "topology.node." + name;
   if (is_listed(name, "switch spine_switch")) return "topology.network_hardware." + name;
@@ -41,7 +41,8 @@ std::string path_of_field(const std::string& name) {
   return is_of_fabric ? "topology.fabric." + name : name;
 }
 
-/// Returns `value` as a scenario has it: 2 for the ratio "2:1", and "400 Gb/s" for a NIC of "400G".
+/// Converts a command-line value to scenario syntax: the oversubscription "2:1" becomes "2", and
+/// the NIC bandwidth "400G" becomes "400 Gb/s".
 std::string scenario_value(const std::string& field, const std::string& value) {
   if (field.ends_with("oversubscription") && value.ends_with(":1"))
     return value.substr(0, value.size() - 2);
@@ -51,7 +52,8 @@ std::string scenario_value(const std::string& field, const std::string& value) {
   return value;
 }
 
-/// Returns the topology of a scenario's document as an argument of load_topology(), or "".
+/// Returns the "topology" member of a scenario in a form that load_topology() accepts: a name, a
+/// path or JSON text. Returns "" if the member is missing.
 std::string topology_text(const JsonValue& scenario) {
   const std::optional<JsonValue> topology = scenario.member("topology");
   if (!topology || !topology->is_object())
@@ -61,7 +63,8 @@ std::string topology_text(const JsonValue& scenario) {
   return json.text();
 }
 
-/// A value of the field "network": "ethernet", or "ethernet=2.6M" with the user's quote.
+/// A parsed value of the field "network": a technology ("ethernet"), optionally with the price of
+/// the whole network in USD ("ethernet=2.6M").
 struct NamedNetwork {
   const NetworkKind* kind;
   std::optional<Dollars> price;
@@ -86,7 +89,8 @@ NamedNetwork read_named_network(const std::string& value, std::size_t num_fields
   return {kind, Dollars(price)};
 }
 
-/// Returns "2:1" for an oversubscription of 2.
+/// Returns the display label for a field's value, such as "2:1 oversubscribed" for an
+/// oversubscription of 2.
 std::string value_label(const std::string& field, const std::string& value) {
   if (field == kNetworkField) return std::string(read_named_network(value, 1).kind->label);
   const std::string key = field.substr(field.rfind('.') + 1);
@@ -157,8 +161,8 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
     network.changes.insert(network.changes.begin(), changes.begin(), changes.end());
     return network;
   } catch (const Error&) {
-    // Load the whole scenario: if it or a value is invalid, that throws an error that names the
-    // user's file.
+    // Before rethrowing, load the whole scenario. If the scenario or a varied value is invalid,
+    // this throws a more helpful error, which names the user's file.
     changes.insert(changes.end(), of_network.begin(), of_network.end());
     load_changed_open_scenario(varied.scenario, library, changes, 1);
     throw;
@@ -197,7 +201,7 @@ NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedFie
   };
   std::vector<ClusterAnswer> answers;
   ClusterPlans clusters(question, library, answers);
-  // An invalid value is reported before any search starts.
+  // Load every network first, so that an invalid value is reported before any search starts.
   for (const TunedValues& values : all) clusters.load(tuned_text(fields, values), gpus);
   for (const TunedValues& values : all) clusters.search(tuned_text(fields, values), gpus);
   const bool compares_kinds = std::ranges::count(fields, kNetworkField, &TunedField::name) > 0;

@@ -14,14 +14,15 @@ namespace stepcast {
 struct VariedScenario {
   std::string scenario;           ///< a name, a path or JSON text
   std::vector<std::string> sets;  ///< the user's overrides, which `scenario` already includes
-  std::int64_t num_gpus = 0;      ///< replaces the scenario's unless it is 0
+  std::int64_t num_gpus = 0;      ///< the number of GPUs; 0 keeps the scenario's number
 };
 
-/// Returns the overrides that give the fields these values, and resize the network to suit them
-/// (resizing/resizing.h). Besides the paths of a scenario, a field may be a key of a fabric such as
-/// "oversubscription", or "nic_bandwidth", or "network" with a kind (topology/network_kinds.h) and
-/// perhaps "=" and its price, or "nvlink_domain": the GPUs of a node. Throws the errors of
-/// resize_network().
+/// Returns the scenario overrides that set `fields` to `values` and resize the network to match
+/// (resizing/resizing.h). Throws the errors of resize_network(). A field's name is one of:
+/// - a path in the scenario;
+/// - a short name for a topology field, such as "oversubscription" or "nic_bandwidth";
+/// - "network", whose value is a technology (topology/network_kinds.h) with an optional "=PRICE";
+/// - "nvlink_domain", the number of GPUs per node.
 VariedNetwork varied_network(const VariedScenario& varied, const Library& library,
                              const std::vector<TunedField>& fields, const TunedValues& values);
 
@@ -39,11 +40,14 @@ struct NetworkSearch {
   std::vector<std::vector<std::string>> changes;
 };
 
-/// Finds the best plan on the network of each combination of values, and compares the networks.
-/// Every network also tries the others' best plans, so that the search's estimates favor none.
-/// Kinds of network are also simulated with a failed uplink. The offers and limits of `question`
-/// are ignored, and it has at most one GPU count. Throws Error(kUsage) for a range or a field
-/// outside the topology. `sets` are as in VariedScenario.
+/// Builds a network for each combination of the fields' values, finds its best parallelism plan,
+/// and compares the networks. The best plan of each network is also tried on the other networks, so
+/// that errors in the search's estimates do not bias the comparison. If the field "network" is
+/// varied, each network is also simulated with a failed uplink.
+///
+/// `question` must have at most one GPU count, and its offers and limits are ignored. `sets` holds
+/// the user's overrides, as in VariedScenario. Throws Error(kUsage) if a field is a range or does
+/// not belong to the topology.
 NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedField>& fields,
                               const Library& library, const std::vector<std::string>& sets = {});
 

@@ -7,9 +7,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the words at the beginning of a device's name that name its chip: "H100" of
-/// "H100-SXM-80GB". RTX and GTX are brands of many chips, so the model number belongs to the name:
-/// "RTX-5090", "RTX-PRO-6000".
+/// Returns the chip name at the start of a device name: "H100" for "H100-SXM-80GB". The brands RTX
+/// and GTX cover many chips, so their chip names include the model number: "RTX-5090",
+/// "RTX-PRO-6000".
 std::string chip_of(const std::string& device) {
   const bool is_brand = device.starts_with("RTX-") || device.starts_with("GTX-");
   return device.substr(0, device.find('-', is_brand ? device.find_first_of("0123456789") : 0));

@@ -1,4 +1,4 @@
-// Matches the GPU names in drivers and logs with device names.
+// Matches GPU names, as reported by drivers and training logs, with stepcast's device names.
 #pragma once
 
 #include <string>
@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Returns whether the driver's name for a GPU contains the device's chip as a word: "NVIDIA H100
-/// 80GB HBM3" matches H100-SXM-80GB. The chip of an RTX card includes its model number. Each of
-/// Device::own_aliases matches too.
+/// Returns whether `gpu`, a GPU name reported by the driver, contains the chip name of `device` or
+/// one of its Device::own_aliases as whole words. For example, "NVIDIA H100 80GB HBM3" matches the
+/// device H100-SXM-80GB. The chip name of an RTX card includes its model number.
 bool has_chip_of(const std::string& gpu, const Device& device);
 
 }  // namespace stepcast

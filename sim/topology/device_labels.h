@@ -1,4 +1,4 @@
-// Names a GPU as its users do.
+// Short, familiar GPU names for use in reports.
 #pragma once
 
 #include <string>
@@ -8,13 +8,16 @@
 
 namespace stepcast {
 
-/// Returns "H100" for the device "H100-SXM-80GB", and "RTX 4090" for "RTX-4090".
+/// Returns a device's short display name: "H100" for "H100-SXM-80GB", and "RTX 4090" for
+/// "RTX-4090".
 std::string gpu_label(std::string device_name);
 
-/// Returns "1,024 x H100" for the first `num_gpus` GPUs of a topology.
+/// Returns a label with the count and model of the first `num_gpus` GPUs of a topology, such as
+/// "1,024 x H100".
 std::string gpus_label(const Topology& topology, std::int64_t num_gpus);
 
-/// Returns "nvidia", "amd", or "" for a CPU and for a generation that stepcast does not know.
+/// Returns the device's vendor, "nvidia" or "amd". Returns "" for a CPU or an unknown GPU
+/// generation.
 std::string_view vendor_of(const Device& device);
 
 }  // namespace stepcast

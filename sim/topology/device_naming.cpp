@@ -18,7 +18,8 @@ constexpr EmbeddedFile kShippedDeviceFiles[] = {
 #include "devices.inc"
 };
 
-/// Returns whether `words` can be an alias. A short number would be mistaken for a count of GPUs.
+/// Returns whether `words` is a valid GPU alias. Numbers of fewer than four digits are rejected,
+/// because they would be mistaken for a GPU count.
 bool is_valid_alias(std::string_view words) {
   const bool is_number = words.find_first_not_of("0123456789") == std::string_view::npos;
   return words.size() >= (is_number ? 4U : 2U) && words.size() <= 32;
@@ -98,7 +99,8 @@ DeviceNaming read_device_naming(Fields& fields, Bytes capacity) {
 }
 
 DeviceNaming parse_device_naming(const std::string& device, std::string text) {
-  // A name is looked up while another file is parsed. Hide these fields from that file's observer.
+  // This function can run in the middle of parsing another file that names a GPU. Install a no-op
+  // FieldWatch, so that the observer of that file does not record the fields read here.
   const FieldWatch unobserved([](const JsonValue&, const FieldRequest&) {});
   Problems problems;
   Fields fields(parse_json(std::move(text), device + ".json").root(), problems);

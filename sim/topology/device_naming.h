@@ -1,5 +1,5 @@
-// The fields of a device file by which a name such as "H100 PCIe 80GB" leads to the device and to a
-// cluster of it. sim/scenario/gpu_names.h parses such names.
+// Reads the fields of a device file that map a user-supplied GPU name, such as "H100 PCIe 80GB", to
+// a device and to its default cluster topology. sim/scenario/gpu_names.h parses such names.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +18,15 @@ struct DeviceNaming {
   std::string device = {};  ///< the name of the device's file, without ".json"
   /// Other names of the GPU, normalized to lower-case words by plain_gpu_words().
   std::vector<std::string> aliases = {};
-  std::string usual_cluster = {};  ///< the topology that an alias stands for
-  std::string desktop = {};  ///< for a consumer card: the topology with one card; otherwise empty
-  std::vector<std::string> form_factors = {};  ///< "sxm", "pcie" or "nvl"; empty: any matches
-  std::int64_t gigabytes = 0;                  ///< the advertised memory
-  std::int64_t variant_order = 1;  ///< Among the variants that match a name, the lowest is chosen.
+  std::string usual_cluster = {};  ///< the default topology when the user names only the GPU
+  /// The name of the single-GPU topology of a consumer card; empty for other devices.
+  std::string desktop = {};
+  /// The form factors ("sxm", "pcie" or "nvl") that select this device in a GPU name. If empty,
+  /// every form factor matches.
+  std::vector<std::string> form_factors = {};
+  std::int64_t gigabytes = 0;  ///< the advertised memory
+  /// If several variants of a GPU match a name, the variant with the lowest value is chosen.
+  std::int64_t variant_order = 1;
 
   /// Returns whether `word` is one of the aliases, written without spaces.
   bool has_alias(std::string_view word) const;
@@ -32,19 +36,21 @@ struct DeviceNaming {
 /// "rtx 6000 ada" for "RTX-6000 (Ada)".
 std::string plain_gpu_words(const std::string& text);
 
-/// Reads the naming fields of a device object, and leaves DeviceNaming::device empty. `capacity` is
-/// the default of the advertised memory.
+/// Reads the naming fields of a device's JSON object, and leaves DeviceNaming::device empty. The
+/// advertised memory defaults to `capacity`.
 DeviceNaming read_device_naming(Fields& fields, Bytes capacity);
 
-/// Reads only the naming fields from the text of the file of `device`. Throws Error(kInput) if the
-/// JSON or one of these fields is invalid.
+/// Parses `text`, the contents of the JSON file of `device`, and reads only its naming fields.
+/// Throws Error(kInput) if the JSON or one of these fields is invalid.
 DeviceNaming parse_device_naming(const std::string& device, std::string text);
 
-/// Returns the naming of each shipped device that has aliases. The build embeds their files, so the
-/// aliases also work with a library whose copies of these files lack them.
+/// Returns the naming fields of each built-in device that has aliases. These device files are
+/// compiled into the program, so the aliases work even if the device files on disk do not list
+/// them.
 std::span<const DeviceNaming> shipped_device_namings();
 
-/// Returns whether a device called `name` was shipped when the program was built.
+/// Returns whether `name` is one of the built-in devices, whose files are compiled into the
+/// program.
 bool is_shipped_device(std::string_view name);
 
 /// Returns the keys that can be omitted without effect when `device` is inlined into a scenario.

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the fabric has any field about leaves. A rail-only fabric without one has a
-/// single non-blocking switch for each rail.
+/// Returns whether the fabric's JSON has any field that configures leaf switches. A rail-only
+/// fabric without such a field is modeled as one non-blocking switch per rail.
 bool describes_leaves(const Fields& fields) {
   const std::vector<std::string> keys = fields.value().keys();
   return std::ranges::any_of(keys, [](const std::string& key) {

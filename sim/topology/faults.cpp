@@ -19,7 +19,7 @@ std::int64_t max_nics(std::span<const NodeGroup> groups) {
   return nics;
 }
 
-/// Returns the NICs of node `index`, or 0 if there is no such node.
+/// Returns the number of working NICs of node `index`, or 0 if there is no such node.
 std::int64_t nics_of_node(std::span<const NodeGroup> groups, std::int64_t index) {
   for (const NodeGroup& group : groups) {
     if (index < group.num_nodes) return working_nics(group.node);
@@ -36,8 +36,9 @@ std::vector<NicPort> affected_nics(const FabricSpec& fabric, std::int64_t nics,
   return LeafMap(fabric, nics).nics_of(fault.index);
 }
 
-/// Returns the speed of a NIC whose ports have `speeds`. Hashed flows are divided evenly among the
-/// working ports, so the slowest of them sets the pace.
+/// Returns the speed of a NIC, given the `speeds` of its ports, all as fractions of nominal speed.
+/// ECMP (`hashed`) divides the flows evenly among the working ports, so the slowest working port is
+/// the bottleneck.
 double speed_of_ports(std::vector<double> speeds, bool hashed) {
   const auto planes = static_cast<double>(speeds.size());
   std::erase(speeds, 0.0);
@@ -62,7 +63,8 @@ NicSpeeds nic_speeds_in(const FabricSpec& fabric, std::int64_t nics) {
   return result;
 }
 
-/// Returns the speeds of the NICs that faults affect, by node of the cluster.
+/// Returns the speeds of the NICs that faults affect. The keys use node indices in the whole
+/// cluster, not in the job.
 NicSpeeds nic_speeds(const Topology& topology) {
   const std::int64_t nics = max_nics(topology.all_groups());
   if (topology.data_centers.empty()) return nic_speeds_in(topology.fabric, nics);
@@ -86,7 +88,8 @@ std::int64_t count_leaves(const FabricSpec& fabric, std::span<const NodeGroup> g
   return LeafMap(fabric, max_nics(groups)).count_leaves(count_nodes(groups));
 }
 
-/// Returns why the fabric has no such part, or an empty string.
+/// Returns an error message if `fault` names a component that the fabric lacks, and an empty string
+/// otherwise.
 std::string missing_part(const Fault& fault, std::span<const NodeGroup> groups,
                          const FabricSpec& fabric) {
   const auto beyond = [](const std::string& part, std::int64_t index, std::int64_t count) {
@@ -120,7 +123,8 @@ std::string missing_part(const Fault& fault, std::span<const NodeGroup> groups,
   return beyond("leaf", fault.index, leaves);
 }
 
-/// Returns which node or leaf the fabric's faults disconnect, or an empty string.
+/// Returns an error message if the fabric's faults disconnect a node or a leaf switch, and an empty
+/// string otherwise.
 std::string disconnected_part(std::span<const NodeGroup> groups, const FabricSpec& fabric) {
   const std::int64_t nics = max_nics(groups);
   const std::int64_t leaves = has_uplinks(fabric) ? count_leaves(fabric, groups) : 0;

@@ -1,5 +1,6 @@
-// What the GPUs of a generation can do. The data is topologies/generations/generations.json, which
-// the build embeds; a device file may override it.
+// The hardware capabilities of each GPU generation. They come from
+// topologies/generations/generations.json, which is compiled into the program. A device file may
+// override them.
 #pragma once
 
 #include <cstdint>
@@ -12,13 +13,17 @@
 
 namespace stepcast {
 
-/// The hardware features and peak rates of a GPU generation. A rate or count of zero is unknown,
-/// and is not checked.
+/// The hardware features, peak bandwidths and peak throughput of a GPU generation. A numeric field
+/// is zero if its value is unknown, and checks against that field are then skipped.
 struct Capabilities {
-  bool block_scaling = false;     ///< Tensor cores multiply MXFP8 and NVFP4.
-  bool mxfp8_training = true;     ///< With block scaling: MXFP8 GEMMs exist in all three layouts.
-  bool transposed_copies = true;  ///< FP8 GEMMs read one layout only.
-  bool sparse_gemms = false;      ///< 2:4 sparse GEMMs are faster.
+  bool block_scaling = false;  ///< whether the tensor cores support MXFP8 and NVFP4
+  /// Whether MXFP8 GEMMs support all three operand layouts that training needs. Applies only with
+  /// `block_scaling`.
+  bool mxfp8_training = true;
+  /// Whether FP8 GEMMs accept only one operand layout, and so need transposed copies of their
+  /// operands.
+  bool transposed_copies = true;
+  bool sparse_gemms = false;  ///< whether 2:4 sparsity accelerates GEMMs
   std::int64_t nvlinks = 0;
   /// Bandwidth per direction of one NVLink, and of the PCIe slot.
   BytesPerSec nvlink_bandwidth{}, pcie_bandwidth{};
@@ -35,8 +40,8 @@ struct GpuGeneration {
   Capabilities capabilities = {};
   /// Fraction of an NVLink's datasheet bandwidth that NCCL's topology search assumes.
   double nvlink_share = 0;
-  /// Ring bandwidths in GB/s that NCCL's topology search tries within a node and between nodes.
-  /// Empty where NCCL does not run.
+  /// The ring bandwidths in GB/s that NCCL's topology search tries within a node (`node_speeds`)
+  /// and between nodes (`net_speeds`). Both are empty for GPUs that do not run NCCL.
   std::vector<double> node_speeds = {}, net_speeds = {};
 };
 
@@ -52,9 +57,9 @@ struct CudaFeatures {
   bool operator==(const CudaFeatures&) const = default;
 };
 
-/// Returns the features of a device whose file does not state them: the lowest compute capability
-/// of its generation and peer-to-peer support, except for the "defaults_by_name" in
-/// generations.json.
+/// Returns the CUDA features to assume if a device file does not specify them: the lowest compute
+/// capability of the generation, and peer-to-peer support. Exceptions for individual devices are
+/// listed under "defaults_by_name" in generations.json.
 CudaFeatures default_cuda_features(std::string_view generation, std::string_view device_name);
 
 /// Reads a GPU's capabilities from JSON. Omitted fields keep their values in `defaults`.

@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the topology is a rack whose NICs share rails, with leaves that are not sized in
-/// nodes. Overriding `nodes_per_leaf` on such a topology describes different leaves, with one rail
-/// for each NIC.
+/// Returns whether the topology has rack-scale nodes, sets fabric.rails (so that several NICs share
+/// a rail), and does not set fabric.nodes_per_leaf. Overriding nodes_per_leaf on such a topology
+/// implies one rail per NIC, so the inherited rail count and pod size are dropped.
 bool is_rack_with_shared_rails(const JsonValue& topology) {
   const auto node = topology.member("node"), fabric = topology.member("fabric");
   const auto gpus = node ? node->member("gpus") : std::nullopt;
@@ -44,8 +44,8 @@ std::vector<std::string> outdated_topology_keys(const JsonValue& base,
   exclude("fabric.nodes_per_router", "fabric.nics_per_router");
   exclude("fabric.uplinks", "fabric.uplink_bandwidth");
   depend_on({"network_hardware.switch_ports"}, {"network_hardware.switch"});
-  // New figures without a switch's name describe a switch that is not in the catalog, so drop the
-  // inherited names.
+  // Overriding the port count, price or power without naming a switch describes a custom switch, so
+  // drop the inherited names of catalog switches.
   if (!is_replaced("network_hardware.switch"))
     depend_on({"network_hardware.switch", "network_hardware.spine_switch"},
               {"network_hardware.switch_ports", "network_hardware.switch_price",

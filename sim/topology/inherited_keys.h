@@ -1,4 +1,5 @@
-// Which fields of a topology no longer hold when `like` or `--set` replaces others.
+// Determines which inherited fields of a topology become outdated when other fields are overridden,
+// either by `--set` or by a file that inherits from the topology with `like`.
 #pragma once
 
 #include <string>
@@ -8,10 +9,11 @@
 
 namespace stepcast {
 
-/// Returns the paths in the topology `base` that are dropped when the paths `replaced` get new
-/// values. For example, a new rent does not have the old one's date, source or range. A path is a
-/// top-level key, or two keys with a dot between them; `replaced` has both "fabric" and
-/// "fabric.rails".
+/// Returns the fields to drop from the topology `base` when the fields `replaced` are overridden.
+/// For example, overriding the rental price drops the date, source and range of the old price.
+///
+/// Each field is a top-level key ("fabric") or a two-level path ("fabric.rails"). For a two-level
+/// path, `replaced` must also list the top-level key.
 std::vector<std::string> outdated_topology_keys(const JsonValue& base,
                                                 const std::vector<std::string>& replaced);
 

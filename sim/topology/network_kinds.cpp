@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-// Meta runs LLMs on RoCE with 16 queue pairs [Gangidi et al. 2024].
+// The selectable network technologies. RoCE with ECMP uses 16 queue pairs per connection, as Meta
+// does for LLM training [Gangidi et al. 2024].
 constexpr NetworkKind kNetworkKinds[] = {
     {"infiniband ib ndr hdr xdr edr", "InfiniBand", "nccl-ib", 0, "infiniband"},
     {"ethernet roce rocev2 eth gbe", "Ethernet (RoCE, ECMP)", "nccl-roce", 16, "ethernet"},
@@ -21,8 +22,9 @@ constexpr NetworkKind kNetworkKinds[] = {
     {"efa", "EFA", "nccl-efa", 0, "infiniband"},
     {"tcp", "Ethernet (TCP)", "nccl-tcp", 0, "ethernet"}};
 
-// The name of a network profile tells which library and interconnect it describes. These marks are
-// part of the topology format (tools/manual/network-profiles.md).
+// A network profile's name is matched against these strings to identify its collective library and
+// interconnect. This naming convention is part of the topology format
+// (tools/manual/network-profiles.md).
 constexpr std::string_view kNcclMark = "nccl";
 constexpr std::string_view kRoceMark = "roce";
 constexpr std::string_view kOtherSwitchesMark =
@@ -80,13 +82,15 @@ std::vector<std::string> network_changes(const NetworkKind& kind, const Topology
                       "queue_pairs=" + std::to_string(std::max<std::int64_t>(kind.queue_pairs, 1)));
     changes.push_back(path + "uplink_efficiency=1");
   }
-  // A named InfiniBand switch cannot serve Ethernet, nor the reverse, so the usual one replaces it.
+  // InfiniBand and Ethernet switches are not interchangeable. Clear a named switch of the wrong
+  // technology, so that the catalog's default replaces it.
   for (const auto& [key, name] : {std::pair("switch", topology.hardware.leaf_switch),
                                   std::pair("spine_switch", topology.hardware.spine_switch)})
     if (const NetworkPart* const part = find_part(topology.hardware, name);
         part != nullptr && (part->network == "infiniband") != (kind.switches == "infiniband"))
       changes.push_back("topology.network_hardware." + std::string(key) + "=null");
-  // RCCL has one profile, so only the routing tells its networks apart.
+  // Change the network profile only for NCCL. RCCL has a single profile, so its InfiniBand and
+  // Ethernet networks differ only in the routing set above.
   if (has_nccl_profile(topology))
     changes.push_back("topology.network_profile=" + std::string(kind.profile));
   else if (kind.profile != "nccl-ib" && kind.queue_pairs == 0)

@@ -1,4 +1,5 @@
-// The network technologies that users name, and what each means for a topology.
+// The network technologies that users can select by name, such as InfiniBand or Ethernet, and the
+// topology settings that each implies.
 #pragma once
 
 #include <cstdint>
@@ -12,36 +13,41 @@
 namespace stepcast {
 
 struct NetworkKind {
-  std::string_view names;  ///< lower-case words, separated by spaces; the first is the usual one
+  /// The accepted names, in lower case and separated by spaces. The first name is the canonical
+  /// one.
+  std::string_view names;
   std::string_view label;
   std::string_view profile;
   /// The queue pairs over which ECMP hashes a connection; 0: adaptive routing.
   std::int64_t queue_pairs;
-  std::string_view switches;  ///< selects the catalog's switches, by NetworkPart::network
+  std::string_view switches;  ///< the NetworkPart::network value of matching catalog switches
 };
 
 std::span<const NetworkKind> network_kinds();
 
-/// Returns the kind that has `word` among its names, in any case, or null.
+/// Returns the network technology named `word` (case-insensitive), or null if there is none.
 const NetworkKind* find_network_kind(const std::string& word);
 
 /// Like find_network_kind(), but throws Error(kUsage) about the command-line flag `flag` if `word`
 /// is unknown.
 const NetworkKind& network_kind_named(const std::string& word, const std::string& flag);
 
-/// Returns InfiniBand, unless the routing or the network profile of `topology` is Ethernet's.
+/// Infers the network technology of `topology` from its routing and network profile. Returns
+/// InfiniBand if neither indicates Ethernet.
 const NetworkKind& network_kind_of(const Topology& topology);
 const NetworkKind& network_kind_of(const std::string& network_profile, bool is_hashed);
 
-/// Returns whether the collectives are NCCL's, which has a profile for each kind of network.
+/// Returns whether the topology uses NCCL for collectives. NCCL has a network profile for each
+/// NetworkKind.
 bool has_nccl_profile(const Topology& topology);
 
-/// Returns false for the profiles of interconnects whose switches the catalog lacks: EFA,
-/// Slingshot, Omni-Path and TCP.
+/// Returns whether the parts catalog has switches for the interconnect of `network_profile`. It has
+/// none for EFA, Slingshot, Omni-Path and TCP.
 bool has_catalog_switches(const std::string& network_profile);
 
-/// Returns the overrides of a scenario that give its `topology` a network of this kind, with the
-/// same speed and shape. Throws Error(kUnsupported) if its collectives have no such profile.
+/// Returns the scenario overrides that change `topology` to the network technology `kind`, keeping
+/// its speed and shape. Throws Error(kUnsupported) if the topology's collective library has no
+/// network profile for `kind`.
 std::vector<std::string> network_changes(const NetworkKind& kind, const Topology& topology);
 
 }  // namespace stepcast

@@ -32,7 +32,8 @@ void read_price_range(Fields& fields, DollarsPerHour rent, PriceFacts& facts) {
                           facts.low.value(), facts.high.value(), rent.value()));
 }
 
-/// Takes the purchase prices that the topology does not state from the server that it names.
+/// Reads the field "server", which names a catalog server, and uses that server's price to fill in
+/// the purchase prices that the topology omits.
 void read_server(Fields& fields, Topology& topology) {
   PriceFacts& facts = topology.price_facts;
   const NetworkPart* const server =
@@ -66,7 +67,8 @@ void read_price_facts(Fields& fields, Topology& topology) {
     fields.reject("price_valid_on",
                   "= \"" + facts.valid_on + R"(" must be a date such as "2026-06-01")");
   facts.source = read_price_source(fields, "price_source");
-  constexpr std::string_view kAssumedMark = "assumed";  // part of the topology format
+  // In the topology format, a price_source with this prefix marks the rent as an assumption.
+  constexpr std::string_view kAssumedMark = "assumed";
   facts.is_rent_assumed = facts.source.starts_with(kAssumedMark);
   facts.node_purchase = fields.quantity<Dollars>("node_purchase_price", Dollars{});
   facts.purchase_source = read_price_source(fields, "node_purchase_source");

@@ -12,18 +12,19 @@ namespace stepcast {
 /// must have been read already.
 void read_price_facts(Fields& fields, Topology& topology);
 
-/// Returns what node_purchase_price includes for the network: 3,800 USD for each NIC of 400 Gb/s,
-/// which is its share of a non-blocking two-level network.
+/// Returns the network cost that node_purchase_price is assumed to include: 3,800 USD per 400 Gb/s
+/// of NIC bandwidth, which is one such NIC's share of a non-blocking two-level network.
 Dollars usual_network_share(const Node& node);
 
-/// Returns a node as a part with its price, or nothing if that is unknown or nodes differ.
+/// Returns the topology's server as a priced item for the parts list. Returns nullopt if the price
+/// is unknown or the cluster has node groups.
 std::optional<NetworkPart> server_of(const Topology& topology);
 
 /// Returns the rent in one line: "4.39 USD per GPU hour on 2026-11-28, market 2.69 to 6.16".
 std::string rent_summary(const Topology& topology);
 
-/// Returns the mean of the groups' own rents over the first `num_gpus` GPUs, or the cluster's rent
-/// if the groups have none.
+/// Returns the mean rental price per GPU hour of the first `num_gpus` GPUs, using the price of each
+/// node group. Returns the cluster-wide price if one of these groups has no price.
 DollarsPerHour mean_rent(const Topology& topology, std::int64_t num_gpus);
 
 }  // namespace stepcast

@@ -10,13 +10,13 @@
 namespace stepcast {
 namespace {
 
-/// Returns the levels of a list, with the bandwidths of its cables.
+/// Returns the switch levels of a parts list, with bandwidths computed from the listed cables.
 std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
   std::vector<PhysicalLevel> levels;
   for (const std::int64_t count : parts.switches_by_level())
     levels.push_back({.name = "", .switches = count, .graph = {}});
-  // The first tier of a level names it. Later ones may be the inner switches of a logical switch
-  // that is built from several.
+  // Name each level after its first tier of switches. Later tiers on the same level may be only the
+  // internal switches of a larger logical switch.
   for (const SwitchTier& tier : parts.switches) {
     PhysicalLevel& level = levels[static_cast<std::size_t>(tier.level - 1)];
     if (level.number > 0) continue;
@@ -47,7 +47,8 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
 std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
                                            const std::vector<SwitchLevel>& simulated) {
   std::vector<PhysicalLevel> levels = listed_levels(parts);
-  // The simulated hubs of a dragonfly represent cables, so they are not a level of switches.
+  // Count the simulated levels that have real switches. This excludes a dragonfly's hubs, which
+  // only model cables.
   const auto real = static_cast<std::size_t>(
       std::ranges::find(simulated, 0, &SwitchLevel::switches) - simulated.begin());
   const std::size_t shared = std::min(levels.size(), real);
@@ -55,8 +56,9 @@ std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
     SwitchLevel& level = levels[i].graph;
     const SwitchLevel listed = std::exchange(level, simulated[i]);
     if (i + 1 < shared) continue;
-    // Above the highest level that the simulated graph and the parts list have in common, the graph
-    // differs from the hardware, so take the uplink figures from the parts list.
+    // This is the highest level that the simulated graph and the parts list share. Above it the
+    // graph differs from the hardware, so take the uplink bandwidth and oversubscription from the
+    // parts list.
     level.to_above = listed.to_above;
     level.oversubscription = listed.oversubscription;
     if (real < simulated.size()) level.to_peers = listed.to_peers;
@@ -80,7 +82,8 @@ std::vector<GraphArc> NetworkSurvey::direct_route(std::int64_t from, std::int64_
   while (direct->fewer_detours() != nullptr) direct = direct->fewer_detours();
   std::vector<LinkId> path;
   direct->route(from, to, path);
-  // With adaptive routing, a path repeats a link once for each part of the flow that uses it.
+  // Remove duplicates: with adaptive routing, a path lists a link once for each subflow that uses
+  // it.
   path.erase(std::unique(path.begin(), path.end()), path.end());
   std::vector<bool> is_on_path(fabric.links().size());
   for (const LinkId link : path) is_on_path[link] = true;
@@ -95,7 +98,8 @@ std::vector<GraphArc> NetworkSurvey::direct_route(std::int64_t from, std::int64_
 std::string level_count_text(const PhysicalLevel& level) {
   if (level.number == 1 && !level.is_dragonfly && level.switches != 1)
     return std::to_string(level.switches) + " leaves";
-  // The names of the two lowest levels are nouns: leaf or router, and spine.
+  // Append "switch" only above level 2, because "leaf", "router" and "spine" are already names of
+  // switches.
   return counted(level.switches, level.number <= 2 ? level.name : level.name + " switch");
 }
 

@@ -1,4 +1,5 @@
-// Both views of one network: the simulated graph with its analysis, and the parts list.
+// Combines two descriptions of a network: the simulated link graph with its analysis, and the list
+// of physical parts.
 #pragma once
 
 #include <string>
@@ -9,7 +10,7 @@
 
 namespace stepcast {
 
-/// One level of the switches that are bought.
+/// One level of physical switches in the network.
 struct PhysicalLevel {
   std::string name;  ///< the level's label, such as "leaf", "spine", "core", "router" or "level 4"
   std::int64_t switches = 0;
@@ -21,8 +22,8 @@ struct PhysicalLevel {
   bool is_dragonfly = false;
 };
 
-/// Describes the first `num_gpus` GPUs of a topology, in whole nodes. Its time and memory are
-/// linear in the number of links.
+/// Describes the network that connects the nodes of the first `num_gpus` GPUs of a topology.
+/// Construction takes time and memory linear in the number of links.
 struct NetworkSurvey {
   /// Throws Error(kInfeasible) if the topology has fewer GPUs.
   NetworkSurvey(Topology surveyed, std::int64_t num_gpus);
@@ -34,13 +35,13 @@ struct NetworkSurvey {
   Topology topology;
   Fabric fabric;
   FabricGraph graph;
-  std::vector<int> level_of_vertex;  ///< see levels_of()
+  std::vector<int> level_of_vertex;  ///< the network level of each graph vertex; see levels_of()
   FabricReport report;
   PartsList parts;
   std::vector<PhysicalLevel> levels;  ///< from the NICs upwards; empty for one node
 };
 
-/// Returns the number of a level's switches in words: "128 leaves".
+/// Formats the switch count of a level, such as "128 leaves".
 std::string level_count_text(const PhysicalLevel& level);
 
 }  // namespace stepcast

@@ -15,7 +15,7 @@ inline std::string json_quoted(std::string_view text) {
   return out;
 }
 
-/// Appends a time that is not negative in microseconds, the format's unit, with three decimals.
+/// Appends a non-negative time as microseconds with three decimals. Chrome traces use microseconds.
 inline void append_micros(std::string& out, std::int64_t nanoseconds) {
   char text[24];
   char* const end = text + sizeof text;

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// An FP8 token with an fp32 scale for every 128 elements, relative to one in BF16.
+/// The size of an FP8 token, including one fp32 scale per 128 elements, divided by the size of a
+/// BF16 token.
 constexpr double kFp8TokenShare = (1 + 4.0 / 128) / 2;
 constexpr std::int64_t kMaxDispatchNodes = 128;
 

@@ -1,4 +1,5 @@
-// Compares DeepEP's dispatch and combine times with those of the by_node dispatcher.
+// Compares DeepEP's measured MoE dispatch and combine times with stepcast's predictions for its
+// by_node token dispatcher.
 #pragma once
 
 #include <vector>
@@ -9,8 +10,9 @@
 
 namespace stepcast {
 
-/// Returns one answer per record, for the sum of an FP8 dispatch, a BF16 combine and their
-/// notifications. The GPU of a row selects NVIDIA's reference cluster.
+/// Returns the measured and the predicted time for each row of `table`. The time is the sum of an
+/// FP8 dispatch, a BF16 combine and their notify phases. Each row is predicted on NVIDIA's
+/// reference cluster for its GPU model.
 std::vector<RowAnswer> answer_dispatches(const CsvTable& table, const Library& library);
 
 }  // namespace stepcast

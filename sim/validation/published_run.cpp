@@ -12,13 +12,14 @@
 namespace stepcast {
 namespace {
 
-/// The figures of a report that a worker sends back as bytes, followed by its observation as
-/// JSON; both ends are the same binary.
+/// The prediction results that a worker process returns. The struct is sent as raw bytes, which is
+/// safe because the parent and the worker run the same binary. The run's Observation follows it as
+/// JSON.
 struct PredictedStep {
-  double step_time_s = 0;  ///< 0: not predicted
+  double step_time_s = 0;  ///< 0 if only memory was predicted
   double relative_sigma = 0;
   ExpectedTime expected;
-  Bytes peak;  ///< allocated, the maximum over the stages
+  Bytes peak;  ///< the highest peak allocated memory of any pipeline stage
   /// The predicted values that correspond to the measured peak and reserved memory.
   Bytes like_peak_memory, like_reserved_memory;
   Grade grade = Grade::kAssumed;

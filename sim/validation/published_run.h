@@ -1,5 +1,5 @@
-// Compares published runs with their predictions. Every table row and every scenario file reaches
-// this module as a scenario that the parser has read, and is predicted by predict() of stepcast.h.
+// Compares published training runs with their predictions. Each run, whether from a table row or a
+// scenario file, goes through the regular scenario parser and the public predict() in stepcast.h.
 #pragma once
 
 #include <optional>
@@ -12,8 +12,10 @@
 namespace stepcast {
 
 struct PublishedRun {
-  RowAnswer answer;                    ///< holds the id and labels, or the reason to skip the run
-  std::optional<Scenario> scenario{};  ///< its `published` has the measurements; unset if skipped
+  RowAnswer answer;  ///< holds the id and labels, or the reason to skip the run
+  /// The run's scenario, with the measurements in Scenario::published. It is nullopt if the run is
+  /// skipped.
+  std::optional<Scenario> scenario{};
 };
 
 /// Predicts published training runs in worker processes, and returns their results in order. A run

@@ -1,5 +1,5 @@
-// Measures how well predictions rank plans: among comparable published runs, how much slower the
-// run predicted to be best is than the best measured one.
+// Measures how well predictions rank parallelism plans. Within a group of comparable published
+// runs, it compares the run predicted to be fastest with the run measured to be fastest.
 #pragma once
 
 #include <cstdint>
@@ -23,14 +23,14 @@ struct RankedRun {
 struct RankingSummary {
   std::int64_t groups = 0;
   double kendall_tau = 0;  ///< the median over the groups of Kendall's tau-b
-  /// The mean slowdown from trusting the predictions, relative to the best measured run: when
-  /// picking the run that is predicted to be fastest, and when picking the best of the three that
-  /// are.
+  /// `regret` is the relative slowdown of the run predicted to be fastest, compared with the run
+  /// measured to be fastest. `regret_of_3` is the smallest such slowdown among the three runs
+  /// predicted to be fastest. Both are means over the groups.
   double regret = 0;
   double regret_of_3 = 0;
-  /// Statistics on the runs whose predictions are statistically tied with the best prediction
-  /// (evidence.h): the fraction of groups in which these runs include the best measured run, and
-  /// their median number per group.
+  /// A run is tied if its prediction is statistically indistinguishable from the best prediction in
+  /// its group (evidence.h). `ties_hold_best` is the fraction of groups whose fastest measured run
+  /// is among the tied runs. `ties` is the median number of tied runs per group.
   double ties_hold_best = 0;
   double ties = 0;
 };

@@ -1,5 +1,5 @@
-// Compares predicted and measured throughput scaling with the number of GPUs. Errors in kernel
-// times cancel, which leaves the overhead of adding GPUs.
+// Compares predicted and measured speedups as the number of GPUs grows. Errors in kernel times
+// cancel in a speedup, so this tests how well the overhead of adding GPUs is predicted.
 #pragma once
 
 #include <map>

@@ -26,7 +26,8 @@ void add_labels(const Scenario& scenario, const std::string& subfolder, RowAnswe
       {"model", scenario.model.name},
       {"precision", std::string(precision_name(training.precision, training.formats.recipe))},
       {"n_gpus", std::to_string(scenario.num_gpus)}};
-  // Runs of one source that differ only in their plan are what a user would choose among.
+  // Group the runs of one source that differ only in their parallelism plan. These are the
+  // alternatives that a user would choose among, so they are ranked against each other.
   for (const char* label : {"source", "model", "cluster", "n_gpus", "precision"})
     answer.ranking_group += answer.label(label) + "|";
   answer.ranking_group += std::to_string(training.seq_len);
@@ -107,7 +108,8 @@ std::vector<ScenarioFile> scenario_files(const std::vector<RowAnswer>& answers) 
   for (const RowAnswer& answer : answers) {
     if (answer.scenario_json.empty()) continue;
     const std::string stem = safe_file_stem(answer.id);
-    // No stem has a "+", so a numbered name cannot be that of another row.
+    // Make duplicate names unique with the suffix "+N". safe_file_stem() never returns a "+", so
+    // the result cannot collide with another row's name.
     const int use = ++uses[stem];
     files.push_back({.name = stem + (use == 1 ? "" : "+" + std::to_string(use)) + ".json",
                      .text = answer.scenario_json});

@@ -1,5 +1,5 @@
-// Folders of scenario files for `validate`: it reads runs from one, and writes the rows of a table
-// into one.
+// Lets `stepcast validate` read measured runs from a folder of scenario files, and export the rows
+// of a measurement table as scenario files.
 #pragma once
 
 #include <filesystem>
@@ -13,8 +13,9 @@ namespace stepcast {
 /// Returns whether `path` is a scenario file or a folder, instead of a table.
 bool holds_scenarios(const std::string& path);
 
-/// Returns the .json files below `folder` in the order of their paths, or `folder` itself if it is
-/// a file. Throws Error(kInput) if there is none, and Error(kIo) if the folder cannot be listed.
+/// Returns the sorted paths of all .json files in `folder` and its subfolders, or just `folder` if
+/// it is a file. Throws Error(kInput) if the folder has no .json file, and Error(kIo) if it cannot
+/// be listed.
 std::vector<std::filesystem::path> scenario_paths(const std::string& folder);
 
 /// Returns a run for every scenario of scenario_paths(`folder`). A run's id is its relative path

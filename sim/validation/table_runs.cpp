@@ -26,7 +26,9 @@ RowAnswer answer_frame(const StepRow& row) {
   return answer;
 }
 
-/// Returns a label such as "allocated, sharded", which separates the kinds of measured peaks.
+/// Returns the label by which memory errors are grouped, such as "allocated, sharded": the memory
+/// metric that was measured, and whether the model was sharded. Returns "" if the row has no
+/// measurement of a known metric.
 std::string memory_label(const StepRow& row) {
   if (!row.peak_memory_gb || row.memory_kind == MemoryKind::kUnstated) return "";
   const char* const layout = row.num_gpus == 1                       ? ", one GPU"
@@ -66,7 +68,8 @@ RowAnswer throughput_frame(const ThroughputRow& row) {
   return answer;
 }
 
-/// Returns `to_run` of each row that `read_row` can read, and a skipped run for each other row.
+/// Parses each record with `read_row` and converts it with `to_run`. A record that fails to parse
+/// becomes a skipped run.
 template <typename ReadRow, typename ToRun>
 std::vector<PublishedRun> runs_of_rows(const CsvTable& table, ReadRow read_row, ToRun to_run) {
   std::vector<PublishedRun> runs;

@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// Returns a run for each row of a table of step times, throughputs or fine-tuning runs. A nonempty
-/// `stack` replaces the one that each row's framework selects.
+/// Returns a run for each row of a table of step times, throughputs or fine-tuning runs. If `stack`
+/// is not empty, every row is predicted with that software stack instead of the stack of its
+/// framework.
 std::vector<PublishedRun> table_runs(LedgerKind kind, const CsvTable& table, const Library& library,
                                      const std::string& stack = "");
 

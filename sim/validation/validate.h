@@ -1,5 +1,5 @@
-// `stepcast validate`: predicts every row of a table of measurements, which is recognised by its
-// header, or every scenario in a folder.
+// Implements `stepcast validate`, which compares predictions with the measurements in a CSV table
+// or in a folder of scenarios. The kind of table is detected from its header.
 #pragma once
 
 #include <string>
@@ -37,14 +37,17 @@ LedgerKind recognise(const CsvTable& table);
 void require_step_times(const CsvTable& table);
 
 struct ValidateOptions {
-  /// The labels by which prediction errors are grouped in the summary. Each kind of input has its
-  /// own labels and ignores the others. A table of step times has its columns and "grade" (the
-  /// prediction's confidence), and one of fine-tuning runs also "memory". A table of kernel times
-  /// has "gpu", "dtype", "pass", "op", "impl" and "kernels" (the kernels that share one fitted
-  /// model, such as a GPU's implementation of attention, or its convolutions of one type and pass).
-  /// A table of collectives has "system", "collective", "size", "quality" and "network". A folder
-  /// of scenarios has "family", "folder", "source", "stack", "cluster", "model", "precision",
+  /// The labels by which the summary groups prediction errors. Labels that the input does not have
+  /// are ignored. The available labels are:
+  /// - Step times: the table's columns, and "grade" (the prediction's confidence).
+  /// - Fine-tuning runs: the table's columns, "grade" and "memory".
+  /// - Kernel times: "gpu", "dtype", "pass", "op", "impl" and "kernels".
+  /// - Collectives: "system", "collective", "size", "quality" and "network".
+  /// - Scenario folders: "family", "folder", "source", "stack", "cluster", "model", "precision",
   /// "n_gpus" and "grade".
+  ///
+  /// For kernel times, "kernels" groups the kernels that share one fitted model, such as a GPU's
+  /// attention implementation, or its convolutions of one dtype and pass.
   std::vector<std::string> by = {"framework", "family",     "kind",  "gpu",    "kernels",
                                  "dtype",     "collective", "size",  "system", "quality",
                                  "grade",     "method",     "memory"};
@@ -54,9 +57,9 @@ struct ValidateOptions {
   WorkerPoolOptions pool;
 };
 
-/// Predicts the measurements in `file`, a CSV table or a folder of scenarios, and compares them
-/// with the predictions. Throws Error for a file that can't be read and for invalid shipped files.
-/// Rows that can't be predicted are skipped with their reason.
+/// Predicts each run in `file`, a CSV table or a folder of scenarios, and compares the predictions
+/// with the measurements. A row that cannot be predicted is reported as skipped, with the reason.
+/// Throws Error if `file` cannot be read or a built-in file is invalid.
 Validation validate(const std::string& file, const Library& library,
                     const ValidateOptions& options = {});
 

@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// The record from which a step was made.
+/// Describes the capture file from which a RecordedStep was read.
 struct RecordOrigin {
   std::string file;
   /// The number of captured ranks; the predicted job may have more or fewer.
@@ -25,7 +25,7 @@ struct RecordedStep {
   /// programs' buffers.
   std::vector<AllocationLog> allocations = {};
   RecordOrigin origin = {};
-  double tensor_core_load = 1;  ///< the step's mean FLOP/s over that of a large GEMM
+  double tensor_core_load = 1;  ///< the step's mean FLOP/s divided by that of a large GEMM
 };
 
 /// Returns the FLOPs of GEMMs, attention and convolutions that all ranks execute in one step.

@@ -1,7 +1,8 @@
-// The facts about a training step that its programs do not show, such as the batch and the model
-// FLOPs. They come from lowering for a described model, or from the reader of a recorded step.
-// Reports, evidence and pricing use these facts, and so work for both. Searches also need the model
-// and the plan.
+// Metadata about a training step that cannot be derived from its per-rank programs, such as the
+// batch size and the model FLOPs. It is filled in either when a model and a plan are lowered to
+// programs, or when a recorded step is read. Reports, comparisons with measured runs and pricing
+// rely on this metadata, so they work for both kinds of step. Searches also need the model and the
+// plan.
 #pragma once
 
 #include <cstdint>
@@ -22,13 +23,14 @@ namespace stepcast {
 /// The lines of a report, each with a label and a text.
 using LabeledLines = std::vector<std::pair<std::string, std::string>>;
 
-/// A member of a JSON report.
+/// A key-value pair in a JSON report.
 struct Fact {
   std::string key;
   std::variant<bool, std::int64_t, double, std::string> value;
 };
 
-/// An amount per step, which reports divide by the step time.
+/// A quantity processed in each step. Reports divide it by the step time and show it as a
+/// throughput.
 struct StepAmount {
   std::string label;  ///< the label in text reports; empty: not printed
   std::string key;    ///< the key in JSON; empty: not written
@@ -36,34 +38,38 @@ struct StepAmount {
   bool is_bytes = false;
 };
 
-/// What reports say about one feature of a workload, such as its teacher or its images.
+/// The report entries for one optional feature of a workload, such as a distillation teacher or
+/// image inputs.
 struct FeatureFacts {
   std::string key;  ///< the key of the feature's object in JSON
   std::vector<Fact> values = {};
   LabeledLines lines = {};
   std::vector<StepAmount> amounts = {};
-  bool explains_memory = false;  ///< A memory-only report also shows this feature.
+  bool explains_memory = false;  ///< whether memory-only reports also show this feature
 };
 
-/// A setting that changes the memory by over 10 %, and that users often do not know of.
+/// An assumed setting that reports point out, because it changes memory use by more than 10 % and
+/// users are often unaware of it.
 struct MemoryAssumption {
-  std::string topic;         ///< "weights", "loss", "linear_attention", ...
+  std::string topic;         ///< the subject, such as "weights", "loss" or "linear_attention"
   std::string text;          ///< what is assumed, and the setting that changes it
   std::string summary = {};  ///< `text` without its remark in parentheses
 };
 
-/// The facts that hold under any parallel plan. A count is 0 if it is not known.
+/// The properties of a workload that do not depend on the parallelism plan. A count is 0 if it is
+/// unknown.
 struct WorkloadFacts {
   std::string model;            ///< the model's name
   std::string unit = "tokens";  ///< what throughput counts: "tokens", "images", ...
   std::string batch;            ///< the global batch as text: "512 x 8192 tokens"
   std::int64_t global_batch_size = 0, seq_len = 0;
-  double tokens = 0;   ///< per step, in `unit`
-  double samples = 0;  ///< read from the data set per step
+  double tokens = 0;   ///< the number of tokens (or other `unit`s) per step
+  double samples = 0;  ///< the number of dataset samples read per step
   std::int64_t parameters = 0, trainable_parameters = 0;
-  /// The model FLOPs of a step, with and without the scores that a causal mask hides.
+  /// The model FLOPs of one step. `model_flops` counts the full attention matrix, and
+  /// `causal_flops` excludes the scores that a causal mask hides.
   Flops model_flops, causal_flops;
-  Dtype precision = Dtype::kBf16;  ///< selects the peak rate for utilization
+  Dtype precision = Dtype::kBf16;  ///< the dtype whose peak FLOP/s is used to compute MFU
   std::string precision_name;      ///< the precision in reports, such as "bf16" or "mxfp8"
   double checkpoint_bytes = 0;
   std::vector<MemoryAssumption> memory_assumptions;
@@ -79,19 +85,27 @@ struct StepFacts : WorkloadFacts {
   std::string description;          ///< one line: the model's size, the plan and the batch
   std::vector<Fact> configuration;  ///< further members of a JSON report, such as "tp"
   std::vector<FeatureFacts> features;
-  Regime regime;  ///< features for finding similar runs, except those that need a simulation
-  /// The grade and the relative error of the software stack's costs for this workload.
+  /// The properties by which similar measured runs are found. Properties that require a simulation
+  /// are not filled in here.
+  Regime regime;
+  /// The confidence grade and the relative standard deviation of the software stack's cost model
+  /// for this workload.
   Grade stack_grade = Grade::kAssumed;
   double stack_sigma = 0;
-  std::vector<std::string> warnings;  ///< limits of the prediction
+  std::vector<std::string> warnings;  ///< warnings about limitations of the prediction
   std::vector<Problem> doubts;        ///< inputs that are likely mistakes
-  bool has_memory = true;             ///< The programs declare buffers, so memory can be predicted.
-  bool is_captured = false;           ///< The step was recorded from the user's script.
-  bool is_fine_tuning = false;        ///< Reports then begin with the memory verdict.
-  bool microbatches_differ = false;   ///< Lengths vary; the programs have the largest microbatch.
+  /// Whether the programs declare their buffers, which is required to predict memory.
+  bool has_memory = true;
+  bool is_captured = false;  ///< The step was recorded from the user's script.
+  /// Whether the workload is fine-tuning. Its report starts with whether the job fits in memory.
+  bool is_fine_tuning = false;
+  /// Whether microbatches differ in size because sample lengths vary. If so, the programs describe
+  /// the largest microbatch.
+  bool microbatches_differ = false;
   bool overlaps_expert_dispatch = false;
-  /// `profiled_share` is the fraction of a capture's kernel time that was measured on its device.
-  /// `untimed_operator_share` is the unmeasured fraction of the time in generic operator kernels.
+  /// `profiled_share` is the fraction of a captured step's kernel time that was measured on the
+  /// device. `untimed_operator_share` considers only generic operator kernels, and is the fraction
+  /// of their time that was estimated instead of measured.
   double profiled_share = 0, untimed_operator_share = 1;
   std::vector<Note> coded_warnings = {};  ///< `warnings` with their codes
 

@@ -40,8 +40,8 @@ SweptSize swept(const CollectiveSetup& setup, std::int64_t size,
   };
   const Seconds spread = time_with(sorted[count - 1 - count / 10], HashOutcome::kHigh) -
                          time_with(sorted[count / 10], HashOutcome::kLow);
-  // The relative sigma of ECMP routing, as in a step's report: the 10th and the 90th percentile of
-  // a normal distribution are 2 * 1.28 sigmas apart.
+  // Convert the spread over ECMP outcomes into a relative standard deviation, as step reports do.
+  // The 10th and 90th percentiles of a normal distribution are 2 * 1.28 standard deviations apart.
   const double routes = time > Seconds(0) ? spread / time / (2 * 1.28) : 0;
   const double machine = sigma_of(setup.network, name_of(setup.op), Bytes(size));
   const double half = kSigmasOf90Percent * std::sqrt(machine * machine + routes * routes);

@@ -11,7 +11,9 @@ namespace stepcast::cli {
 
 struct SweptSize {
   std::int64_t size = 0;
-  FlowPlan plan;          ///< the simulated collective for the median ECMP seed, `links` cleared
+  /// The simulated collective for the ECMP seed with the median time. Its `links` member is
+  /// cleared.
+  FlowPlan plan;
   Seconds low{}, high{};  ///< 90 % interval of the collective's time on this kind of machine
   double algbw_gb_s = 0, busbw_gb_s = 0;
 };
@@ -28,7 +30,7 @@ struct Sweep {
   std::vector<SweptSize> sizes{};
   std::vector<SweptLink> hot_links{};
   int route_draws = 1;
-  bool has_collisions = false;  ///< whether the times include the mean ECMP collisions
+  bool has_collisions = false;  ///< whether the times include the average effect of ECMP collisions
 };
 
 Sweep run_sweep(const CollectiveSetup& setup);

@@ -1,5 +1,6 @@
-// Shell completion: one script per shell, containing the options of every command. Library names
-// are queried at completion time, so that the user's own files are included.
+// Generates one completion script per shell, containing the options of every command. Names of
+// models, topologies and other library entries are looked up at completion time, so that the user's
+// own files are included.
 #include <algorithm>
 #include <functional>
 
@@ -15,8 +16,8 @@ constexpr EmbeddedFile kCompletionScripts[] = {
 
 using Commands = std::deque<Command>;
 
-/// Returns a shell command that prints the names of a category, one per line. It strips the other
-/// text of `stepcast list`.
+/// Returns a shell command that prints the names of the library entries in `category`, one per
+/// line, by filtering the output of `stepcast list`.
 std::string list_names(const std::string& category) {
   return "stepcast list " + category + " --all 2>/dev/null | sed -n 's/^  \\([^ ]*\\).*/\\1/p'";
 }

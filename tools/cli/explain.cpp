@@ -48,7 +48,8 @@ constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
                                 .advice = "remove --against"};
 
 Explanation explain_with_progress(const Scenario& scenario, bool checks, const Library& library) {
-  // A capture shows its own progress.
+  // With --check, the script is captured again. That prints its own progress, so no progress
+  // indicator is created here.
   if (checks) return explain(scenario, {.capture = capture_with_edits(scenario, library)});
   Activity activity("simulating with scaled rates");
   return explain(scenario, {.on_trial = [&](std::string_view rule) {

@@ -18,8 +18,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Prints `messages`, and returns the cluster in `text` if `check` and all other commands accept
-/// it.
+/// Prints `messages`, then parses the topology JSON `text` and returns its cluster. Throws if the
+/// topology fails the validation that `stepcast check` and all other commands apply.
 Cluster accepted_cluster(const std::string& text, const std::vector<Note>& messages,
                          const std::string& output, const Library& library) {
   for (const Note& message : messages) print_note(message, NoteLayout::kOneLine);
@@ -30,9 +30,9 @@ Cluster accepted_cluster(const std::string& text, const std::vector<Note>& messa
   return read_cluster(*whole, library);
 }
 
-/// Prints where the parts list of `topology` differs from an imported file with `switches`
-/// switches. They can differ because a topology states neither its core switches nor the spines of
-/// a graph, so the list assumes the minimum.
+/// Warns if the bill of materials for `topology` has a different switch count than the imported
+/// file, which has `switches`. The counts can differ because a topology does not specify its core
+/// switches, or the spine switches of a graph fabric, so the bill of materials assumes the minimum.
 void compare_parts_list(const Topology& topology, std::int64_t switches) {
   const PartsList list = list_parts(topology, topology.num_gpus());
   if (const std::int64_t listed = list.count(PartType::kSwitch); switches > 0 && listed != switches)
@@ -46,7 +46,9 @@ void compare_parts_list(const Topology& topology, std::int64_t switches) {
     print_note(prefixed_note("note: in the parts list: ", warning), NoteLayout::kOneLine);
 }
 
-/// Returns the cluster whose nodes a fabric joins, and notes it if the user has not named it.
+/// Returns the name or path of the topology that supplies the node description for an imported
+/// fabric. Without --topology, picks the built-in cluster for `device` (default: H100) and records
+/// that assumption in `sketch`.
 std::string cluster_of_nodes(const std::string& topology, const std::string& device,
                              FabricSketch& sketch, const Library& library) {
   if (!topology.empty() && !device.empty())
@@ -81,7 +83,7 @@ std::string_view fabric_format_of_file(const std::string& file) {
     ByteStream text = utf8_stream(InputFile(file).contents());
     return fabric_format_of(text.peek(kSearchedBytes));
   } catch (const Error&) {
-    return "";  // The readers of other formats say what is wrong with the file.
+    return "";  // Ignore the error: the readers of the other formats will report it.
   }
 }
 

@@ -14,8 +14,8 @@ namespace stepcast::cli {
 /// Returns the import format of a file that describes a fabric, or "" for any other path.
 std::string_view fabric_format_of_file(const std::string& file);
 
-// Both functions return a topology that is valid as the file `output`, and print its assumptions
-// and warnings.
+// import_node() and import_fabric() return the JSON text of a validated topology, which the caller
+// writes to the file `output`. Both print the assumptions and warnings of the import.
 std::string import_node(NodeSketch sketch, ImportOptions options, const std::string& output,
                         const Library& library);
 /// `node` holds the import options that apply to both node and fabric descriptions.

@@ -26,12 +26,13 @@ namespace {
 struct ProbeArguments {
   std::string scenario, folder;
   std::vector<std::string> changes, measured;
-  std::int64_t gpus = 0;  // 0: one node
+  std::int64_t gpus = 0;  // the number of GPUs available for the probe runs; 0 means one node
   bool json = false;
 };
 
-/// Throws if `folder` has different files of an earlier probe. A log is attributed to the scenario
-/// next to it, so a folder must not mix two plans.
+/// Throws if `folder` already contains one of `files` with different contents, left by an earlier
+/// `stepcast probe`. Each log is later matched with the scenario file next to it, so a folder must
+/// not mix two sets of probe runs.
 void require_no_other_plan(const std::filesystem::path& folder, const std::vector<JobFile>& files) {
   for (const JobFile& file : files) {
     const std::string path = (folder / file.name).string();
@@ -55,9 +56,9 @@ void write_probe_files(const std::filesystem::path& folder, const std::vector<Jo
   }
 }
 
-/// Returns whether an environment variable may be written to the probe's folder, which is copied to
-/// other machines. That holds for the settings of PyTorch and its libraries, and for values that a
-/// record would not hide.
+/// Returns whether the environment variable `word` (NAME=VALUE) is safe to write to the probe's
+/// folder, which is copied to other machines. Safe variables are the settings of PyTorch and its
+/// libraries, and any variable whose value shown_command() does not redact.
 bool is_shareable_variable(const std::string& name, const std::string& word) {
   return is_listed(name, "CUDA_* CUBLAS_* CUDNN_* NCCL_* OMP_* PYTORCH_*ALLOC_CONF TORCH_NCCL_*") ||
          shown_command({.words = {"env", word}}) == "env " + word;
@@ -70,7 +71,8 @@ CaptureContext context_of_capture(const Scenario& target) {
   const char* const python_path = std::getenv("PYTHONPATH");
   for (const std::string& word : recipe->command.variables) {
     const std::string name = word.substr(0, word.find('='));
-    // A recipe also has the search paths that its command has inherited.
+    // Skip PATH and an unchanged PYTHONPATH, which the capture saved from this machine's
+    // environment.
     if (name == "PATH" || (python_path && word == std::string("PYTHONPATH=") + python_path))
       continue;
     if (is_shareable_variable(name, word))

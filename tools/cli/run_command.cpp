@@ -25,7 +25,8 @@ struct Row {
   const char* name;
   AddCommand add;
   const char* description;
-  const char* heading = nullptr;  ///< begins a group of commands in --help-all
+  /// If set, this command starts a new group with this heading in --help-all.
+  const char* heading = nullptr;
 };
 
 constexpr Row kCommands[] = {
@@ -75,7 +76,7 @@ constexpr Row kCommands[] = {
      "run a stream of commands in one process, for programs that make many queries"},
 };
 
-/// Most users need only these commands.
+/// The commands that the short --help describes. Most users need only these.
 constexpr std::string_view kCommonCommands =
     "search predict capture explain tune serve list import export probe";
 
@@ -98,8 +99,8 @@ constexpr About kAbout = {
         "unsupported, 7 a live rank failed, 70 internal error.",
 };
 
-/// Lists all commands. If `only` names one of kCommands, the others get no options, which saves
-/// time.
+/// Adds all commands to `commands`. If `only` names one of kCommands, declares the options of only
+/// that command, to save startup time.
 void list_commands(std::string_view only, std::deque<Command>& commands) {
   const bool wants_all = std::ranges::find(kCommands, only, &Row::name) == std::end(kCommands);
   const char* group = "";
@@ -115,8 +116,8 @@ void list_commands(std::string_view only, std::deque<Command>& commands) {
   add_manuals(kAbout, commands);
 }
 
-/// Reports a usage error. `live` has its own path, so that only one of the ranks that mpirun has
-/// started prints the error.
+/// Reports the usage error `mistake`, normally by throwing. For `live`, calls refuse_live()
+/// instead, so that only one of the ranks that mpirun started prints the error.
 int refuse(const std::string& mistake, const std::vector<std::string>& words) {
   std::deque<Command> commands;
   list_commands("", commands);
@@ -129,7 +130,8 @@ int refuse(const std::string& mistake, const std::vector<std::string>& words) {
         mistake.find(word) != std::string::npos)
       throw Error(ErrorKind::kUnsupported,
                   "stepcast: " + std::string(word) + ": " + std::string(kRlIsNotModeled));
-  // CLI11 identifies the option that it has rejected only in its message.
+  // CLI11 names the rejected option only in its error message, so search the message for each flag
+  // on the command line.
   std::vector<std::string> flags;
   for (const std::string& word : words)
     if (word.starts_with("--") && (mistake.find(word + ":") != std::string::npos ||
@@ -138,7 +140,8 @@ int refuse(const std::string& mistake, const std::vector<std::string>& words) {
   throw Error(ErrorKind::kUsage, text, std::move(flags));
 }
 
-/// Finds outputs that cannot be written before the command does any work.
+/// Throws if an output path cannot be written, or if two options name the same output file. Called
+/// before the command does any work.
 void check_output_options(const Options& options) {
   const auto path_of = [](const Option& option) { return *std::get<std::string*>(option.target); };
   std::vector<const Option*> files;

@@ -1,4 +1,4 @@
-// `stepcast serve`: search, predict and export in a browser, for the person at this machine.
+// `stepcast serve`: a local web interface to the commands search, predict and export.
 #include <memory>
 #include <string>
 
@@ -21,7 +21,7 @@ int serve_command(const ServeArguments& arguments) {
   const auto& [name, changes] = arguments.scenario;
   if (name.empty() && !changes.empty())
     throw Error(ErrorKind::kUsage, "--set changes a scenario; name one, or remove --set");
-  // An invalid scenario is reported in the terminal, before the server starts.
+  // Load the scenario now, so that any error is reported in the terminal before the server starts.
   if (!name.empty()) changed_source(name, library, changes).load(library);
   PageSession session(arguments.scenario, library);
   const LocalPages pages{.page = app_page, .answer = [&](const std::string& request) {

@@ -1,4 +1,5 @@
-// stepcast tune: the best of several values of fields, by training or by predictions.
+// stepcast tune: compares several values of scenario fields and picks the best, using either
+// predictions or real training runs.
 #include <memory>
 
 #include "sim/html/pages/fabrics_page.h"

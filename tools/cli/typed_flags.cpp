@@ -12,7 +12,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Returns the flags among `words` by the fields that they set, unless --set overrides them.
+/// Returns a map from each scenario field to the flag in the arguments `words` that sets it. Fields
+/// that --set overrides are omitted.
 std::map<std::string, std::string> flags_by_field(const std::vector<std::string_view>& words) {
   std::map<std::string, std::string> flags;
   for (const std::string_view word : words) {

@@ -3,8 +3,9 @@
 
 namespace stepcast::cli {
 
-/// Calls run_command(). If that throws an Error about a value that a flag in `argv` gave, the flag
-/// takes the place of the file: `--tp: plan.tp = 3 must divide num_heads = 32`.
+/// Calls run_command(). If it throws an Error about a value that came from a flag in `argv`,
+/// rethrows the error with the flag in place of the file name: `--tp: plan.tp = 3 must divide
+/// num_heads = 32`.
 int run_naming_flags(int argc, char** argv);
 
 }  // namespace stepcast::cli

@@ -1,4 +1,4 @@
-// The commands that run kernels, in a build that leaves kernels out.
+// Stubs for the commands that run kernels, used when stepcast is built without its kernels.
 #include <memory>
 
 #include "sim/base/error.h"
@@ -28,7 +28,8 @@ std::function<int()> refuse(Options& options, const std::string& command) {
 void add_live(Options& options, std::function<int()>& run) { run = refuse(options, "live"); }
 void add_methods(Options& options, std::function<int()>& run) { run = refuse(options, "methods"); }
 
-/// PyTorch runs the operators of a capture, so they need no kernels of ours.
+/// Declares a reduced `stepcast profile` that supports only captured scripts. Their operators are
+/// run by PyTorch, so they do not need stepcast's kernels.
 void add_profile(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<RecordProfileArguments>();
   const Option& scenario =

@@ -62,12 +62,14 @@ struct Answer {
 
 Answer answer(std::string line, const std::filesystem::path& first_folder) {
   const PrintedText printed;
-  // A request without a folder must not inherit that of the request before it.
+  // Restore the initial working directory, so that a request without "folder" does not inherit the
+  // previous request's.
   std::error_code gone;
   std::filesystem::current_path(first_folder, gone);
   try {
     const JsonDocument request = parse_json(std::move(line), "request");
-    // Only `stepcast serve` sends this request, which is no part of the documented protocol.
+    // A request with "prices" and no "arguments" re-ranks the last cluster comparison. Only
+    // `stepcast serve` sends it, and it is not part of the documented protocol.
     if (const auto prices = request.root().member("prices");
         prices && !request.root().member("arguments"))
       return {.output = reprice_kept_comparison(*prices), .message = "", .notes = {}};

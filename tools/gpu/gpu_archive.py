@@ -5,7 +5,7 @@ import tarfile
 
 
 def take_up(archive: pathlib.Path, results: pathlib.Path) -> None:
-    """Extracts the archive into the folder `results`, unless that already has results."""
+    """Extracts the archive into the folder `results`, unless the folder already contains results."""
     if not archive.exists() or (results / "parts.json").exists():
         return
     results.mkdir(parents=True, exist_ok=True)

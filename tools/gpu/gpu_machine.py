@@ -1,4 +1,4 @@
-"""gpu_machine: the GPUs of this machine and the libraries of a build, which decide the parts that can run."""
+"""Queries this machine's GPUs and a build's optional libraries, which determine the checks that gpu_check can run."""
 import dataclasses
 import os
 import pathlib
@@ -20,7 +20,7 @@ def query_gpus(fields: str) -> list[str]:
 
 
 def visible_gpus() -> int:
-    """Returns the number of GPUs that CUDA_VISIBLE_DEVICES leaves. CUDA may still be unable to use them."""
+    """Returns the number of GPUs that are visible under CUDA_VISIBLE_DEVICES. CUDA may still be unable to use them."""
     installed = len(query_gpus("name"))
     visible = os.environ.get("CUDA_VISIBLE_DEVICES")
     return installed if visible is None else min(installed, len(list(filter(None, visible.split(",")))))
@@ -35,17 +35,18 @@ def lacks_fp8() -> bool:
 class Component:
     name: str
     is_built: bool
-    text: str  # its description, or the reason why it is left out and the fix
+    text: str  # a description of the component, or, if it is not built, the reason and how to enable it
 
 
 def components(build: pathlib.Path) -> list[Component]:
-    """Returns CMake's record of a build's optional components, which is empty if the folder has none."""
+    """Returns the optional components that CMake listed in the build folder, or [] if components.tsv is missing."""
     file = build / "components.tsv"
     rows = [line.split("\t") for line in file.read_text(encoding="utf-8").splitlines()] if file.exists() else []
     return [Component(row[0], row[1] == "built", "; ".join(filter(None, row[2:]))) for row in rows if len(row) > 2]
 
 
 def why_left_out(build: pathlib.Path, name: str) -> str:
-    """Returns why the build has no component `name` and how to add it, or "" if it is not recorded as left out."""
+    """Returns a message that says why the optional component `name` was not built and how to enable it. Returns "" if
+    the component was built or is not listed."""
     return "".join(f"this build has no {name}: {one.text}" for one in components(build)
                    if one.name == name and not one.is_built)

@@ -1,8 +1,8 @@
-"""Defines the parts of tools/gpu_check, each a named list of commands, and runs them.
+"""Defines and runs the parts of tools/gpu_check. A part is a named list of commands.
 
-A part is done when all its commands ended with 0. Standard output of the last one is PART.json in the results folder
-(PART.txt if it writes no document), standard error of all of them PART.log. A part is skipped if this machine or this
-build cannot run it, which is no failure.
+A part is done when all its commands have exited with 0. The standard output of its last command is saved as PART.json
+in the results folder (PART.txt if the output is not JSON), and the standard error of all its commands as PART.log. A
+part that this machine or this build cannot run is skipped, and does not count as a failure.
 """
 import contextlib
 import dataclasses
@@ -20,11 +20,11 @@ from gpu import gpu_machine, gpu_report
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRESS_SECONDS = 30
-DOES_NOT_FIT = 4  # stepcast's exit code
+DOES_NOT_FIT = 4  # stepcast's exit code for a scenario that does not fit in memory
 # The scenario that is profiled and then predicted. It fits in 10 GB.
 PROFILED = "live-gpu-125m-recompute"
 QUICK_ON_ONE_GPU = ("live-gpu-125m", PROFILED, "live-gpu-135m-llama")
-# Scenarios in FP32 whose losses on GPUs must be those of the first one on a CPU core.
+# Small FP32 scenarios. The losses of each on GPUs must match the losses of TINY[0] on a CPU core.
 TINY = ("live-tiny-1", "live-tiny-dp2", "live-tiny-tp2", "live-tiny-dp4")
 
 
@@ -35,18 +35,25 @@ class Part:
     at_most: float  # the time limit in seconds
     needs: tuple[str, ...] = ("build",)
     document: bool = True
-    facts: dict[str, Any] = dataclasses.field(default_factory=dict)  # written to parts.json for the verdicts
-    one_gpu: bool = True  # shows the part only one GPU, as ranks that share a GPU require; False shows all
+    # Metadata, such as the number of GPUs, that is saved in parts.json and used to evaluate the part's results.
+    facts: dict[str, Any] = dataclasses.field(default_factory=dict)
+    one_gpu: bool = True  # If True, only one GPU is visible to the commands, which is required when ranks share a GPU
     always: bool = False  # runs the part even if an earlier check completed it
     compiles: bool = False
-    worth: float = 5  # the seconds that must remain for the part to start, unless it is the first to run
-    why_skipped: Callable[[], str] = str  # called first; returns why the part does not apply here, or ""
-    why_left_out: Callable[[], str] = str  # returns why the build lacks an optional library of the part, or ""
-    may_not_fit: bool = False  # it is skipped if it needs more memory than the GPU has
-    more: Callable[[], list[str]] = list  # called before; returns further arguments of the last command
-    check: Callable[[], None] | None = None  # called after; ValueError says why the part has failed
+    # The part starts only if this many seconds of the time budget remain. The first part to run is exempt.
+    worth: float = 5
+    # Called before the commands; returns why the part cannot run on this machine or build, or "" if it can.
+    why_skipped: Callable[[], str] = str
+    # Returns why the build lacks an optional library that the part uses, or "" if nothing is missing.
+    why_left_out: Callable[[], str] = str
+    may_not_fit: bool = False  # if True, exceeding the GPU's memory counts as skipped instead of failed
+    more: Callable[[], list[str]] = list  # called before the commands; returns arguments to append to the last command
+    # Called after the commands succeed; raises ValueError with a reason to fail the part.
+    check: Callable[[], None] | None = None
     undo: list[str] = dataclasses.field(default_factory=list)  # a command that runs after a failure
-    profile: str = ""  # a profile in the results folder that is deleted first, since the command would extend it
+    # The name of a profile in the results folder to delete before the part runs; `stepcast profile` would otherwise
+    # extend the existing file.
+    profile: str = ""
 
 
 @dataclasses.dataclass
@@ -90,7 +97,8 @@ def ranks_share_a_gpu(scenario: dict[str, Any]) -> bool:
 
 
 def live_part(name: str, build: Path, stepcast: str, arguments: list[str], facts: dict[str, Any]) -> Part:
-    """Returns the part that trains a scenario on its GPUs, through host memory if the build has no NCCL."""
+    """Returns the part that runs `stepcast live` for a scenario on GPUs. If the build has no NCCL, the ranks
+    communicate through host memory."""
     scenario = read_scenario(name)
     gpus = 1 if ranks_share_a_gpu(scenario) else scenario["num_gpus"]
 
@@ -101,7 +109,8 @@ def live_part(name: str, build: Path, stepcast: str, arguments: list[str], facts
     def why_no_nccl() -> str:
         return gpu_machine.why_left_out(build, "NCCL") if gpus > 1 else ""
 
-    # The first launch of a kernel may compile its PTX, and cuDNN builds plans.
+    # Raise the stall timeout (--stand-still) to 60 s, because the first launch of a kernel may have to compile its PTX
+    # or build a cuDNN plan.
     command = [stepcast, "live", scenario_file(name), "--device", "cuda", "--json", "--stand-still", "60", *arguments]
     return Part(name, [command], 600, one_gpu=gpus == 1, why_skipped=why_skipped, may_not_fit=True,
                 why_left_out=why_no_nccl, more=lambda: ["--through-host"] if why_no_nccl() else [],
@@ -109,7 +118,7 @@ def live_part(name: str, build: Path, stepcast: str, arguments: list[str], facts
 
 
 def tiny_parts(build: Path, stepcast: str) -> list[Part]:
-    """Returns small trainings, which show within seconds whether the GPU and NCCL compute what a CPU core does."""
+    """Returns parts that train tiny models, to check within seconds that GPU and NCCL runs match a CPU run's losses."""
     steps = ["--steps", "5"]
     on_cpu = Part("cpu-losses", [[stepcast, "live", scenario_file(TINY[0]), "--device", "cpu", "--json", *steps]], 120)
     return [on_cpu, *(dataclasses.replace(live_part(name, build, stepcast, steps, {"references": [on_cpu.name]}),
@@ -117,7 +126,7 @@ def tiny_parts(build: Path, stepcast: str) -> list[Part]:
 
 
 def compared_parts(build: Path, stepcast: str, quick: bool) -> list[Part]:
-    """Returns the live-gpu scenarios with --compare, those for one GPU first."""
+    """Returns a part that runs `stepcast live --compare` for each live-gpu scenario, single-GPU scenarios first."""
     scenarios = {path.stem: read_scenario(path.stem) for path in sorted((ROOT / "scenarios").glob("live-gpu-*.json"))}
     if quick:
         scenarios = {name: one for name, one in scenarios.items()
@@ -125,7 +134,8 @@ def compared_parts(build: Path, stepcast: str, quick: bool) -> list[Part]:
     parts = []
     for name, scenario in sorted(scenarios.items(), key=lambda item: item[1]["num_gpus"]):
         facts = {"ranks": scenario["num_gpus"]}
-        # Weights and batches do not depend on the plan, so these scenarios have the same losses.
+        # Use the single-GPU scenarios with the same model and training settings as references for the losses. Initial
+        # weights and batches do not depend on the parallelism plan, so the losses must match.
         references = [other for other, one in scenarios.items() if one["num_gpus"] == 1 and
                       (one["model"], one["training"]) == (scenario["model"], scenario["training"])]
         if references and scenario["num_gpus"] > 1:
@@ -135,7 +145,7 @@ def compared_parts(build: Path, stepcast: str, quick: bool) -> list[Part]:
 
 
 def prediction_parts(stepcast: str, results: Path) -> list[Part]:
-    """Profiles a scenario, and predicts it with the command that the profile names."""
+    """Returns two parts: one profiles a scenario, and the other runs the `predict` command that the profiler prints."""
     def command() -> list[str]:
         return json.loads((results / "for-125m.json").read_text(encoding="utf-8"))["predict_command"][1:]
 
@@ -196,14 +206,16 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
     return parts
 
 
-# With prebuilt programs, these parts run first, in this order, since a machine may be available for only half an hour.
-# The values are their usual seconds. No part may take ten minutes; an interrupted profile resumes in the next run.
+# With prebuilt programs, the parts in BUILT_FIRST run first, in this order, since a machine may be available for only
+# half an hour. The values are typical durations in seconds. BUILT_AT_MOST keeps every part under ten minutes; a profile
+# that is interrupted resumes in the next run.
 BUILT_FIRST = {"tests": 60, "live-gpu-125m": 60, "profile-1": 120, "rates": 200}
 BUILT_AT_MOST = 530
 
 
 def built_parts(parts: list[Part]) -> list[Part]:
-    """Adapts the parts to prebuilt programs: drops the compilation, shortens the profiles and reorders the rest."""
+    """Adapts the parts to prebuilt programs: removes the build commands, profiles with --quick, and moves the parts in
+    BUILT_FIRST to the front."""
     taken, compiling = [], [part.name for part in parts if part.compiles]
     for part in parts:
         if part.compiles:
@@ -248,7 +260,8 @@ def environment(one_gpu: bool) -> dict[str, str]:
 
 
 def end(process: subprocess.Popen[bytes]) -> int:
-    """Stops a process group with SIGINT, on which a profile saves its timings, and with SIGKILL after 30 s."""
+    """Sends SIGINT to the process group, so that a running profiler saves its timings, and SIGKILL if the process is
+    still running after 30 s. Returns the exit code."""
     for number in (signal.SIGINT, signal.SIGKILL):
         try:
             os.killpg(process.pid, number)
@@ -267,7 +280,8 @@ def last_line(log: Path) -> str:
 
 
 def wait_with_progress(process: subprocess.Popen[bytes], seconds: float, out: Path, log: Path) -> int:
-    """Returns the exit code, and prints the command's latest line meanwhile. Raises subprocess.TimeoutExpired."""
+    """Waits for the process and returns its exit code, periodically printing its latest line of output. Raises
+    subprocess.TimeoutExpired after `seconds`."""
     begin = time.monotonic()
     while (left := begin + seconds - time.monotonic()) > PROGRESS_SECONDS:
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -277,7 +291,8 @@ def wait_with_progress(process: subprocess.Popen[bytes], seconds: float, out: Pa
 
 
 def run_command(command: list[str], out: Path, log: Path, seconds: float, variables: dict[str, str]) -> tuple[int, str]:
-    """Returns the exit code, and a reason if the command timed out or could not start. Forwards Ctrl-C to it."""
+    """Runs a command, and returns its exit code and an error message. The message is empty unless the command timed out
+    or could not start. Ctrl-C is forwarded to the command."""
     process = None
     with open(out, "wb") as output, open(log, "ab") as errors:
         try:
@@ -297,7 +312,8 @@ def run_command(command: list[str], out: Path, log: Path, seconds: float, variab
 
 
 def run_part(part: Part, results: Path, seconds: float) -> Outcome:
-    """Runs the part's commands within `seconds`. On KeyboardInterrupt, stops the command and raises it again."""
+    """Runs the part's commands with a time limit of `seconds`. On KeyboardInterrupt, stops the running command and
+    re-raises the exception."""
     begin, log = time.monotonic(), results / f"{part.name}.log"
     log.write_bytes(b"")
     last = results / (part.name + (".json" if part.document else ".txt"))

@@ -1,7 +1,7 @@
-"""gpu_report: the one file of a gpu_check run that a user can send back.
+"""Writes report.txt, a single-file summary of a gpu_check run that a user can share.
 
-It has the machine, the verdicts, the figures behind them and the end of each failed part's log. User names, host names,
-home folders, GPU UUIDs and IP addresses are replaced.
+The report contains a description of the machine, the verdict and measurements of each check, and the end of the log of
+each failed check. User names, host names, home folders, GPU UUIDs and IP addresses are replaced with placeholders.
 """
 import contextlib
 import getpass
@@ -22,7 +22,7 @@ GPU_FIELDS = "name,compute_cap,memory.total,power.limit,pcie.link.gen.max,pcie.l
 
 
 def private_names() -> list[tuple[str, str]]:
-    """Returns each name of this user or machine with its replacement."""
+    """Returns (name, placeholder) pairs for the host and user names that must not appear in the report."""
     users = [os.environ.get("SUDO_USER", "")]
     with contextlib.suppress(KeyError, OSError):  # A container's user may have no name.
         users.append(getpass.getuser())
@@ -31,7 +31,8 @@ def private_names() -> list[tuple[str, str]]:
 
 
 def anonymous(text: str, folders: dict[pathlib.Path, str]) -> str:
-    """Returns `text` without what identifies the user or the machine. `folders` maps paths to their replacements."""
+    """Replaces user names, host names, GPU UUIDs and the home folder in `text` with placeholders. `folders` maps
+    further paths to their placeholders."""
     paths = {str(spelling): label for folder, label in {pathlib.Path(os.path.expanduser("~")): "~", **folders}.items()
              for spelling in (folder, folder.resolve()) if len(spelling.parts) > 1}
     for path in sorted(paths, key=len, reverse=True):
@@ -72,7 +73,8 @@ def machine_lines(programs: pathlib.Path, build: pathlib.Path) -> Iterator[str]:
 
 
 def read_object(file: pathlib.Path) -> dict[str, Any]:
-    """Returns the JSON object in a file, or an empty one: the verdicts say what is missing or malformed."""
+    """Returns the JSON object in a file, or {} if the file is missing or malformed. Such files are reported separately,
+    in the verdicts of gpu_check."""
     with contextlib.suppress(OSError, ValueError):
         if isinstance(document := json.loads(file.read_text(encoding="utf-8")), dict):
             return document
@@ -80,13 +82,14 @@ def read_object(file: pathlib.Path) -> dict[str, Any]:
 
 
 def why_no_device(results: pathlib.Path) -> str:
-    """Returns CUDA's reason if the kernel tests found no GPU, or "". They then end with 0 and look completed."""
+    """Returns CUDA's error if the kernel tests found no GPU, or "". The tests exit with 0 in that case, so their exit
+    code does not reveal the problem."""
     why = read_object(results / "tests.json").get("no_device")
     return f"CUDA cannot use any GPU: {why}" if why else ""
 
 
 def figure_lines(document: dict[str, Any], indent: str) -> Iterator[str]:
-    """Yields a line for each member, and for each object in a list."""
+    """Formats a JSON object as indented text, with one line for each key and one for each object in a list."""
     for key, value in document.items():
         if isinstance(value, dict):
             yield f"{indent}{key}:"
@@ -123,7 +126,8 @@ def failure_lines(name: str, results: pathlib.Path) -> Iterator[str]:
 
 def write(results: pathlib.Path, programs: pathlib.Path, build: pathlib.Path, verdicts: str,
           folders: dict[pathlib.Path, str]) -> None:
-    """Writes results/report.txt. `build` is the folder with CMake's record of `programs`."""
+    """Writes results/report.txt. `programs` is the folder of the executables, and `build` is the folder with CMake's
+    list of their optional components."""
     parts = read_object(results / "parts.json")
     commits = sorted({part["commit"] for part in parts.values() if part.get("commit")})
     lines = ["# stepcast gpu_check", "", "## Machine", f"commit {', '.join(commits) or 'unknown'}",

@@ -1,5 +1,5 @@
-// Prints the answer of `stepcast predict SCENARIO`. It needs only the library behind
-// sim/stepcast.h, so tools/quickstart runs it before the commands are compiled.
+// Prints the same report as `stepcast predict SCENARIO`. This program needs only the core library
+// (sim/stepcast.h), so tools/quickstart can run it before the full CLI is compiled.
 #include <cstdio>
 #include <exception>
 

@@ -33,7 +33,7 @@ class PackagingError(Exception):
 
 
 class UnknownLicense(PackagingError):
-    """A library comes from no Debian package, so its license text cannot be included."""
+    """Raised if a library's license text cannot be found, for example because no Debian package owns the library."""
 
 
 def version() -> str:
@@ -66,13 +66,14 @@ def build_program() -> Path:
 
 
 def stage(build: Path | None, prefix: Path) -> None:
-    """Installs the program of a finished build, or of a new one, with its data files and manual in `prefix`."""
+    """Installs the program, its data files and its manual from the folder `build` into `prefix`. If `build` is None,
+    builds the program first."""
     if build is None:
         build = build_program()
     elif not (build / "stepcast").is_file():
         raise PackagingError(f"{build.resolve()} contains no stepcast program; name a finished build folder")
     run("cmake", "--install", build, "--prefix", prefix, "--strip")
-    # Headers, the static library and the Python module are not needed to run the program.
+    # Remove the headers, the static library and the Python module, which are not needed to run the program.
     for path in [*prefix.iterdir(), *(prefix / "lib").iterdir()]:
         if path.relative_to(prefix) in (Path("bin"), Path("share"), LIBRARIES.parent, LIBRARIES) or not path.exists():
             continue
@@ -94,7 +95,7 @@ def needed_libraries(prefix: Path) -> dict[str, Path]:
 def package_of(library: Path) -> str:
     """Returns the Debian package that installed a file."""
     file = str(library.resolve())
-    # Where /lib links to /usr/lib, dpkg knows a file under only one of its two paths.
+    # Query the path with and without /usr: if /lib links to /usr/lib, dpkg knows only one of the two paths.
     owners = output_of("dpkg-query", "-S", file, file.removeprefix("/usr")) if shutil.which("dpkg-query") else ""
     if not owners:
         raise UnknownLicense(f"{library} comes from no Debian package, so its license is unknown")

@@ -25,11 +25,13 @@ auto reading(int folder, const char* path, bool follows_link, const Call& call) 
     return Result{-1};
 }
 
-/// Records `path` for stepcast if errno may have been caused by an overlay mount, or by a read-only
-/// folder without one. stepcast then restarts the command with this library redirecting its writes.
+/// Appends `path` to the list of rejected writes if the error in errno may have been caused by the
+/// isolation: by an overlay mount, or by a read-only folder that has no overlay. stepcast then
+/// restarts the command with this library redirecting its writes.
 void note_refusal(int folder, const char* path);
 
-/// Returns `redirected()` if the library redirects, and otherwise `plain()`.
+/// Runs a call that modifies `path`: `redirected()` if write redirection is enabled, and otherwise
+/// `plain()`, whose failure is passed to note_refusal().
 template <class Plain, class Redirected>
 int changing(int folder, const char* path, const Plain& plain, const Redirected& redirected) {
   if (path == nullptr) return plain();

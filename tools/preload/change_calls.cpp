@@ -21,7 +21,8 @@ Path link_to(int descriptor) {
   return Path("/proc/self/fd/").append_number(static_cast<unsigned>(descriptor));
 }
 
-/// Runs create(directory descriptor, path), at the redirected path if the library redirects.
+/// Calls create(directory descriptor, path). If write redirection is enabled, passes the redirected
+/// path instead of `path`.
 template <class Create>
 int creating(int folder, const char* path, const Create& create) {
   return changing(
@@ -31,7 +32,8 @@ int creating(int folder, const char* path, const Create& create) {
       });
 }
 
-/// Runs change(directory descriptor, path), on a copy of the file if the library redirects.
+/// Calls change(directory descriptor, path). If write redirection is enabled, passes the path of a
+/// private copy of the file instead of `path`.
 template <class Change>
 int updating(int folder, const char* path, int flags, const Change& change) {
   const auto change_real = [&](const char* real) { return change(AT_FDCWD, real); };
@@ -79,9 +81,9 @@ int call_with_address(long number, int socket, const Path& path) {
   return kernel::call(number, socket, &address, sizeof address);
 }
 
-/// Binds a Unix socket. Its address is limited to 108 bytes, and programs pass it to others. So the
-/// socket gets a short path in the scratch folder, to which `entry` points as if it had been
-/// renamed.
+/// Binds a Unix socket whose redirected path is `entry`. A socket address is limited to 108 bytes,
+/// and programs pass it to other programs. The socket is therefore bound to a short path in the
+/// scratch folder, and `entry` becomes a kMoved link to that path, as for a renamed file (view.h).
 int bind_entry(int socket, const char* entry) {
   struct stat facts {};
   if (kernel::call(SYS_fstat, socket, &facts) != 0) return -1;
@@ -187,7 +189,8 @@ STEPCAST_WRAP(int, renameat2,
       from_folder, from,
       [&] { return kernel::call(SYS_renameat2, from_folder, from, to_folder, to, flags); },
       [&] { return rename_at(from_folder, from, to_folder, to, flags); });
-  // Record the source as read, since the command may read it under its new name.
+  // Add the old path to the list of files that the command read, since the command may go on to
+  // read the file under its new name.
   if (result == 0) add_to_list(kReadsFile, from_folder, from);
   return result;
 }

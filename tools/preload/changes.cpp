@@ -45,7 +45,8 @@ int check_removal(const Place& place, bool as_folder) {
   return as_folder && !is_empty_folder(place) ? failure(ENOTEMPTY) : 0;
 }
 
-/// Replaces the entry of `place`, if it has one, with the file or folder at `built`.
+/// Moves the file or folder at `built` to the path that mirrors `place` in the folder of changes
+/// (view.h), replacing any entry that is already there.
 int replace_entry(const Place& place, const Path& built) {
   const Path entry = entry_of(place.name);
   if (kernel::rename(built.text(), entry.text()) == 0) return 0;
@@ -63,7 +64,7 @@ int move_entry(const Place& from, const Place& to) {
   const Path entry = entry_of(from.name);
   if (replace_entry(to, entry) == 0) return 0;
   if (errno != EXDEV) return -1;
-  // Before Linux 5.19, Landlock allows no move between folders.
+  // Fall back to copying, because before Linux 5.19 Landlock forbids moves between folders.
   const Path copy = unfinished_entry_of(to.name);
   if (copy_tree(entry, copy) && replace_entry(to, copy) == 0) return 0;
   const KeepErrno kept;
@@ -157,8 +158,8 @@ int rename_at(int from_folder, const char* from_path, int to_folder, const char*
   if (from.is_direct)
     return kernel::call(SYS_renameat2, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
                         to.real.text(), flags);
-  // Reject other flags with EINVAL, which programs handle as a file system without support for
-  // them.
+  // Only RENAME_NOREPLACE is supported. Other flags fail with EINVAL, which programs take to mean
+  // that the file system does not support the flag.
   if ((flags & ~RENAME_NOREPLACE) != 0) return failure(EINVAL);
   if (to.exists() && flags != 0) return failure(EEXIST);
   if (from.name.empty() || from.name == kSharedMemoryFolder) return failure(EBUSY);
@@ -182,7 +183,8 @@ int link_at(int from_folder, const char* from_path, int to_folder, const char* t
   if (!from.exists()) return failure(ENOENT);
   if (to.exists()) return failure(EEXIST);
   if (from.is_folder()) return failure(EPERM);
-  // A hard link in a folder that is not redirected would let the command write the user's file.
+  // Reject a hard link from a folder that is not redirected to a file that is, since the command
+  // could write the user's file through the link.
   if (to.is_direct && !from.is_direct) return failure(EXDEV);
   if (!make_own(from, true)) return -1;
   const Path built = begin_creating(to);

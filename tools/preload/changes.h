@@ -1,5 +1,6 @@
-// Changes the command's view of the files (view.h), and never the user's files. The functions
-// behave like the system calls of their names: they return -1 and set errno if they fail.
+// File operations that modify the isolated command's copy-on-write view of the files (view.h), and
+// never the user's originals. Like the corresponding system calls, they return -1 and set errno on
+// failure.
 #pragma once
 
 #include <dirent.h>
@@ -13,13 +14,14 @@ namespace stepcast::preload {
 /// Needs a ChangeLock.
 bool make_own(Place& place, bool keeps_data);
 
-/// Checks that a missing `place` may be created, and returns where to build it: `place.real`, or
-/// a path beside it for finish_creating(). The path is empty on failure. Needs a ChangeLock.
+/// Checks that `place`, which does not exist yet, may be created. Returns the path at which the
+/// caller should create it: `place.real`, or a temporary path that finish_creating() renames.
+/// Returns an empty path on failure. The caller must hold a ChangeLock.
 Path begin_creating(const Place& place);
 /// Moves the new file or folder at `built`, the result of begin_creating(), to `place`.
 int finish_creating(const Place& place, const Path& built);
 
-/// Returns whether the user may write `path`, were it not for the read-only mounts.
+/// Returns whether the user has permission to write `path`, ignoring read-only mounts.
 bool may_write(const char* path);
 
 /// Creates `path` in the view, by calling `create` with the real path of the new file or folder.
@@ -33,7 +35,8 @@ int create_at(int folder, const char* path, const Create& create) {
   return built.empty() || create(built.text()) != 0 ? -1 : finish_creating(place, built);
 }
 
-/// Calls `change` with the real path of a file or folder whose data or attributes it may change.
+/// Makes a private copy of the file or folder `path` if necessary, and calls `change` with the real
+/// path of the copy. `change` may modify its data or attributes.
 template <class Change>
 int change_at(int folder, const char* path, bool follows_link, const Change& change) {
   const ChangeLock lock;

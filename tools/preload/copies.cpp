@@ -35,8 +35,9 @@ bool copy_file(const Path& from, const Path& to, bool keeps_data) {
   const kernel::File copy(to.text(), O_WRONLY | O_CREAT | O_EXCL, S_IRUSR | S_IWUSR);
   if (!copy.is_open() || (keeps_data && !copy_data(from, copy.number(), facts.st_size)))
     return false;
-  // The user owns the copy, and needs the access that they may have had through the original's
-  // group.
+  // If another user owns the original, make the copy readable and writable by its owner. The
+  // current user owns the copy, so any access that they had through the file's group no longer
+  // applies.
   const mode_t of_owner = facts.st_uid == geteuid() ? 0 : S_IRUSR | S_IWUSR;
   const timespec times[] = {facts.st_atim, facts.st_mtim};
   return kernel::call(SYS_fchmod, copy.number(), (facts.st_mode & 0777) | of_owner) == 0 &&

@@ -36,7 +36,7 @@ bool copy_file(const Path& from, const Path& to, bool keeps_data);
 
 bool copy_tree(const Path& from, const Path& to);
 
-/// Removes a file, or a folder with all that it has. Links are not followed.
+/// Removes a file, or a folder and all its contents. Symbolic links are not followed.
 bool remove_tree(const Path& path);
 
 }  // namespace stepcast::preload

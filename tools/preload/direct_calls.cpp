@@ -1,7 +1,7 @@
-// Redirects the renames, links and removals that a program asks of the kernel directly. Rust's
-// tempfile crate, which uv and safetensors use, creates a file through the C library and renames it
-// in that way. A seccomp filter suspends such a call, and stepcast's supervisor carries it out with
-// this library (tools/cli/isolation/direct_calls.h).
+// Redirects the rename, link and unlink system calls that a program makes directly, bypassing the C
+// library. For example, Rust's tempfile crate, which uv and safetensors use, creates a file through
+// the C library but renames it with a raw system call. A seccomp filter suspends such a call, and
+// stepcast's supervisor process performs it with this library (tools/cli/isolation/direct_calls.h).
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -26,9 +26,9 @@ constexpr unsigned kArchitecture = AUDIT_ARCH_X86_64;
 /// SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, which the headers of Ubuntu 22.04 lack.
 constexpr unsigned long kWaitKillable = 1UL << 5;
 
-/// Reads a path argument from the suspended process, and converts it to a path that is valid in
-/// this process. Returns false if the kernel should handle the call: for the library's own folders,
-/// devices, and the C library's semaphores.
+/// Reads the directory descriptor at index `argument` of a suspended system call, and the path that
+/// follows it. Combines them into a `path` that is valid in this process. Returns false if the path
+/// is empty or cannot be read.
 bool path_of_caller(const seccomp_notif& call, int argument, Path& path) {
   const Path process = Path("/proc/").append_number(call.pid);
   const kernel::File memory(Path(process.text(), "mem").text(), O_RDONLY);
@@ -74,8 +74,9 @@ void answer(const seccomp_notif& call, seccomp_notif_resp& response) {
 
 }  // namespace
 
-/// Filters the calling thread and its future children. Returns the descriptor on which their calls
-/// arrive, or -1 before Linux 5.7 and where seccomp is not allowed.
+/// Installs the seccomp filter for the calling thread and its future children. Returns the
+/// descriptor that receives their suspended system calls, or -1 if the kernel is older than Linux
+/// 5.7 or seccomp is not allowed.
 extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
   constexpr unsigned kHighHalfOfFirstArgument = offsetof(seccomp_data, args) + 4;
   sock_filter filter[] = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
@@ -96,13 +97,15 @@ extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
                         &program);
   };
   prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-  // kWaitKillable keeps a signal from restarting a call that is being handled. The fallback's flag
-  // serves only to fail on kernels before Linux 5.7.
+  // kWaitKillable prevents a signal from restarting a call that is being handled. If the kernel
+  // lacks that flag, retry with TSYNC_ESRCH, which is passed only so that the installation fails on
+  // kernels before Linux 5.7.
   const int listener = install(kWaitKillable);
   return listener >= 0 ? listener : install(SECCOMP_FILTER_FLAG_TSYNC_ESRCH);
 }
 
-/// Carries out one call that has arrived on `listener`.
+/// Receives one suspended system call from `listener`, and either performs it on the redirected
+/// files or lets the kernel run it unchanged.
 extern "C" [[gnu::visibility("default")]] void stepcast_answer_direct_call(int listener) {
   seccomp_notif call{};
   if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) return;

@@ -1,4 +1,5 @@
-// System calls for the library's own use. The C library's functions would call the wrappers again.
+// Raw system calls for the preload library's own use. It cannot use the C library's functions,
+// because those calls would re-enter its wrappers.
 #pragma once
 
 #include <fcntl.h>
@@ -38,9 +39,9 @@ int call(long number, Arguments... arguments) {
   return static_cast<int>(syscall(number, arguments...));
 }
 
-/// Marks the library's own system calls, which the seccomp filter of direct_calls.cpp lets through.
-/// The mark is in the upper 32 bits of the first argument, a file descriptor, which the kernel
-/// ignores.
+/// A tag on the library's own system calls, which the seccomp filter in direct_calls.cpp lets
+/// through. own() stores the tag in the upper 32 bits of the first argument. That argument is a
+/// file descriptor, so the kernel ignores those bits.
 inline constexpr unsigned kOwnCall = 0x73746570;
 inline long own(int folder) {
   return static_cast<long>(kOwnCall) << 32 | static_cast<unsigned>(folder);

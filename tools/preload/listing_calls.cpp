@@ -15,12 +15,14 @@ namespace {
 
 struct Listing {
   std::atomic<DIR*> owner;  ///< the program's stream; null if this listing is free
-  DIR *entries, *original;  ///< the command's changes, and the user's folder (may be null)
+  /// `entries` lists the command's changes to the folder. `original` lists the user's folder, and
+  /// may be null.
+  DIR *entries, *original;
   Listing* next;
 };
 
-/// Listings are reused and never freed, so the list needs no lock, which a forked child could
-/// inherit while it is held.
+/// The head of the linked list of all Listings. Nodes are reused and never freed, so the list needs
+/// no lock. A lock would be unsafe, since a forked child could inherit it while it is held.
 constinit std::atomic<Listing*> g_listings = nullptr;
 
 Listing* listing_of(const DIR* stream) {

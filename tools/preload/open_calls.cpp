@@ -1,5 +1,5 @@
-// Wraps the functions that open files. The C library calls its own open() directly, so every
-// function that does so needs a wrapper.
+// Wraps the functions that open files. Functions such as fopen() and mkstemp() need their own
+// wrappers, because the C library's internal calls to open() cannot be intercepted.
 #include <sys/mman.h>
 #include <sys/random.h>
 
@@ -61,7 +61,8 @@ FILE* open_stream(const char* path, const char* mode, const Open& open) {
   return stream;
 }
 
-/// Replaces the six X before the suffix of `pattern` until `create` finds that name free.
+/// Replaces the "XXXXXX" before the suffix of `pattern` with random characters and calls `create`,
+/// retrying while it fails with EEXIST. Returns the result of `create`.
 template <class Create>
 int with_unique_name(char* pattern, int suffix_size, const Create& create) {
   constexpr char kLetters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";

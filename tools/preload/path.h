@@ -1,5 +1,5 @@
-// A path in a fixed buffer. The library must not allocate, since allocators call it while they
-// start, and so do signal handlers and the children of vfork().
+// A path in a fixed-size buffer. The preload library must not allocate memory, because it is called
+// from allocators during their initialization, from signal handlers and from children of vfork().
 #pragma once
 
 #include <climits>
@@ -41,7 +41,7 @@ class Path {
   bool is_too_long() const { return size_ == PATH_MAX; }
   bool operator==(const char* other) const { return std::strcmp(text_, other) == 0; }
 
-  /// `text` may point into this path.
+  /// Replaces the path with `text`, which may point into this path's own buffer.
   Path& assign(const char* text) {
     size_ = 0;
     return append(text);
@@ -57,7 +57,7 @@ class Path {
     const char digit = static_cast<char>('0' + number % 10);
     return append(&digit, 1);
   }
-  /// Removes the last name and its slash.
+  /// Removes the last path component and the slash before it.
   Path& to_parent() {
     const char* const slash = std::strrchr(text_, '/');
     return resize(slash == nullptr ? 0 : static_cast<std::size_t>(slash - text_));

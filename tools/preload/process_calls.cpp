@@ -26,8 +26,8 @@ std::size_t count_of(Words words) {
 
 constinit const char* g_own_path = "";
 
-/// Finds this library's path at load time. dladdr() takes a lock, so a child of vfork() cannot call
-/// it.
+/// Looks up this library's path at load time. The lookup cannot wait until a program is started:
+/// dladdr() takes a lock, so a child of vfork() must not call it.
 [[gnu::constructor(101)]] void find_own_path() {
   if (Dl_info facts{}; dladdr(&g_own_path, &facts) != 0) g_own_path = facts.dli_fname;
 }
@@ -74,7 +74,8 @@ void restore_settings_in_environ() {
   });
 }
 
-/// Returns the program that execvp() would start, or `name` if the view has none.
+/// Searches PATH for the program `name` as execvp() does, taking redirected files into account.
+/// Returns `name` itself if it is not found or redirection is disabled.
 Path searched(const char* name) {
   const char* folders = nullptr;
   for (std::size_t i = count_of(environ); i > 0; --i)
@@ -206,7 +207,8 @@ STEPCAST_WRAP(int, posix_spawn_file_actions_addopen,
     flags &= ~(O_CREAT | O_EXCL);
   }
   const int result = reading(AT_FDCWD, path, true, [&](int, const char* real) {
-    Path absolute;  // An earlier action may change the child's working folder.
+    // Pass an absolute path, since an earlier spawn action may change the child's working folder.
+    Path absolute;
     if (redirects() && real[0] != '/' && kernel::path_of(AT_FDCWD, absolute)) absolute.append("/");
     return STEPCAST_NEXT(posix_spawn_file_actions_addopen)(
         files, number, absolute.append(real).text(), flags, mode);

@@ -1,4 +1,5 @@
-// The names on which stepcast (tools/cli/isolation) and the preloaded library agree.
+// The names of the environment variables and files through which stepcast (tools/cli/isolation) and
+// the preloaded library communicate.
 #pragma once
 
 namespace stepcast::preload {
@@ -10,20 +11,21 @@ inline constexpr const char* kLibraryFile = "libstepcast_preload.so";
 inline constexpr const char* kScratchVariable = "STEPCAST_SCRATCH";
 /// The variable that names the command's cache folder, whose writes are not redirected either.
 inline constexpr const char* kCacheVariable = "STEPCAST_CACHE";
-/// The variables with the folders that take the changes to the file tree and to /dev/shm. The
-/// library redirects only if the first is set.
+/// Environment variables that name the folders for redirected writes: kChangesVariable for ordinary
+/// files, and kSharedMemoryVariable for /dev/shm. Redirection is enabled only if kChangesVariable
+/// is set.
 inline constexpr const char* kChangesVariable = "STEPCAST_CHANGES";
 inline constexpr const char* kSharedMemoryVariable = "STEPCAST_SHM_CHANGES";
-/// The variables with the recorder's main file and its settings. Python is restarted with the
-/// recorder only if the first is set.
+/// Environment variables with the path of the recorder's main script and with the recorder's
+/// settings. Python is restarted under the recorder only if kRecorderVariable is set.
 inline constexpr const char* kRecorderVariable = "STEPCAST_RECORDER";
 inline constexpr const char* kSettingsVariable = "STEPCAST_SETTINGS";
 
 /// The file in the scratch folder that lists the absolute paths which the command has read. Each
 /// ends with a null character.
 inline constexpr const char* kReadsFile = "reads";
-/// The file in the scratch folder that lists, in the same form, the paths which an overlay could
-/// not change.
+/// The file in the scratch folder that lists the paths which the command failed to modify, possibly
+/// because of the overlay mounts. It has the same format as kReadsFile.
 inline constexpr const char* kRefusalsFile = "refusals";
 /// The file in the scratch folder that a process locks while it changes the redirected tree.
 inline constexpr const char* kLockFile = "lock";

@@ -9,7 +9,8 @@
 namespace stepcast::preload {
 namespace {
 
-/// These programs would start the real training on other machines, or through a server on this one.
+/// Programs that are rejected during a capture, because they would start a real training run on
+/// other machines or through a local daemon.
 constexpr const char* kRemoteLaunchers[] = {
     "srun", "sbatch", "salloc", "qsub",   "bsub",    "mpirun", "mpiexec", "orterun",
     "ssh",  "pdsh",   "docker", "podman", "kubectl", "tmux",   "screen",  "systemd-run"};
@@ -59,14 +60,15 @@ ProgramStart program_start(int count, char** words) {
   return {.word = i, .is_inline = reads_input};
 }
 
-/// Returns whether the interpreter's file name, such as python3.6, shows a version before 3.10,
-/// which the recorder needs.
+/// Returns whether the interpreter's file name, such as python3.6, indicates a version that is too
+/// old for the recorder, which needs Python 3.10 or later.
 bool is_too_old(const char* name) {
   int major = 0, minor = 0;
   return std::sscanf(name, "python%d.%d", &major, &minor) == 2 && 100 * major + minor < 310;
 }
 
-// glibc passes the program's arguments to the constructors of libraries.
+// If this process is a Python interpreter, re-executes it with the recorder inserted before its
+// script. Runs at load time; glibc passes argc and argv to library constructors.
 [[gnu::constructor]] void start_recorder(int count, char** words) {
   char* const recorder = const_cast<char*>(settings().recorder);
   Path program;
@@ -77,7 +79,8 @@ bool is_too_old(const char* name) {
   const ProgramStart start = program_start(count, words);
   g_has_recorder =
       start.word > 0 && start.word < count && std::strcmp(words[start.word], recorder) == 0;
-  // A shell script may use the system's old Python to compute a value.
+  // Let inline code on a Python that is too old run without the recorder, since a shell script may
+  // use the system's Python just to compute a value.
   if (start.word == 0 || g_has_recorder || (start.is_inline && is_too_old(name))) return;
   auto** const longer = static_cast<char**>(std::calloc(static_cast<std::size_t>(count) + 3, 8));
   char** end = longer;

@@ -1,4 +1,4 @@
-// Wraps the functions that ask about a path without changing anything.
+// Wraps the read-only functions that take a path, such as stat(), access() and readlink().
 #include <sys/inotify.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -14,16 +14,18 @@ namespace {
 
 bool follows(int flags) { return (flags & AT_SYMLINK_NOFOLLOW) == 0; }
 
-/// Calls the replaced `function`, whose first argument is a path.
+/// Resolves `path` to its real location, and calls the C library's original `function` with that
+/// path followed by `others`.
 template <class Function, class... Others>
 auto ask(Function function, bool follows_link, const char* path, Others... others) {
   return reading(AT_FDCWD, path, follows_link,
                  [&](int, const char* real) { return function(real, others...); });
 }
 
-/// Runs `stat` on the real path, like reading(). A changed folder reports the inode of its
-/// original, which rm and shutil.rmtree() compare. `set_time` sets its modification time to that of
-/// the change, so that Python's importer notices new files.
+/// Runs `stat` on the real path, like reading(). A folder that the command has changed keeps the
+/// inode number of the original folder, because rm and shutil.rmtree() compare inode numbers. Its
+/// modification time is set to the time of the change, through `set_time`, so that Python's
+/// importer notices new files.
 template <class Stat, class SetTime>
 int stat_at(int folder, const char* path, int flags, const Stat& stat, const SetTime& set_time) {
   if (!redirects() || path == nullptr || path[0] == 0) return stat(folder, path);
@@ -64,7 +66,8 @@ STEPCAST_WRAP(int, lstat, (const char* path, struct stat* facts)) {
 }
 STEPCAST_ALSO(lstat64, lstat);
 
-// Programs that were built for glibc 2.32 or earlier, such as conda's and PyPI's, call these.
+// Programs that were built for glibc 2.32 or earlier, such as those from conda and PyPI, call the
+// __xstat functions instead of stat().
 STEPCAST_WRAP(int, __xstat, (int, const char* path, struct stat* facts)) {
   return wrapped_stat(path, facts);
 }
@@ -93,7 +96,8 @@ STEPCAST_WRAP(int, faccessat, (int folder, const char* path, int mode, int flags
   const int result = reading(folder, path, follows(flags), [&](int in, const char* real) {
     return STEPCAST_NEXT(faccessat)(in, real, mode, flags);
   });
-  return result != 0 && errno == EROFS ? 0 : result;  // A write will be redirected.
+  // Report a read-only file system as writable, since writes to it will be redirected.
+  return result != 0 && errno == EROFS ? 0 : result;
 }
 STEPCAST_WRAP(int, access, (const char* path, int mode)) {
   return wrapped_faccessat(AT_FDCWD, path, mode, 0);

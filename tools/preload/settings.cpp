@@ -10,9 +10,10 @@
 namespace stepcast::preload {
 namespace {
 
-/// Copies the process's initial environment, as null-terminated strings followed by an empty one.
-/// `environ` cannot be relied on: it is unset while an allocator initializes, and setproctitle()
-/// overwrites its strings.
+/// Returns a copy of the environment with at least the STEPCAST_ variables, as null-terminated
+/// strings followed by an empty string. The copy is needed because setproctitle() overwrites the
+/// strings of `environ`. Reads /proc/self/environ if `environ` is not set yet, as happens while an
+/// allocator initializes.
 const char* copy_of_environment() {
   constexpr std::size_t kMaxBytes = std::size_t{8} << 20;  // execve() allows at most 6 MiB.
   const long address = syscall(SYS_mmap, nullptr, kMaxBytes, PROT_READ | PROT_WRITE,
@@ -52,7 +53,8 @@ void read_settings(Settings& into) {
 
 }  // namespace
 
-// The library's constructor calls this before the program starts a thread.
+// The initialization needs no lock, because the library's constructor makes the first call before
+// the program starts any thread.
 const Settings& settings() {
   static constinit Settings read{};
   static constinit std::atomic<bool> is_read = false;

@@ -9,7 +9,8 @@ struct Settings {
   static constexpr int kVariables = 6;
 
   const char *scratch, *cache, *changes, *shared_memory_changes, *recorder;
-  const char* variables[kVariables];  ///< NAME=VALUE, or null for one that is not set
+  /// Each variable that is set, as "NAME=VALUE"; the remaining elements are null.
+  const char* variables[kVariables];
 };
 
 const Settings& settings();

@@ -30,7 +30,8 @@ bool has_no_path(const Path& link, const Path& target) {
   return kernel::call(SYS_newfstatat, AT_FDCWD, link.text(), &facts, 0) == 0 && facts.st_nlink == 0;
 }
 
-/// Resolves a path one name at a time. `place_` describes the last name that it has entered.
+/// Resolves a path one component at a time. `place_` describes the most recently resolved
+/// component.
 class Walk {
  public:
   Walk(Place& place, bool prepares) : place_(place), prepares_(prepares) {}

@@ -20,20 +20,24 @@ inline constexpr const char* kOriginal = ".stepcast-original";
 inline constexpr const char* kDeleted = ".stepcast-deleted";
 inline constexpr const char* kMoved = ".stepcast-moved:";
 
-/// Describes what a path names in the command's view.
+/// The result of resolving a path in the command's view of the files.
 struct Place {
   enum class Entry { kNone, kOwn, kDeleted, kMoved };
 
-  Path name;  ///< absolute and without links; empty for the root
+  /// The absolute path as the command sees it, with symbolic links resolved; empty for the root.
+  Path name;
   /// The user's file or folder that provides the contents, or empty. It is "/" for the root.
   Path original;
-  Path real;        ///< the file to read; the original for a folder that has kept its name
-  mode_t type = 0;  ///< such as S_IFREG; 0 if nothing has this name
+  /// The path on disk to read from. For a user's folder that has not been renamed, this is the
+  /// original folder.
+  Path real;
+  mode_t type = 0;  ///< the file type, such as S_IFREG; 0 if the file does not exist
   Entry entry = Entry::kNone;
   /// True for devices and for stepcast's own folders, which are not redirected.
   bool is_direct = false;
   bool is_as_given = true;  ///< true if the path that the program passed already leads to `real`
-  /// True if the parent's original folder may contain a file of this name.
+  /// True if the user's original parent folder may contain a file of this name. Deleting the file
+  /// must then leave a kDeleted link, which hides the original.
   bool hides_original = false;
 
   bool exists() const { return type != 0; }
@@ -59,7 +63,8 @@ bool locate_to_read(int folder, const char* path, bool follows_link, Place& plac
 /// Returns the path that mirrors `name` in the folder of changes, whether or not it exists.
 Path entry_of(const Path& name);
 
-/// Returns a free path beside the entry for `name`, at which a new entry can be built.
+/// Returns an unused temporary path in the same folder as entry_of(name). A new entry is built
+/// there and then renamed into place.
 Path unfinished_entry_of(const Path& name);
 
 /// If `path` is inside the folder of changes, rewrites it to the path that the command sees, and

@@ -1,4 +1,4 @@
-// Defines functions that replace those of the C library, and calls the replaced ones.
+// Macros that define wrappers of C library functions and call the original functions.
 #pragma once
 
 #include <dlfcn.h>
@@ -11,12 +11,12 @@
   extern "C" [[gnu::visibility("default")]] result wrapped_##name parameters __asm__(#name); \
   extern "C" result wrapped_##name parameters
 
-/// Exports the wrapper `name`, which the same file defines, also as `other`.
+/// Exports `other` as an alias of the wrapper `name`, which must be defined in the same file.
 #define STEPCAST_ALSO(other, name)         \
   extern "C" [[gnu::visibility("default"), \
                gnu::alias(#name)]] decltype(wrapped_##name) wrapped_##other __asm__(#other)
 
-/// Names the function that the wrapper `name` has replaced.
+/// Expands to a pointer to the original C library function that the wrapper `name` replaces.
 #define STEPCAST_NEXT(name) (::stepcast::preload::next_function<&::name>(#name))
 
 namespace stepcast::preload {

@@ -37,7 +37,8 @@ def metadata() -> bytes:
 
 
 def write_wheel(folder: str, tag: str, files: dict[str, Path | bytes]) -> str:
-    """Writes `files`, by their names in the wheel, with the wheel's metadata. Returns the wheel's file name."""
+    """Writes a wheel into `folder` and returns its file name. `files` maps each path inside the wheel to a source file
+    or its contents. The wheel's metadata is added."""
     purelib = str(tag == PURE_TAG).lower()
     description = f"Wheel-Version: 1.0\nGenerator: stepcast\nRoot-Is-Purelib: {purelib}\nTag: {tag}\n"
     files = {**files, f"{DIST_INFO}/METADATA": metadata(), f"{DIST_INFO}/WHEEL": description.encode()}
@@ -60,7 +61,7 @@ def write_wheel(folder: str, tag: str, files: dict[str, Path | bytes]) -> str:
 
 
 def files_below(folder: Path, place: str) -> dict[str, Path | bytes]:
-    """Returns the files below `folder`, named as if it were the wheel's folder `place`."""
+    """Maps the wheel path `place`/RELATIVE_PATH of each file under `folder` to that file, skipping __pycache__."""
     return {f"{place}/{file.relative_to(folder)}": file for file in sorted(folder.rglob("*"))
             if file.is_file() and "__pycache__" not in file.relative_to(folder).parts}
 
@@ -95,12 +96,12 @@ def build_wheel(wheel_directory: str, config_settings: Settings = None, metadata
 
 def build_editable(wheel_directory: str, config_settings: Settings = None,
                    metadata_directory: str | None = None) -> str:
-    """Links to the module in this folder. The program is not included."""
+    """Builds an editable wheel, which adds this source folder to sys.path. The stepcast executable is not included."""
     return write_wheel(wheel_directory, PURE_TAG, {"stepcast.pth": f"{HERE}\n".encode()})
 
 
 def prepare_metadata_for_build_wheel(metadata_directory: str, config_settings: Settings = None) -> str:
-    """Lets pip resolve the package without compiling it."""
+    """Writes only the package's metadata, so that pip can resolve the package without compiling it."""
     Path(metadata_directory, DIST_INFO).mkdir()
     Path(metadata_directory, DIST_INFO, "METADATA").write_bytes(metadata())
     return DIST_INFO

@@ -17,7 +17,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 STEP_SCHEMA = "stepcast.training_step/1"
 USAGE, BAD_INPUT, UNSUPPORTED, WRONG_MODEL = 2, 3, 6, 7  # exit codes, as stepcast's
 
-# complete_step() copies these fields from the scenario and hides them from the export, which rejects them.
+# Fields that `stepcast export training-step` rejects. complete_step() removes them from the scenario before the export,
+# and adds them to the result afterwards.
 HIDDEN_FIELDS = {"model": ("layers",), "training": ("frozen", "adapters")}
 
 
@@ -68,7 +69,8 @@ def read_scenario(name: str) -> Json:
 
 
 def section(scenario: Json, name: str) -> Json:
-    """Returns the model, plan, training or traits that a scenario spells out; empty if it only names them."""
+    """Returns the scenario's inline "model", "plan", "training" or "traits" object, or {} if the section is missing or
+    only refers to a file by name."""
     value = section(scenario, "stack").get(name) if name == "traits" else scenario.get(name)
     return value if isinstance(value, dict) else {}
 
@@ -93,7 +95,7 @@ def complete_step(stepcast: str, scenario: Json) -> Json:
 
 
 def describe_field(name: str, key: str, value: Any) -> str:
-    """Returns a field for an error message, such as `plan.tp = 2`."""
+    """Formats a field and its value for an error message, as in `plan.tp = 2`."""
     return f"{name}.{key} = {value if isinstance(value, str) else json.dumps(value)}"
 
 

@@ -8,10 +8,12 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns whether `name` is that of a script's variable, or of an element of one.
+/// Returns whether `name` is a shell variable or an array element such as "x[key]", as opposed to
+/// an internal variable of the interpreter.
 bool belongs_to_script(std::string_view name) { return is_name(name.substr(0, name.find('['))); }
 
-/// Returns the size of the longest common prefix that ends between two words in both texts.
+/// Returns the length of the longest common prefix of `one` and `other` that ends at a word
+/// boundary in both.
 std::size_t common_words(std::string_view one, std::string_view other) {
   const auto is_blank = [](std::string_view text, std::size_t at) {
     return at == text.size() || kBlanks.find(text[at]) != std::string_view::npos;
@@ -96,8 +98,8 @@ Variable Environment::absent(const std::string& name, const State& from) {
   if (!from.unread.empty())
     return {.values = {{.text = unknown("$" + name, from.unread, ""), .is_spread = true}}};
   if (!is_name(name)) return {};
-  // A variable to which the script conditionally assigns flags is assumed unset, not inherited from
-  // the caller.
+  // If the script assigns flags to this variable elsewhere, such as in a branch that was not taken,
+  // assume that it is unset rather than inherited from the environment.
   if (flag_variables.contains(name) && !caller.required.contains(name)) {
     assumed_unset.insert(name);
     return {};
@@ -247,7 +249,8 @@ Variable Environment::merged(const Variable& one, const Variable& other, const s
   const std::size_t common =
       std::ranges::mismatch(one.values, other.values).in1 - one.values.begin();
   result.values.resize(common);
-  // The leading space keeps either() from splitting the rest, which must remain one field.
+  // The differing elements must become a single unknown field. The leading space prevents either()
+  // from splitting off a common prefix.
   result.values.push_back(
       {.text = either(joined(one.values, common), " " + joined(other.values, common), cause),
        .is_spread = true});
@@ -260,7 +263,9 @@ void Environment::merge(State other, const std::string& cause) {
     state = std::move(other);
     return;
   }
-  // If only one side has run unread code, that code is why its variables are unknown.
+  // Returns the reason to report for a variable that is missing in the branch `side`. If only that
+  // branch ran code that could not be read, that code is the reason; otherwise it is the branch
+  // condition.
   const auto cause_of_absence = [&](const State& side) -> const std::string& {
     return side.unread.empty() || state.unread == other.unread ? cause : side.unread;
   };
@@ -274,8 +279,8 @@ void Environment::merge(State other, const std::string& cause) {
   for (const auto& [name, variable] : other.variables)
     if (!state.variables.contains(name))
       state.variables.emplace(name, merged(absent(name, state), variable, cause_of_absence(state)));
-  // Keep a function that only one branch defines, since the other cannot call it. Conflicting
-  // definitions become unknown.
+  // Keep a function that only one branch defines, since the other branch cannot call it. A function
+  // with two different definitions becomes unknown (null).
   for (const auto& [name, body] : other.functions)
     if (const auto [entry, is_new] = state.functions.emplace(name, body); entry->second != body)
       entry->second = nullptr;

@@ -16,7 +16,8 @@ Variable string_value(std::string text) { return {.values = {{.text = std::move(
 
 bool has_spread(const Fields& fields) { return std::ranges::any_of(fields, &Field::is_spread); }
 
-/// Returns whether the expansion stands for all elements, joined (`*`) or not (`@`).
+/// Returns whether `part` expands all elements with the selector `which`, either "@" or "*", as in
+/// $@ or ${x[@]}.
 bool selects(const WordPart& part, std::string_view which) {
   return part.text == which ||
          (part.index && part.index->parts.size() == 1 && part.index->parts[0].text == which &&
@@ -29,7 +30,8 @@ std::string flattened(const Pieces& pieces) {
   return text;
 }
 
-/// Returns the text that `pattern` matches, if it has no wildcard.
+/// Returns the glob `pattern` with its backslash escapes removed, or nullopt if it contains a
+/// wildcard.
 std::optional<std::string> literal_of(const std::string& pattern) {
   std::string text;
   for (std::size_t i = 0; i < pattern.size(); ++i) {
@@ -51,7 +53,9 @@ std::string trimmed(const std::string& text, const std::string& pattern, std::st
   return text;
 }
 
-/// Returns the range that ${x:offset:length} selects from `size` items, unless bash would fail.
+/// Returns the range [begin, end) that ${x:offset:length} selects from `size` items. `numbers`
+/// holds the offset and optionally the length. Returns nullopt if either is not a number or if bash
+/// would report an error.
 std::optional<std::pair<std::int64_t, std::int64_t>> slice(const std::vector<std::string>& numbers,
                                                            std::int64_t size) {
   const auto offset = number_of<int>(numbers[0]);
@@ -108,7 +112,8 @@ Variable Interpreter::element(const std::string& name, const std::string& subscr
   return string_value(array.values[*index].text);
 }
 
-/// Returns the value of a parameter before any operation. It has no values if it is unset.
+/// Returns the value of the shell parameter in `part`, without applying an operator such as :- or
+/// %. The result has no values if the parameter is unset.
 Variable Interpreter::parameter(const WordPart& part) {
   std::string name = part.text;
   if (part.prefix == '!' && !part.index) name = environment_.text(name);
@@ -140,7 +145,7 @@ Variable Interpreter::parameter(const WordPart& part) {
   if (!selects(part, "@") && !selects(part, "*"))
     return element(name, !part.index ? "0" : text_of(*part.index));
   Variable all = environment_.get(name);
-  // The user gives an array as one string.
+  // --set gives an array as one string, so split it into elements at whitespace.
   if (!all.is_array && environment_.caller.given.contains(name))
     for (std::string& word : split_at(joined(std::exchange(all.values, {})), kBlanks))
       all.values.push_back({.text = std::move(word)});
@@ -165,7 +170,8 @@ Pieces Interpreter::as_pieces(const WordPart& part, const Variable& value) {
           separates ? Piece{.kind = Piece::Kind::kBreak, .text = selects(part, "*") ? glue : " "}
                     : Piece{.kind = kind, .text = glue});
     std::string text = field.text;
-    // A message should name the variable that the user can set.
+    // Relabel an unknown value with this variable's name, so that error messages name a variable
+    // that the user can give with --set.
     const std::size_t last = text.rfind(kMarkerBegin);
     if (const Unknown* const unknown =
             environment_.unknowns.whole(last == std::string_view::npos ? "" : text.substr(last));
@@ -192,7 +198,9 @@ Pieces Interpreter::with_default(const WordPart& part, const Variable& value) {
     is_missing = environment_.is_empty(text);
     if (!is_missing) is_missing = environment_.is_empty(environment_.assuming_unset(text));
   } else if (unknown != nullptr && !unknown->is_nonempty) {
-    // A variable that the script has assigned is set, even if it is a copy of one that is not.
+    // Without the colon, only an unset variable counts as missing. A variable that the script has
+    // assigned is always set, even if it was copied from an unset variable, so assume "unset" only
+    // for variables that the script has not assigned.
     if (unknown->variable.empty())
       is_missing.reset();
     else if (environment_.find(part.text) == nullptr)
@@ -330,7 +338,9 @@ void Interpreter::split(const Pieces& pieces, int line, Fields& fields) {
   bool is_glob = false;
   const auto finish = [&] {
     if (!current) return;
-    // Other wildcards, as in [0]*3+[1]*58, are not meant to match files, nor is code for `eval`.
+    // A glob expands to unknown file names. Treat a word with wildcards as a glob only if it is "*"
+    // or looks like a path. This excludes expressions such as [0]*3+[1]*58, and words that contain
+    // quotes, which are code for `eval`.
     is_glob &= current->text.find_first_of("'\"") == std::string::npos;
     if (is_glob && (current->text.find_first_of("/.") != std::string::npos || current->text == "*"))
       *current = {
@@ -361,7 +371,7 @@ void Interpreter::split(const Pieces& pieces, int line, Fields& fields) {
         const bool is_blank = kBlanks.find(letter) != std::string_view::npos;
         if (piece.kind == Piece::Kind::kExpanded && !is_in_marker &&
             separators.find(letter) != std::string::npos) {
-          // A separator other than a blank ends a field even if that is empty.
+          // A non-whitespace IFS character ends a field even if the field is empty.
           if (!is_blank && !follows_blank) open();
           follows_blank = is_blank && (current || follows_blank);
           finish();

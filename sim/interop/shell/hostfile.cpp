@@ -8,7 +8,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns the slots of each line "HOST slots=8", or none if a line has another form.
+/// Parses hostfile lines of the form "HOST slots=8", and returns the number of slots of each host.
+/// Returns an empty vector if any line is malformed.
 std::vector<std::int64_t> slots_of_hosts(const std::string& text) {
   std::vector<std::int64_t> slots;
   for (const std::string& line : split_at(text, "\n")) {
@@ -21,7 +22,8 @@ std::vector<std::int64_t> slots_of_hosts(const std::string& text) {
   return slots;
 }
 
-/// Returns the words from DeepSpeed's launcher to the program, or none if it is not the launcher.
+/// Returns the words from "deepspeed" up to, but excluding, the Python program. Returns an empty
+/// list if the command does not use DeepSpeed's launcher.
 Fields deepspeed_words(const Fields& words) {
   const auto first = std::ranges::find_if(
       words, [](const Field& word) { return base_name(word.text) == "deepspeed"; });

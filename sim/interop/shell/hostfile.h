@@ -1,4 +1,4 @@
-// The number of GPUs that DeepSpeed's launcher takes from its hostfile.
+// Determines the number of GPUs from the hostfile of DeepSpeed's launcher.
 #pragma once
 
 #include "sim/interop/shell/command_flags.h"
@@ -8,11 +8,13 @@ namespace stepcast::shell {
 
 inline constexpr const char* kHostfileOptions = "--hostfile -H";
 
-/// Returns the value of the last of `options`, a list as for is_listed(), among `words`, or "".
+/// Returns the value of the last option in `words` whose name is in `options`, a space-separated
+/// list. Returns "" if there is no such option.
 std::string option_value(const Fields& words, std::string_view options);
 
-/// If `call` gives DeepSpeed's launcher a hostfile, adds the number of GPUs to its `command`, or
-/// else the reason why that is unknown. Returns false in the second case.
+/// If `call` passes a hostfile to DeepSpeed's launcher, counts its GPUs and adds them to `command`
+/// as --world-size. If the hostfile is needed but cannot be used, adds the reason to
+/// `command.gpu_problems` and returns false. Returns true in all other cases.
 bool add_hostfile_gpus(const Invocation& call, const Unknowns& unknowns, CommandFlags& command);
 
 }  // namespace stepcast::shell

@@ -120,10 +120,11 @@ void Interpreter::run_if(const Command& command, std::size_t first) {
   set_status(true);
 }
 
-/// Tries the clauses from `first` on. The status becomes `unmatched` if none of them matches.
+/// Runs a `case` command, matching `subject` against the clauses from the index `first` on. If no
+/// clause matches, the exit status is set to `unmatched`.
 void Interpreter::run_case(const Command& command, const std::string& subject, std::size_t first,
                            const std::string& unmatched) {
-  // Matching leaves $? as it is for the clause.
+  // Pattern matching must not change the $? that the clause sees, so save it and restore it below.
   const std::string before = state().status;
   for (; first < command.children.size(); ++first) {
     set_status(false);
@@ -200,7 +201,8 @@ void Interpreter::run_while(const Command& command) {
   const bool is_for = command.children.size() > 2;
   std::string status = "0", before_test;
   const Action body = [&] {
-    // Unlike the condition of `while`, that of `for` leaves $? as it is.
+    // Restore $? in a C-style `for` loop. Unlike the condition of `while`, its condition does not
+    // change $?.
     if (is_for) state().status = before_test;
     run(command.children[1]);
     land(loop.continued);
@@ -220,7 +222,8 @@ void Interpreter::run_while(const Command& command) {
   for (int i = 0; i < kMaxIterations && state().is_reached && !loop.broken; ++i) iteration();
   budget_.line = command.line;
   repeat(loop, iteration, "");
-  // Only `break` and a false condition end the loop.
+  // Execution continues after the loop only through `break` or a false condition. Both jump to
+  // `loop.broken`, so discard the current state.
   state().is_reached = false;
   scope_.loops.pop_back();
   land(loop.broken);
@@ -260,7 +263,8 @@ void Interpreter::run_subshell(const Action& action) {
   action();
   land(exited);
   scope_ = std::move(scope);
-  // Only the exit status, the output and written files outlive the subshell.
+  // Only the exit status, captured output and written files outlive the subshell. Output and files
+  // are stored in variables whose names start with '>'.
   outer.status = state().status;
   for (auto& [name, variable] : state().variables)
     if (name[0] == '>') outer.variables[name] = std::move(variable);
@@ -296,7 +300,8 @@ void Interpreter::call(const Command& body, Fields arguments) {
   scope_ = std::move(scope);
   variables[kArguments] = outer_arguments;
   variables.insert(std::move(shifted));
-  // A shadowed variable is stored as "<prefix>name", and as "<prefix>-name" if it was absent.
+  // Restore the variables that `local` shadowed. Each was saved as "<prefix>name", or as
+  // "<prefix>-name" if it did not exist before.
   for (auto entry = variables.lower_bound(prefix);
        entry != variables.end() && entry->first.starts_with(prefix);
        entry = variables.erase(entry)) {

@@ -1,5 +1,6 @@
-// The evaluator behind evaluate_script(). Words, commands and programs call each other, so one
-// class evaluates all; each group of its members has its own source file.
+// The shell interpreter that implements evaluate_script(). Word expansion, commands and nested
+// scripts are mutually recursive, so one class evaluates them all. Each group of its methods has
+// its own source file.
 #pragma once
 
 #include <deque>
@@ -17,28 +18,30 @@ struct Piece {
   enum class Kind : std::uint8_t {
     kQuoted,
     kLiteral,   ///< unquoted text of the script
-    kExpanded,  ///< an unquoted result, which is split
+    kExpanded,  ///< the result of an unquoted expansion, subject to word splitting
     kBreak,     ///< the boundary between two elements of an array, with the text that joins them
   };
   Kind kind = Kind::kQuoted;
   std::string text = {};
-  bool is_spread = false;  ///< whether it has an unquoted unknown value, as in Field
+  bool is_spread = false;  ///< whether an unknown value in `text` may expand to several words
 };
 using Pieces = std::vector<Piece>;
 
 /// Returns whether the glob `pattern` matches all of `text`.
 bool matches_pattern(const std::string& text, const std::string& pattern);
 
-/// Returns the words that brace expansion makes of `word`, as of {1..4} and {a,b}, or none if it
-/// has no such braces.
+/// Performs brace expansion, such as {1..4} or {a,b}, on `word`. Returns an empty vector if `word`
+/// has no braces to expand.
 std::vector<Word> expand_braces(const Word& word, Budget& budget);
 
-/// Returns the output of a program without side effects, such as echo, expr or seq, if `words` are
-/// a use of it that is modeled. `input` is its standard input.
+/// Emulates a utility without side effects, such as echo, expr or seq, and returns its output.
+/// `words` is the command and `input` its standard input. Returns nullopt if the utility or its
+/// options are not modeled.
 std::optional<std::string> output_of_utility(const Fields& words, const std::string& input,
                                              Budget& budget);
 
-/// Returns whether `grep -q TEXT` finds a plain text in `input`, if `words` are that command.
+/// Emulates `grep -q TEXT` for a literal TEXT, and returns whether `input` contains it. Returns
+/// nullopt if `words` is any other command.
 std::optional<bool> quiet_grep_result(const Fields& words, const std::string& input);
 
 class Interpreter {
@@ -46,9 +49,9 @@ class Interpreter {
   Interpreter(const Caller& caller, const std::string& file, std::string wanted, Budget& budget,
               EvaluatedScript& result);
 
-  /// Evaluates the main script, and fills the result.
+  /// Evaluates the main script, and fills the EvaluatedScript that was passed to the constructor.
   void run_main(const std::string& text);
-  /// Returns the last name that a test assumed to be unset.
+  /// Returns the variable that a condition most recently assumed to be unset.
   const std::string& last_tested() const { return environment_.last_tested; }
 
  private:
@@ -59,12 +62,13 @@ class Interpreter {
   struct Loop {
     Landing broken = {}, continued = {};
   };
-  /// What a subshell or function must not share with its caller.
+  /// The jump targets and local-variable bookkeeping of the current function or subshell. The
+  /// caller's Scope is saved and restored around it.
   struct Scope {
     Landing* exited = nullptr;
     Landing* returned = nullptr;
     std::vector<Loop*> loops = {};
-    std::string locals = {};  ///< the prefix of the names that hold shadowed variables
+    std::string locals = {};  ///< name prefix under which `local` saves the variables it shadows
     int caller_line = 0;
   };
 
@@ -74,7 +78,8 @@ class Interpreter {
   void run(const Command& command);
   void run_compound(const Command& command);
   void run_text(const std::string& text, int line);
-  /// Runs `yes` if the status is 0, `no` if it is not, and both if it is unknown.
+  /// Runs `yes` if the last exit status is 0, and `no` if it is nonzero. If it is unknown, runs
+  /// both on separate copies of the state and merges the results.
   void branch(const Action& yes, const Action& no);
   void run_if(const Command& command, std::size_t first);
   void run_case(const Command& command, const std::string& subject, std::size_t first,
@@ -94,7 +99,7 @@ class Interpreter {
   void print(const std::string& text);
   void set_status(bool is_success) { state().status = is_success ? "0" : "1"; }
 
-  // Words: expansion.cpp.
+  // Word expansion: expansion.cpp.
   Pieces pieces_of(const Word& word);
   Fields fields_of(const std::vector<Word>& words);
   void split(const Pieces& pieces, int line, Fields& fields);
@@ -110,7 +115,7 @@ class Interpreter {
   Pieces as_pieces(const WordPart& part, const Variable& value);
   std::string edited(const WordPart& part, const std::string& text);
 
-  // Tests: conditions.cpp.
+  // Conditional expressions (test, [ and [[): conditions.cpp.
   class Test;
   void run_test(const Command& command);
   void run_test(const Fields& words);
@@ -155,16 +160,17 @@ class Interpreter {
   Budget& budget_;
   EvaluatedScript& result_;
   std::string path_, wanted_;
-  std::deque<Command> trees_;  ///< keeps the bodies of functions alive
+  std::deque<Command> trees_;  ///< owns the parsed scripts, into which function definitions point
   Scope scope_;
-  std::string condition_;       ///< the innermost undecided condition around the current command
-  std::string last_condition_;  ///< the undecided condition that was met last
-  std::string output_;          ///< the internal variable that captures standard output, if any
-  std::string input_;           ///< standard input
-  Fields launcher_;     ///< the words of torchrun or mpirun, if that has started the current shell
+  std::string condition_;  ///< the innermost enclosing condition whose result is unknown
+  /// The unknown condition that guarded the latest conditional exit, return, break or continue.
+  std::string last_condition_;
+  std::string output_;  ///< the internal variable that captures standard output, if any
+  std::string input_;   ///< standard input
+  Fields launcher_;     ///< the torchrun or mpirun command that started this shell, if any
   Fields printed_;      ///< printed text that contains the `wanted_` flag
-  Field last_printed_;  ///< the beginning of the latest output
-  int serial_ = 0;      ///< makes the names of outputs and shadowed variables unique
+  Field last_printed_;  ///< the first line of the latest output, for exit messages
+  int serial_ = 0;      ///< counter for unique names of captured outputs and shadowed variables
   std::set<std::string> exported_;  ///< the names that were passed to `export`
   int eval_depth_ = 0;
 };

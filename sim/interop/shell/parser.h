@@ -1,5 +1,5 @@
-// The recursive-descent parser behind parse_script(). Words and commands contain each other, so
-// one class parses both: words in word_parser.cpp, commands in command_parser.cpp.
+// The recursive-descent parser that implements parse_script(). Words and commands can be nested in
+// each other, so one class parses both: words in word_parser.cpp, commands in command_parser.cpp.
 #pragma once
 
 #include <initializer_list>
@@ -32,7 +32,7 @@ class Parser {
   bool sees(std::string_view text) const { return text_.substr(at_).starts_with(text); }
   char next();
   bool take(std::string_view text);
-  /// Skips spaces, continued lines and a comment.
+  /// Skips spaces, backslash-newline continuations and a trailing comment.
   void skip_blanks();
   void skip_newlines();
   [[noreturn]] static void never_closed(int line, std::string_view what);
@@ -42,7 +42,8 @@ class Parser {
   bool sees_word() const;
   std::size_t placeholder_size() const;
   Word word();
-  /// Appends parts up to one of the characters `ends`. `is_quoted` means within double quotes.
+  /// Parses word parts and appends them to `word`, stopping at any character in `ends`. Set
+  /// `is_quoted` inside double quotes.
   void read_parts(Word& word, std::string_view ends, bool is_quoted);
   void read_escape(Word& word, std::string_view ends, bool is_quoted);
   void read_single_quotes(Word& word, bool has_escapes);
@@ -78,7 +79,8 @@ class Parser {
   std::string_view text_;
   std::size_t at_ = 0;
   int line_ = 1, fixed_line_;
-  /// Where the text resumes after the current line, if here-documents follow it; otherwise 0.
+  /// If here-documents follow the current line, the offset in `text_` at which parsing resumes
+  /// after them. Otherwise 0.
   std::size_t after_documents_ = 0;
   Budget& budget_;
   std::set<std::string>& flag_variables_;

@@ -14,8 +14,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Commands that are assumed to be ordinary programs, even if an unreadable sourced file may have
-/// defined functions.
+/// Command names that are always assumed to be external programs. After the script sources an
+/// unreadable file, any other name may be a shell function from that file.
 constexpr std::string_view kCommonPrograms =
     "apt* awk basename bash bc cat chmod clear conda cp curl cut date deepspeed df dirname docker "
     "ds_report ds_ssh echo env expr find free git grep head hostname huggingface-cli ibstat "
@@ -25,17 +25,19 @@ constexpr std::string_view kCommonPrograms =
     "torchrun touch tr uname wait wandb wc wget which "
     "axolotl llamafactory-cli lmf swift trl tune";
 
-/// Programs that start a command with their own environment.
+/// Programs that pass their environment variables on to the command that they start.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";
 
-/// Returns whether sourcing `path` only selects software, as a Python environment does.
+/// Returns whether `path` is a well-known setup script, such as a virtualenv's "activate". Sourcing
+/// such a script is assumed not to affect the training command.
 bool sets_up_software(std::string_view path) {
   return is_listed(base_name(path),
                    "activate conda.sh mamba.sh .bashrc .bash_profile .profile setvars.sh") ||
          is_listed(path, "/etc/profile* /usr/local/Ascend/* */init/bash");
 }
 
-/// Returns whether `words` print the code that sets up a shell, as `conda shell.bash hook` does.
+/// Returns whether the command `words` only prints shell setup code, as `conda shell.bash hook`
+/// does.
 bool prints_shell_hook(const Fields& words) {
   return words.size() > 1 &&
          is_one_of(base_name(words[0].text), {"conda", "mamba", "micromamba", "pyenv"}) &&
@@ -62,7 +64,7 @@ std::string Interpreter::working_folder() {
 std::string Interpreter::absolute(const std::string& path) {
   std::string folder = environment_.text("PWD");
   if (!is_known(folder)) folder = working_folder();
-  // Without a `cd`, a relative path is looked up beside the script.
+  // Without a `cd`, resolve a relative path against the script's directory.
   const std::filesystem::path base =
       folder.empty() ? std::filesystem::path(path_).parent_path() : std::filesystem::path(folder);
   std::string result = (base / path).lexically_normal();
@@ -70,7 +72,8 @@ std::string Interpreter::absolute(const std::string& path) {
   return result;
 }
 
-/// Returns the text that the script wrote to `path`, or else that of the file, if it can be read.
+/// Returns the contents of the file `path`. Text that the script wrote to it during evaluation
+/// takes precedence over the file on disk. Returns nullopt if the file cannot be read.
 std::optional<std::string> Interpreter::file_text(const std::string& path) {
   if (environment_.find("> " + path) != nullptr) return environment_.text("> " + path);
   if (!is_known(path) ||
@@ -129,7 +132,9 @@ void Interpreter::run_source(const Fields& words) {
   variables.insert(std::move(shifted));
 }
 
-/// Runs `text` in a new shell that the words `launcher` start. `arguments` begin with $0.
+/// Evaluates the script `text` in a child shell, which inherits only exported variables. `launcher`
+/// is the command that starts the shell, such as srun, and may be empty. `arguments` holds $0, $1
+/// and so on.
 void Interpreter::run_child(const Fields& launcher, const std::string& text,
                             const Fields& arguments) {
   const int line = budget_.line;
@@ -139,7 +144,9 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
       return entry.first[0] != '>' && entry.first != "PWD" && !entry.second.is_exported;
     });
     for (auto& [name, variable] : variables) {
-      // bash exports no array, but a variable may be one, or be exported, in only some branches.
+      // Make a variable unknown if the child may not inherit it. This applies to variables that
+      // only some branches export. It also applies to arrays: bash does not export them, but the
+      // variable may be an array in only some branches.
       if (variable.is_array || (variable.may_be_unexported && is_known(joined(variable.values))))
         variable.values = {{.text = unsupported("$" + name, joined(variable.values))}};
       variable = {.values = std::move(variable.values), .is_exported = variable.is_exported};
@@ -187,7 +194,8 @@ bool Interpreter::run_shell(const Fields& words, std::size_t shell) {
     if (is_short && at->text.ends_with('o') && at + 1 != words.end()) ++at;
   }
   Fields arguments(at, words.end());
-  // A job that submits itself again is the same run.
+  // Do not evaluate a script that resubmits itself with sbatch a second time, since it describes
+  // the same run.
   if (submits && !arguments.empty() && at->text == environment_.text("0")) return true;
   const std::optional<std::string> text = arguments.empty() ? input_
                                           : has_command     ? at->text
@@ -205,8 +213,9 @@ bool Interpreter::run_shell(const Fields& words, std::size_t shell) {
   return true;
 }
 
-/// Evaluates the script that `words` start, as `srun bash -c "..."` and `./run.sh` do. Returns
-/// false if they start none that is known.
+/// If the command `words` starts another shell script, as `srun bash -c "..."` and `./run.sh` do,
+/// evaluates that script and returns true. Returns false if there is no such script or it cannot be
+/// read.
 bool Interpreter::run_inner_script(const Fields& words) {
   const auto shell = std::ranges::find_if(words, [](const Field& word) {
     return is_shell(word.text) || word.text == "sbatch" || word.text.ends_with(".py");
@@ -220,7 +229,8 @@ bool Interpreter::run_inner_script(const Fields& words) {
   if (shell != words.end() && !shell->text.ends_with(".py") &&
       run_shell(words, shell - words.begin()))
     return true;
-  // A program such as ssh passes a string to a shell.
+  // Programs such as ssh take a shell command as a string argument. If an argument contains the
+  // `wanted_` flag, evaluate it as a script.
   for (auto at = words.begin() + 1; at != words.end() && at <= shell; ++at) {
     const std::size_t begin = at->text.find_first_not_of(kBlanks);
     if (at->text.find(wanted_ + " ") == std::string::npos || at->text[begin] == '-') continue;
@@ -230,8 +240,9 @@ bool Interpreter::run_inner_script(const Fields& words) {
   return false;
 }
 
-/// If `words` run code that is not read, accounts for the variables that it may set, and
-/// returns why it may add flags. Otherwise returns "".
+/// Handles a command that may run shell code which stepcast cannot read. If that code may set
+/// variables, makes them unknown. Returns an explanation for the user if the code may add flags to
+/// the command, and "" otherwise.
 std::string Interpreter::unread_code(const Fields& words) {
   const std::string& name = words[0].text;
   const auto with_suffix = [&](std::string_view suffix) {
@@ -249,7 +260,8 @@ std::string Interpreter::unread_code(const Fields& words) {
   if (is_one_of(name, {"xargs", "parallel"})) return name + " adds arguments";
   const std::vector<const Unknown*> pieces = environment_.unknowns.in(name);
   bool may_be_code = !state().unread_source.empty() && !is_listed(name, kCommonPrograms);
-  // An unknown name may be that of a function, and in `eval` it may be any code.
+  // A command name that could not be evaluated may be a shell function, and inside `eval` it may
+  // expand to arbitrary code.
   if (!pieces.empty())
     may_be_code = !runs_python && (may_be_code || eval_depth_ > 0 || !state().functions.empty());
   if (!may_be_code || name.find('/') != std::string::npos || name.starts_with("--")) return "";
@@ -271,8 +283,8 @@ void Interpreter::add_named_files(Invocation& call) {
         call.config_files[environment_.unknowns.shown(path)] = *text;
 }
 
-/// Returns the output of `python -c "import torch; print(torch.cuda.device_count())"`, if `words`
-/// are that command and the number is known.
+/// Emulates `python -c "import torch; print(torch.cuda.device_count())"` and returns its output.
+/// Returns nullopt if `words` is any other command or the GPU count is unknown.
 std::optional<std::string> Interpreter::device_count_output(const Fields& words) {
   std::int64_t gpus = environment_.caller.gpus_per_node;
   if (gpus == 0 || words.size() != 3 || !is_listed(base_name(words[0].text), "python*"))
@@ -327,7 +339,8 @@ void Interpreter::run_program(const Fields& words) {
     if (!handles_text) add_named_files(call);
   }
   const std::string program = shown.substr(0, 40) + " in " + environment_.here();
-  // A program may rewrite a file that it is given.
+  // A program may modify a file that is passed as an argument, so the contents that the script
+  // wrote to that file become unknown.
   for (const Field& word : words)
     if (!is_listed(name, "chmod cat ls") && environment_.find("> " + word.text) != nullptr)
       environment_.store("> " + word.text,

@@ -70,8 +70,8 @@ void Interpreter::run_main(const std::string& text) {
   scope_.exited = &exited;
   run_text(text, 0);
   if (state().is_reached) result_.exit_line = 0;
-  // Variables that an early exit left unset must not be reported as assumptions about the
-  // environment.
+  // Merge in the states of early exits, but restore `assumed_unset` afterward. Variables that are
+  // unset only because of an early exit must not be reported as assumptions about the environment.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   land(exited);
   environment_.assumed_unset = std::move(assumed_unset);

@@ -1,12 +1,14 @@
 // Finds the commands that a bash script would run, without running it.
 //
-// The evaluation is abstract: what only a real run would know (the output of a program, a file
-// that cannot be read) is an unknown value (values.h). Both branches of a condition on an unknown
-// value are evaluated, and the variables in which they differ become unknown. So a word that is
-// known here is the word that bash produces, given the assumptions that the result lists.
+// This is abstract interpretation. Anything that only a real run could determine, such as a
+// program's output or the contents of an unreadable file, becomes an unknown value (values.h). If a
+// condition is unknown, both branches are evaluated, and variables that differ between them become
+// unknown. So every word with a known value equals the word that bash would produce, under the
+// assumptions listed in the result.
 //
-// Its scope is frozen at what tools/manual/import-and-export.md lists: fix its errors, but add no
-// more of bash. Other scripts call `stepcast import megatron-lm -- ARGS` in place of the launcher.
+// The supported subset of bash is listed in tools/manual/import-and-export.md and is frozen: fix
+// bugs, but do not add features. A script that needs more can call `stepcast import megatron-lm --
+// ARGS` in place of its launcher.
 #pragma once
 
 #include <map>
@@ -18,17 +20,19 @@
 
 namespace stepcast::shell {
 
-/// One call of a program.
+/// One invocation of an external program by the script.
 struct Invocation {
   Fields words = {};
   int line = 0;
-  int caller_line = 0;         ///< line of the outermost enclosing function call; 0: none
-  std::string condition = {};  ///< the marker of an undecided condition that it depends on, if any
+  int caller_line = 0;  ///< line of the outermost enclosing function call; 0: none
+  /// If the invocation depends on a condition with an unknown result, the marker (see values.h) of
+  /// that condition.
+  std::string condition = {};
   /// The exported variables with known values. Recorded only if the call contains
   /// evaluate_script()'s `wanted` flag.
   std::map<std::string, std::string> environment = {};
-  /// The texts of the files after --deepspeed-config and --hostfile, by path, if they are
-  /// available.
+  /// The contents of the files given with --deepspeed-config and --hostfile, keyed by path.
+  /// Unavailable files are omitted.
   std::map<std::string, std::string> config_files = {};
   std::string folder = {};  ///< the directory set by `cd`; recorded only with the `wanted` flag
 };
@@ -39,32 +43,38 @@ struct EvaluatedScript {
   /// The commands found in text that the script prints or writes to files. Only text that contains
   /// evaluate_script()'s `wanted` flag is searched.
   std::vector<Invocation> printed = {};
-  /// The variables that hold flags at the end, as the words that they expand to.
+  /// The variables that contain flags when the script ends, each split into words.
   std::map<std::string, Fields> flag_variables = {};
-  std::map<std::string, std::string> exports = {};  ///< the known exported variables at the end
+  /// The exported variables that have known values when the script ends.
+  std::map<std::string, std::string> exports = {};
   Fields unread = {};  ///< the files that the script sources or starts, and that cannot be read
-  bool may_have_nodes = false;  ///< Slurm or torchrun's variables may ask for several nodes.
+  bool may_have_nodes = false;  ///< whether #SBATCH lines or PET_NNODES may request several nodes
   int exit_line = 0;  ///< the line of an `exit` that is certain to end the script; 0 if none is
-  std::string exit_message = {};  ///< what the script prints just before that line
+  std::string exit_message = {};  ///< the message that the script prints just before that `exit`
   std::vector<Note> assumed = {};
-  std::vector<std::string> unread_names = {};  ///< the names in `given` that the script never reads
+  /// The names given with --set that the script never reads.
+  std::vector<std::string> unread_names = {};
 };
 
-/// Returns `text` without carriage returns and without the bytes that markers consist of.
+/// Sanitizes a script: removes a byte order mark and carriage returns, and replaces the bytes 0 to
+/// 2 with '?', so that the text cannot contain markers of unknown values.
 std::string plain_script(std::string_view text);
 
-/// Returns whether `text`, or a value that one of its unknown pieces may have, has the word `flag`,
-/// which may be spelled with underscores.
+/// Returns whether `text` may contain `flag`, spelled with dashes or underscores. The possible
+/// values of the unknown parts of `text` are searched too.
 bool has_flag(const Unknowns& unknowns, std::string_view text, const std::string& flag);
 
-/// Evaluates the script `text` of the file `file`, beside which it looks for the files that the
-/// script sources or starts. `given` has the user's values of variables and of arguments ("1"),
-/// which also replace the script's own assignments. `wanted` is a flag of the command of interest:
-/// a string with it that is passed to a program such as ssh is read as a command.
-/// `gpus_per_node`, unless it is 0, is the result of torch.cuda.device_count().
+/// Evaluates `text`, the contents of the script `file`. Other scripts that it sources or starts are
+/// looked up relative to `file`.
 ///
-/// Throws Error(kInput) for a syntax error that the evaluation reaches, a word of more than
-/// 1 MiB, more than 200 levels of nesting, or more than 128 MiB of work.
+/// `given` holds the user's values for variables and for positional arguments (key "1" for $1).
+/// They also override the script's own assignments. `wanted` is a flag that identifies the training
+/// command, such as --num-layers. A string that contains this flag and is passed to a program such
+/// as ssh is evaluated as a command. `gpus_per_node` is used as the result of
+/// torch.cuda.device_count(); 0 means unknown.
+///
+/// Throws Error(kInput) if the evaluation reaches a syntax error, a word exceeds 1 MiB, the nesting
+/// exceeds 200 levels, or more than 128 MiB of data are processed in total.
 EvaluatedScript evaluate_script(const std::string& text, const std::string& file,
                                 const std::map<std::string, std::string>& given,
                                 const std::string& wanted, std::int64_t gpus_per_node = 0);

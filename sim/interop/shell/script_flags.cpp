@@ -39,11 +39,13 @@ class TrainingCommandFinder {
   TrainingCommandFinder(EvaluatedScript& script, const FlagRules& rules)
       : script_(script), rules_(rules) {}
 
-  /// Returns the calls that may start the training. If there is none, `problems` has the reason.
+  /// Returns the invocations that may be the training command. If there are none, adds the reason
+  /// to `problems`.
   std::vector<Invocation> find(std::vector<Problem>& problems) {
     std::vector<Invocation> found = among(script_.invocations);
     if (!found.empty()) return with_stray_flags(std::move(found), problems);
-    // The flags may be in an unknown word of a command.
+    // No command visibly has the marker flag. Consider Python and launcher commands with
+    // unevaluated words, since those words may expand to the flags.
     for (const Invocation& call : script_.invocations)
       if ((has_word(call, "torchrun deepspeed *.py") ||
            !shell::is_known(shell::base_name(call.words[0].text))) &&
@@ -106,7 +108,9 @@ class TrainingCommandFinder {
     return found;
   }
 
-  /// Handles lines that begin with a flag: a list of flags, or a command that lacks a backslash.
+  /// Handles lines that begin with a flag. If the file is a bare list of flags, returns them joined
+  /// into one command. Otherwise such a line indicates a missing backslash, which is reported in
+  /// `problems` if the line's flags affect the run. In all other cases returns `found`.
   std::vector<Invocation> with_stray_flags(std::vector<Invocation> found,
                                            std::vector<Problem>& problems) const {
     const std::vector<Invocation>& calls = script_.invocations;
@@ -129,7 +133,9 @@ class TrainingCommandFinder {
     return found;
   }
 
-  /// Returns the flags of a script that starts nothing, and has all its flags in one variable.
+  /// Handles a script that only stores its flags in a variable and starts no Python program.
+  /// Returns the contents of that variable as a command, or nothing if the script is not of this
+  /// kind.
   std::vector<Invocation> defined_flags(std::vector<Problem>& problems) {
     const auto& variables = script_.flag_variables;
     const auto size_of = [&](const auto& entry) {
@@ -156,7 +162,8 @@ class TrainingCommandFinder {
   const FlagRules& rules_;
 };
 
-/// Returns text that is equal for two commands if they describe the same run.
+/// Returns a key for comparing commands. Two commands have equal keys if they describe the same
+/// run.
 std::string run_identity(const CommandFlags& command, const FlagRules& rules) {
   std::string identity;
   for (const Flag& flag : command.flags) {
@@ -168,8 +175,9 @@ std::string run_identity(const CommandFlags& command, const FlagRules& rules) {
   return identity + (command.gpu_problems.empty() ? "" : "?");
 }
 
-/// Returns the command's flags, followed by those from --set. `may_have_nodes` means that something
-/// outside the command suggests several nodes.
+/// Returns the command's flags, followed by the flags from --set. `may_have_nodes` means that the
+/// rest of the script, such as its #SBATCH lines, suggests several nodes. The GPU count is then
+/// unknown unless --nnodes is given.
 FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_have_nodes,
                       const std::map<std::string, std::string>& variables) {
   std::vector<Flag> all = with_set_flags(std::move(command.flags), variables);
@@ -185,8 +193,8 @@ FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_ha
   return flags;
 }
 
-/// Returns the flags of a command with problems. An unknown value counts as 0, which turns nothing
-/// on, and an unknown program is left out.
+/// Returns the flags of a command that could not be fully evaluated. Each unknown value is replaced
+/// with 0, so that it enables no feature, and an unknown program name is omitted.
 FlagList flags_with_known_values(const CommandFlags& command, const std::string& file) {
   const auto is_unknown = [](std::string_view value) {
     return value.find('$') != std::string_view::npos;
@@ -203,7 +211,8 @@ FlagList flags_with_known_values(const CommandFlags& command, const std::string&
   return {file, std::move(flags)};
 }
 
-/// If all `calls` are kinds of runs that cannot be imported, returns the error of the first.
+/// If rules.reject_other_runs() rejects every one of `calls`, returns its error for the first call.
+/// Otherwise returns nothing.
 std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
                                          const EvaluatedScript& script, const FlagRules& rules,
                                          const std::string& file) {
@@ -221,7 +230,8 @@ std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
   return first;
 }
 
-/// Returns the names that `text` has before "=", and never after "$" or "${".
+/// Returns the variables that the script `text` assigns (NAME=) but never expands ($NAME or
+/// ${NAME}).
 std::set<std::string> names_only_assigned(std::string_view text) {
   std::set<std::string> assigned, expanded;
   for (std::size_t begin = 0, end = 0; begin < text.size(); begin = ++end) {
@@ -236,7 +246,8 @@ std::set<std::string> names_only_assigned(std::string_view text) {
   return assigned;
 }
 
-/// A script with its one training command, or with the problems that prevent its import.
+/// The result of evaluating a script: its training command, or the problems that prevent the
+/// import.
 struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
@@ -294,20 +305,22 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
                            const std::string& advice) {
   auto [script, command, problems, calls] = read_script(text, file, rules, variables);
   if (!problems.empty()) {
-    // Without a training command, the other programs may tell what the script is for.
+    // If there is no training command, check the script's other Python commands instead. They may
+    // show that it is an unsupported kind of run, such as inference.
     const bool has_command = !calls.empty();
     if (!has_command)
       std::ranges::copy_if(script.invocations, std::back_inserter(calls),
                            [](const Invocation& call) { return has_word(call, "*.py"); });
-    // The user should not have to supply values only to learn that the run cannot be imported
-    // anyway.
+    // Report an unsupported kind of run first, so that the user does not supply the missing values
+    // only to learn that the run cannot be imported.
     if (const std::optional<Error> other = error_of_other_runs(calls, script, rules, file)) {
       const bool is_unsupported = other->kind() == ErrorKind::kUnsupported;
       if (has_command && is_unsupported) throw Error(*other);
       if (has_command || is_unsupported)
         problems.insert(problems.begin(), other->problems().begin(), other->problems().end());
     }
-    constexpr std::size_t kMaxProblems = 18;  // An error shows 20 lines, with the advice.
+    // An Error prints at most 20 lines, so leave room for the advice.
+    constexpr std::size_t kMaxProblems = 18;
     if (problems.size() > kMaxProblems) problems.resize(kMaxProblems);
     for (Problem& problem : problems)
       if (problem.file.empty()) problem.file = file;

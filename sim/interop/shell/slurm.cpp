@@ -9,10 +9,12 @@
 namespace stepcast::shell {
 namespace {
 
-/// This name marks the environment of srun's tasks, if their number is known. No script can use it.
+/// A pseudo-variable that is set in the environment of srun's tasks if srun's size options are all
+/// known. The space in its name prevents a clash with a real variable.
 constexpr const char* kStepVariable = "SLURM_ step";
 
-/// Adds the variables that `options` of sbatch or srun set. A number may be an unknown value.
+/// Adds the SLURM_* variables that the sbatch or srun `options` imply to `variables`. A count that
+/// could not be evaluated is stored as an unknown value.
 void add_option_variables(std::string options, SlurmVariables& variables) {
   const auto is_count = [](const std::string& text) {
     return number_of<unsigned>(text) || !is_known(text);
@@ -24,7 +26,8 @@ void add_option_variables(std::string options, SlurmVariables& variables) {
       option = value.substr(0, 2);
       value.erase(0, 2);
     }
-    // A number of GPUs may follow their type, as in --gres=gpu:h100:8.
+    // Take the GPU count after the last colon, because a GPU type may precede it, as in
+    // --gres=gpu:h100:8.
     if (const std::string count = value.substr(value.rfind(':') + 1);
         is_count(count) &&
         (option == "--gpus-per-node" || (option == "--gres" && value.starts_with("gpu:"))))
@@ -64,8 +67,9 @@ SlurmVariables step_variables(const Fields& words) {
   for (bool may_be_value = false; ++word != words.end();) {
     const std::string& text = word->text;
     const bool is_option = text.starts_with('-');
-    // Stop at the program that srun starts, since it may have options such as -n too. It is
-    // recognized by name, because after a switch it would look like that switch's value.
+    // Stop at the program that srun starts, since it may have options such as -n too. The program
+    // is recognized by name, because after an option without a value it would look like that
+    // option's value.
     if (is_listed(base_name(text), "numactl nice mpi* python* *.py *.sh") && !is_option) break;
     if (!is_option && !may_be_value) {
       if (is_known(text)) break;
@@ -92,7 +96,8 @@ void add_slurm_gpus(bool is_one_process, FlagList& flags) {
       count("SLURM_NTASKS") > 0 ? count("SLURM_NTASKS") : nodes * count("SLURM_NTASKS_PER_NODE");
   const bool is_known_count = flags.gpu_problems.empty();
   if (is_known_count && flags.peek("--world-size --nproc-per-node")) return;
-  // A job with one task on each node relies on something else to start the other processes.
+  // If the number of allocated GPUs is unknown, assume one GPU per task only if there are more
+  // tasks than nodes. With one task per node, that task presumably starts the per-GPU processes.
   const bool has_task_per_gpu = allocated > 0 ? tasks == allocated : nodes > 0 && tasks > nodes;
   if (is_known_count && is_one_process && has_task_per_gpu &&
       flags.environment.contains(kStepVariable)) {

@@ -1,4 +1,4 @@
-// The sizes of a Slurm job and of its steps, as the variables that Slurm exports.
+// Derives the SLURM_* variables for node, task and GPU counts from #SBATCH lines and srun options.
 #pragma once
 
 #include <map>
@@ -13,11 +13,11 @@ using SlurmVariables = std::map<std::string, std::string>;
 
 bool is_slurm_script(const std::string& text);
 
-/// Returns the variables that follow from the #SBATCH lines of a script.
+/// Returns the SLURM_* variables that the #SBATCH lines of the script `text` imply.
 SlurmVariables job_variables(const std::string& text);
 
-/// Returns the variables that srun changes for its tasks, or none if `words` do not begin with
-/// srun. Their values may be unknown.
+/// Returns the SLURM_* variables that the srun command `words` sets for its tasks, or an empty map
+/// if the command is not srun. The values may be unknown.
 SlurmVariables step_variables(const Fields& words);
 
 /// Sets the number of GPUs in `flags` from the Slurm variables in its environment, or records a

@@ -21,9 +21,9 @@ struct WordPart {
   Kind kind = Kind::kText;
   bool is_quoted = false;
   std::string text = {};                   ///< the literal text, or the name of the parameter
-  std::string written = {};                ///< the expansion as the script spells it, shortened
+  std::string written = {};                ///< the expansion's source text, truncated for messages
   char prefix = 0;                         ///< the # of ${#x} or the ! of ${!x}
-  std::string operation = {};              ///< such as the :- of ${x:-y}
+  std::string operation = {};              ///< the expansion operator, such as :- in ${x:-y}
   std::shared_ptr<const Word> index = {};  ///< the subscript, if there is one
   /// The operands of the operation, or the arithmetic expression.
   std::vector<std::shared_ptr<const Word>> operands = {};
@@ -50,29 +50,37 @@ struct Assignment {
 };
 
 struct Redirection {
-  std::string operation = {};  ///< with its descriptor: ">", "2>>", "<<"
+  std::string operation = {};  ///< the operator with any file descriptor: ">", "2>>", "<<"
   Word target = {};            ///< the file, or the text of a here-document
 };
 
 struct Command {
   enum class Kind : std::uint8_t {
-    kSimple,      ///< `assignments`, then `words`; `declared` are the arguments of `export` etc.
-    kSequence,    ///< `children`, each of which may have a `joiner`
-    kNot,         ///< one child
-    kPipeline,    ///< `children`
-    kSubshell,    ///< one child
-    kIf,          ///< pairs of condition and body, and then the `else` body, if any
-    kWhile,       ///< condition, body and, for `for ((...))`, the step; `name` may be "until"
-    kFor,         ///< variable `name`, `words` and one child
-    kCase,        ///< one word; each child has its patterns as `words` and its terminator as `name`
-    kFunction,    ///< `name` and one child
-    kArithmetic,  ///< one word; with the `name` "for", it sets no status
-    kTest,        ///< the `words` between [[ and ]]
-    kError,       ///< The rest of the script cannot be parsed; `name` is the reason.
+    /// A simple command: `assignments`, then `words`. `declared` holds the assignments that are
+    /// arguments of `export`, `local` and the like.
+    kSimple,
+    kSequence,  ///< a list of `children`, which `joiner` may connect with && or ||
+    kNot,       ///< `! command`; the command is the only child
+    kPipeline,  ///< `a | b`; `children` are the stages
+    kSubshell,  ///< `( ... )` or `... &`; the body is the only child
+    kIf,        ///< `children` are condition/body pairs, then the `else` body, if any
+    /// A loop whose `children` are the condition, the body and, in `for ((...))`, the increment.
+    /// `name` is "until" for an until loop.
+    kWhile,
+    kFor,  ///< `for name in words`; the body is the only child
+    /// `case words[0] in`. Each child is a clause, with its patterns in `words` and its terminator,
+    /// such as ";;", in `name`.
+    kCase,
+    kFunction,  ///< the definition of the function `name`; the body is the only child
+    /// `(( words[0] ))`. In the header of a for loop, `name` may be "for", and the command then
+    /// leaves $? unchanged.
+    kArithmetic,
+    kTest,   ///< the `words` between [[ and ]]
+    kError,  ///< The rest of the script cannot be parsed; `name` is the reason.
   };
   Kind kind = Kind::kSequence;
   int line = 0;
-  char joiner = 0;  ///< '&' after &&, '|' after ||
+  char joiner = 0;  ///< '&' if && precedes the command, '|' if || does, otherwise 0
   std::string name = {};
   std::vector<Assignment> assignments = {}, declared = {};
   std::vector<Word> words = {};
@@ -86,9 +94,9 @@ struct ParsedScript {
   std::set<std::string> flag_variables = {};
 };
 
-/// Parses a script. A syntax error becomes a kError command, because bash runs what precedes it. If
-/// `line` is not 0, all commands get this line, as those of `eval` and `source` do. Throws
-/// Error(kInput) if `budget` is exhausted.
+/// Parses a script. A syntax error becomes a kError command instead of being thrown, because bash
+/// still runs the commands before it. If `line` is not 0, it becomes the line number of every
+/// command; this is used for `eval` and `source`. Throws Error(kInput) if `budget` is exhausted.
 ParsedScript parse_script(std::string_view text, int line, Budget& budget);
 
 }  // namespace stepcast::shell

@@ -20,14 +20,15 @@ Output echo_output(const Fields& words) {
   return has_option && option.find('n') != std::string::npos ? text : text + "\n";
 }
 
-/// Returns `text` as printf's %q writes it, if it is printable ASCII.
+/// Returns `text` quoted as by printf's %q. Returns nullopt if it contains ~, # or a character that
+/// is not printable ASCII.
 Output quoted_for_shell(const std::string& text) {
   if (text.empty()) return "''";
   constexpr std::string_view kSpecial = " !\"$&'()*,;<>?[\\]^`{|}";
   std::string quoted;
   for (const char letter : text) {
     const bool is_marker = letter == kMarkerBegin || letter == kMarkerEnd;
-    // Whether bash escapes ~ and # depends on their place.
+    // Give up on ~ and #, because whether bash escapes them depends on their position in the word.
     if (!is_marker && (letter < ' ' || letter >= '~' || letter == '#')) return std::nullopt;
     if (kSpecial.find(letter) != std::string_view::npos) quoted += '\\';
     quoted += letter;
@@ -86,10 +87,11 @@ Output seq_output(const Fields& words, Budget& budget) {
   return text;
 }
 
-/// Evaluates the arithmetic that expr and bc have in common with the shell: small decimal integers,
-/// the four basic operations and the remainder.
+/// Emulates expr and bc for expressions that the shell's arithmetic evaluates identically: small
+/// decimal integers with + - * / % and parentheses. Returns nullopt for any other expression.
 Output calculator_output(const std::string& text, Budget& budget) {
-  constexpr std::ptrdiff_t kMaxDigits = 18;  // No product of so few digits overflows.
+  // With at most 18 digits in total, no result overflows int64.
+  constexpr std::ptrdiff_t kMaxDigits = 18;
   const auto is_digit = [](char letter) { return letter >= '0' && letter <= '9'; };
   if (text.find_first_not_of("0123456789+-*/%() \n") != std::string::npos ||
       text.find("**") != std::string::npos || text.find('\n') < text.size() - 1 ||
@@ -134,7 +136,7 @@ std::optional<std::string> output_of_utility(const Fields& words, const std::str
   if (program == "mkdir" || program == "sleep") return "";
   if (is_one_of(program, {"dirname", "basename"}) && words.size() == 2)
     return path_output(program, words[1].text);
-  // Every operand and operator of expr is a word of its own.
+  // expr requires each operand and operator as a separate argument, so emulate only that form.
   if (program == "expr" && std::all_of(words.begin() + 1, words.end(), [](const Field& word) {
         return word.text.size() == 1 || number_of<std::int64_t>(word.text);
       }))

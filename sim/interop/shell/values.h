@@ -1,6 +1,7 @@
-// The values of a script that is evaluated without being run. A value is text in which markers
-// stand for the pieces that only a real run would know. Markers survive concatenation and `eval`
-// like any other text, and each one refers to an Unknown that explains it.
+// Represents the values in a script that is evaluated without being run. A value is a string. Any
+// part of it that only a real run could determine is replaced by a placeholder, called a marker.
+// Markers pass through concatenation and `eval` like ordinary text, and each marker refers to an
+// Unknown that explains why the part is unknown.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +27,7 @@ bool is_name(std::string_view text);
 /// Returns the part of `path` after its last slash.
 std::string_view base_name(std::string_view path);
 
-/// A word after expansion.
+/// A shell word after expansion and word splitting, that is, one argument of a command.
 struct Field {
   std::string text = {};
   int line = 0;
@@ -43,18 +44,21 @@ std::string joined(const Fields& fields, std::size_t first = 0);
 
 struct Unknown {
   std::string written = {};      ///< how the script refers to the value, such as "$TP"
-  std::string reason = {};       ///< a clause such as "the script does not set TP"
-  bool names_condition = false;  ///< `reason` names an undecided condition of the script.
-  /// The environment variable or script argument that the value is a copy of, if it may be unset.
+  std::string reason = {};       ///< why it is unknown, such as "TP is not set by the script"
+  bool names_condition = false;  ///< whether `reason` already mentions a branch condition
+  /// If the value is an unmodified environment variable or script argument that may be unset, its
+  /// name. Otherwise empty.
   std::string variable = {};
-  std::string setting = {};  ///< the variable whose value the user can give to make it known
-  /// All possible values, if they are known: those of the branches of an undecided condition.
+  std::string setting = {};  ///< the variable to give with --set to make the value known
+  /// If the value depends on a branch whose condition is unknown, the value in each branch.
+  /// Otherwise empty.
   std::vector<std::string> alternatives = {};
-  bool has_flags = false;  ///< derived from text with flags, so it may be more than one value
+  bool has_flags = false;  ///< whether the value derives from text with flags and may contain some
   bool is_nonempty = false;
 };
 
-/// Limits the work of reading a script. All members throw Error(kInput) at a limit.
+/// Limits the total work, the value size and the recursion depth when a script is parsed and
+/// evaluated. Exceeding a limit throws Error(kInput).
 class Budget {
  public:
   /// A stored word, variable or command takes about this many bytes in addition to its text.
@@ -63,12 +67,13 @@ class Budget {
   explicit Budget(std::string file) : file_(std::move(file)) {}
 
   void spend(std::size_t bytes);
-  /// Checks the size of one variable or word.
+  /// Throws if `bytes`, the size of one variable or word, exceeds 1 MiB.
   void check_size(std::size_t bytes) const;
   /// Throws an error about the current line.
   [[noreturn]] void fail(std::string message) const;
 
-  /// Counts one level of recursion for as long as it exists.
+  /// An RAII guard that counts one level of recursion. The constructor throws if the depth would
+  /// exceed 200.
   class Level {
    public:
     explicit Level(Budget& budget);
@@ -93,13 +98,14 @@ class Unknowns {
  public:
   /// Returns the marker of `unknown`. Equal unknowns have the same marker.
   std::string marker(Unknown unknown, Budget& budget);
-  /// Returns the unknowns of the markers in `text`.
+  /// Returns the Unknown that each marker in `text` refers to, in order.
   std::vector<const Unknown*> in(std::string_view text) const;
   /// Returns the unknown if `text` is exactly one marker, or else null.
   const Unknown* whole(std::string_view text) const;
   /// Returns `text` with each marker replaced by its spelling in the script.
   std::string shown(std::string_view text) const;
-  /// Returns whether `text` or one of its unknown pieces has a word that begins with "--".
+  /// Returns whether `text` has a word that begins with "--", or an unknown part that may contain
+  /// such a word.
   bool has_flags(std::string_view text) const;
 
  private:
@@ -111,9 +117,9 @@ class Unknowns {
 std::string known_part(std::string_view text);
 
 struct Variable {
-  Fields values = {};  ///< one for a string, none if the variable is unset
+  Fields values = {};  ///< an array's elements, or a string's single value; empty if unset
   bool is_array = false, is_exported = false, is_readonly = false, is_integer = false;
-  bool may_be_unexported = false;  ///< Only some branches of a condition have exported it.
+  bool may_be_unexported = false;  ///< true if only some branches of a condition exported it
   bool is_map = false;  ///< an associative array, whose elements are the variables "name[key]"
 
   bool operator==(const Variable&) const = default;
@@ -124,15 +130,18 @@ inline constexpr const char* kSomeFailure = "failure";
 
 struct Command;
 
-/// Everything that a command can change. The interpreter's own data is stored under names that no
-/// script can use, so that it is merged after an undecided condition like any variable.
+/// All interpreter state that a command can change. Internal data, such as captured output, is
+/// stored in `variables` under names that are invalid in bash. It is then merged like any other
+/// variable after both branches of an unknown condition have run.
 struct State {
   std::map<std::string, Variable> variables = {};
   std::map<std::string, const Command*> functions = {};  ///< null: the definition is unknown
   std::string status = "0";                              ///< the last exit status, $?
-  /// If this marker is not empty, code that was not read may have set any variable that is absent.
+  /// Nonempty after the script has run code that could not be read, and then a marker with the
+  /// reason. Variables missing from `variables` are then unknown, because that code may have set
+  /// them.
   std::string unread = {};
-  std::string unread_source = {};  ///< a sourced file that may define functions, if one is unread
+  std::string unread_source = {};  ///< an unreadable sourced file, which may have defined functions
   bool exports_all = false;        ///< whether `set -a` is active
   bool is_reached = true;          ///< false after exit, return, break and continue
 };

@@ -17,7 +17,8 @@ void add_text(Word& word, std::string_view text, bool is_quoted) {
   word.parts.back().text += text;
 }
 
-/// Returns the beginning of `text` for a message.
+/// Shortens `text` for an error message: cuts it at the first newline or marker, or after 60
+/// characters, and appends "..." if it was cut.
 std::string shortened(std::string_view text) {
   const std::size_t size = std::min(text.substr(0, 60).find_first_of("\n\x01"), std::size_t{60});
   return std::string(text.substr(0, size)) + (size < text.size() ? "..." : "");
@@ -117,7 +118,7 @@ void Parser::read_parts(Word& word, std::string_view ends, bool is_quoted) {
 void Parser::read_escape(Word& word, std::string_view ends, bool is_quoted) {
   next();
   if (take("\n")) return;
-  // Only a here-document has no `ends`; a backslash before its quotes is literal.
+  // `ends` is empty only in a here-document, where a backslash does not escape a double quote.
   const bool escapes = !at_end() && (!is_quoted || is_among(peek(), "$`\\") ||
                                      is_among(peek(), ends) || (peek() == '"' && !ends.empty()));
   add_text(word, std::string(1, escapes ? next() : '\\'), /*is_quoted=*/true);
@@ -191,7 +192,8 @@ void Parser::read_braces(WordPart& part) {
                                              "%%", "%", "//", "/", "^^", ",,", ":"})
       if (part.operation.empty() && take(operation)) part.operation = operation;
     if (part.operation.empty()) part.kind = WordPart::Kind::kUnsupported;
-    // Double quotes around the expansion do not quote a pattern.
+    // In "${x#pattern}" and the like, the outer double quotes do not quote the pattern, so its
+    // wildcards stay active.
     const bool is_quoted = part.is_quoted && !is_among(part.operation[0], "#%/");
     const std::string separator =
         part.operation == ":" || part.operation[0] == '/' ? part.operation.substr(0, 1) : "";
@@ -219,7 +221,8 @@ void Parser::read_backquotes(WordPart& part) {
       std::make_shared<Command>(Parser(inside, first_line, budget_, flag_variables_).script());
 }
 
-/// Distinguishes ((1 + 2)) from two subshells, as in ((a) | b).
+/// Returns whether an arithmetic expression such as ((1 + 2)) starts here, as opposed to nested
+/// subshells such as ((a) | b).
 bool Parser::sees_arithmetic() const {
   if (!sees("((")) return false;
   std::size_t ahead = 2;

@@ -11,15 +11,16 @@ namespace {
 
 constexpr std::string_view kNameDigits = "0123456789", kNameSeparators = "/:@-_.,;";
 
-/// Returns whether `word` is a name that drivers or sites give to adapters.
+/// Returns whether `word` looks like an adapter name, such as "mlx5_0", "HCA-1" or "ib0".
 bool is_adapter_word(std::string_view word) {
   const std::string stem = lower_case(host_name_stem(word));
   return stem.size() < word.size() &&
          is_listed(stem, "mlx mthca hfi qib hca hca- hca_ ib ibp ibs ibo nic nic- rail rail-");
 }
 
-/// Splits a single word. A host's own name may end like an adapter's, as "gpu-ib01" does, so a
-/// hyphen separates the two only after a number.
+/// Splits a description without spaces into host and adapter. A host name such as "gpu-ib01" may
+/// itself end like an adapter name. So "-", "_" and "." separate the two only if the host part has
+/// a digit or the adapter starts with "mlx".
 AdapterName split_adapter_word(const std::string& word) {
   for (std::size_t at = word.find_first_of(kNameSeparators, 1); at != std::string::npos;
        at = word.find_first_of(kNameSeparators, at + 1)) {
@@ -53,7 +54,8 @@ AdapterName split_adapter_name(std::string_view description) {
   const std::vector<std::string> words = split_at(description, " ()[]");
   if (words.empty()) return {"adapter", "", false};
   AdapterName name = split_adapter_words(words);
-  // The factory's description is "MT4129 ConnectX7 Mellanox Technologies", or a part of it.
+  // Detect the factory default description, such as "MT4129 ConnectX7 Mellanox Technologies" or a
+  // part of it, which does not name a host.
   const bool is_from_factory =
       !is_adapter_word(name.adapter) &&
       (description.find("Technologies") != std::string_view::npos ||

@@ -1,5 +1,5 @@
-// Finds the hosts of InfiniBand adapters in their descriptions. rdma-ndd writes "HOST ADAPTER" by
-// default, but sites choose other formats, and a map of node names can hold any text.
+// Extracts host names from the node descriptions of InfiniBand adapters. rdma-ndd writes "HOST
+// ADAPTER" by default, but clusters may use other formats, and a node name map can hold any text.
 #pragma once
 
 #include <string>
@@ -10,11 +10,13 @@ namespace stepcast {
 struct AdapterName {
   std::string host;
   std::string adapter;  ///< the adapter, such as "mlx5_0"; empty if only a host is named
-  /// False for descriptions that any host may have, such as the factory's and "localhost HCA-1".
+  /// False for generic descriptions that many hosts may share, such as the factory default or
+  /// "localhost HCA-1".
   bool identifies_host = true;
 };
 
-/// Splits "gpu01 mlx5_0", "gpu01/mlx5_0", "gpu01-ib0", "mlx5_0 gpu01" and the like.
+/// Splits an adapter's description into host and adapter names. Accepts forms such as "gpu01
+/// mlx5_0", "gpu01/mlx5_0", "gpu01-ib0" and "mlx5_0 gpu01".
 AdapterName split_adapter_name(std::string_view description);
 
 /// Returns the text before the first digit of a host's name, which hosts of the same type share.

@@ -1,4 +1,4 @@
-// A union-find structure over the numbers from 0.
+// A union-find structure over the integers 0 to size - 1.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,8 @@ class DisjointSets {
     std::iota(parents_.begin(), parents_.end(), std::size_t{0});
   }
 
-  /// Returns the smallest member of the set of `member`.
+  /// Returns the representative of the set that contains `member`, which is the set's smallest
+  /// element.
   std::size_t find(std::size_t member) {
     while (parents_[member] != member) member = parents_[member] = parents_[parents_[member]];
     return member;

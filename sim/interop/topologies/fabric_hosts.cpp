@@ -25,8 +25,9 @@ std::vector<std::string> remove_unlinked_hosts(FabricSketch& sketch) {
   return names;
 }
 
-/// Returns the ports of `host` in the positions of those of `complete`, a host on the same leaves.
-/// A position that stays empty has the leaf of `complete`, and the speed 0.
+/// Returns the ports of `host`, reordered to match the ports of `complete`, a fully cabled host on
+/// the same leaf switches. Where `host` lacks a port, the result has the port of `complete` with
+/// speed 0.
 std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& complete) {
   std::vector<HostPort> aligned = complete.ports, rest = host.ports;
   for (HostPort& port : aligned) port.speed = 0;
@@ -45,9 +46,10 @@ std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& co
   return aligned;
 }
 
-/// Returns the connected components to keep: the one with the most host bandwidth (the most ports,
-/// if the file has no speeds), and any other to which its hosts have over 75 % as much bandwidth. A
-/// separate storage network has less.
+/// Returns the connected components of the network to keep. The main component has the most host
+/// bandwidth, or the most host ports if the file has no speeds. Another component is kept if the
+/// same hosts connect to it with over 75 % of that bandwidth. This keeps other rails and planes,
+/// but drops a slower storage network.
 std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch) {
   std::vector<double> bandwidths(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -67,8 +69,9 @@ std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch
   return kept;
 }
 
-/// Merges the leaf switches of every `each` consecutive host ports, which are the planes of one
-/// NIC. Returns false without merging unless every such set has exactly `each` leaves.
+/// Treats every `each` consecutive host ports as the network planes of one NIC, and merges their
+/// leaf switches into one. Merges and returns true only if every merged switch consists of exactly
+/// `each` leaves.
 bool join_planes(std::size_t each, FabricSketch& sketch) {
   DisjointSets joined(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -221,7 +224,7 @@ void name_short_leaves(FabricSketch& sketch) {
 
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch) {
   const std::size_t each = std::max<std::size_t>(sketch.hosts.front().ports.size() / nics, 1);
-  constexpr std::size_t kMaxPlanes = 16;  // the limit of topology files
+  constexpr std::size_t kMaxPlanes = 16;  // the most planes that a topology file allows
   const bool has_planes =
       sketch.has_speeds && each > 1 && each <= kMaxPlanes && join_planes(each, sketch);
   for (HostSketch& host : sketch.hosts) {

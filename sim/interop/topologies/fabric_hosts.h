@@ -1,4 +1,5 @@
-// Selects the hosts of a fabric that become the nodes of a topology, and gives all the same NICs.
+// Selects the hosts of an imported network that become the nodes of a topology, and normalizes them
+// to the same number of NICs.
 #pragma once
 
 #include <cstddef>
@@ -12,17 +13,19 @@ namespace stepcast {
 /// Error(kUsage) if the list is malformed or matches no host.
 void keep_named_hosts(const std::string& names, FabricSketch& sketch);
 
-/// Keeps the largest connected part of the fabric, and warns of the hosts outside it. In a file
-/// with speeds, it also keeps the other rails or planes of the same hosts.
+/// Keeps only the hosts in the largest connected component of the network, and warns about the
+/// others. If the file has link speeds, ports on other components are kept too if those components
+/// are separate rails or planes of the same hosts.
 void keep_connected_hosts(FabricSketch& sketch);
 
-/// Gives every host `usual` ports. A missing port gets the speed 0.
+/// Pads or trims every host to exactly `usual` ports. An added port represents a missing link and
+/// has speed 0.
 void equalize_ports(std::size_t usual, FabricSketch& sketch);
 
-/// Warns of the ports that are missing, or have another speed than most.
+/// Adds warnings for host links that are missing or whose speed differs from the most common speed.
 void warn_of_ports(FabricSketch& sketch);
 
-/// Warns of the leaves that have fewer hosts than most.
+/// Adds a warning that names the leaf switches with fewer hosts than the most common count.
 void name_short_leaves(FabricSketch& sketch);
 
 /// Regroups each host's ports into `nics` NICs. A NIC either combines several ports and their
@@ -30,16 +33,18 @@ void name_short_leaves(FabricSketch& sketch);
 /// their leaf switches are merged. Returns the number of planes.
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch);
 
-/// Multiplies the speeds of all links whose speed is unknown.
+/// Multiplies by `factor` the provisional speed of every link whose speed could not be read from
+/// the file.
 void scale_unknown_speeds(double factor, FabricSketch& sketch);
 
-/// Returns a bandwidth as topology files write it: "400 Gb/s".
+/// Formats a bandwidth as in topology files, such as "400 Gb/s".
 std::string gigabits_text(double bytes_per_second);
 
 /// Returns the speed that most ports have.
 double usual_port_speed(const FabricSketch& sketch);
 
-/// Returns "200 Gb/s instead of 400 Gb/s", or "50 % of the usual speed" for relative speeds.
+/// Describes a link's `speed` relative to `usual` for a warning, such as "200 instead of 400 Gb/s".
+/// If the file has no absolute speeds, the form is "50 % of the usual speed".
 std::string slow_speed_text(double speed, double usual, const FabricSketch& sketch);
 
 }  // namespace stepcast

@@ -17,7 +17,8 @@ namespace {
 /// and the limit on NICs keeps the file below a few megabytes.
 constexpr std::size_t kMaxGraphSwitches = 2048, kMaxGraphNics = 131'072;
 
-constexpr double kFastestGraphLink = 1e15;  ///< in bytes per second, the limit of the format
+/// The most bytes per second that a graph link may have.
+constexpr double kFastestGraphLink = 1e15;
 
 class FabricWriter {
  public:
@@ -61,8 +62,8 @@ class FabricWriter {
     }
     if (write_faults(json, regular ? regular->faults : std::vector<UplinkFault>{}))
       keys.insert("faults");
-    // A fabric is merged with an inherited one of the same kind, so set the unused inherited keys
-    // to null.
+    // When the topology is loaded, its fabric is merged with an inherited fabric of the same kind.
+    // Set the inherited keys that were not written above to null, so that they do not apply.
     if (inherited && inherited->member("kind") && inherited->member("kind")->as_string() == kind)
       for (const std::string& key : inherited->keys()) {
         if (keys.contains(key)) continue;
@@ -88,7 +89,8 @@ class FabricWriter {
     return true;
   }
 
-  /// Returns the number of switches of the graph that a group stands for.
+  /// Returns the number of switches to write for the switch group `group`: `rails_` for a leaf, and
+  /// otherwise 1.
   std::size_t copies_of(std::size_t group) const {
     return levels_.groups[group].level == 0 ? rails_ : 1;
   }
@@ -134,7 +136,8 @@ class FabricWriter {
     json.member("nic", nic);
   }
 
-  /// Writes the missing and slow uplinks and NICs, and returns whether there are any.
+  /// Writes the "faults" array, which lists the missing and slow NICs and uplinks. Returns false,
+  /// and writes nothing, if there are none.
   bool write_faults(JsonWriter& json, const std::vector<UplinkFault>& of_uplinks) const {
     const double usual = usual_port_speed(sketch_);
     bool has_faults = false;
@@ -191,7 +194,7 @@ class FabricWriter {
   const WiredNodes& nodes_;
   FabricSketch& sketch_;
   const SwitchLevels& levels_;
-  std::size_t rails_ = 1;  ///< physical leaf switches per leaf of the sketch
+  std::size_t rails_ = 1;  ///< physical switches (one per rail) for each leaf in the imported file
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
-// Writes the `fabric` of an imported network: as a regular shape if one describes it exactly, and
-// otherwise as a graph.
+// Writes the "fabric" object of an imported network. It uses a parameterized kind, such as a fat
+// tree, if that matches the wiring exactly, and an explicit graph otherwise.
 #pragma once
 
 #include <optional>
@@ -12,8 +12,8 @@
 namespace stepcast {
 
 /// Writes the topology's "fabric" object, and returns a summary such as "2 leaves of 4 nodes under
-/// 1 spine". The hosts are reordered leaf by leaf. `inherited` is the fabric that the object
-/// replaces.
+/// 1 spine". As a side effect, the hosts are sorted by leaf switch. `inherited` is the fabric of
+/// the base topology, which the new object replaces.
 std::string write_imported_fabric(JsonWriter& json, const WiredNodes& nodes,
                                   const std::optional<JsonValue>& inherited);
 

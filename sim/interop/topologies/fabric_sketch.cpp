@@ -11,7 +11,8 @@ std::string_view fabric_format_of(std::string_view text) {
   for (const std::string& line : split_at(text, "\r\n")) {
     const std::vector<std::string> words = split_at(lower_case(line), " \t");
     if (words.size() < 2) continue;
-    const std::string setting = words[0] + words[1];  // Slurm allows spaces around "=".
+    // Join two tokens, because Slurm allows spaces around "=".
+    const std::string setting = words[0] + words[1];
     if (is_listed(setting, "switchname=* blockname=* ringname=*") ||
         (words[0] == "-" && words[1] == "topology:"))
       return "slurm-topology";

@@ -15,15 +15,15 @@
 
 namespace stepcast {
 
-/// The limits of a file that describes a fabric.
+/// The maximum size, number of hosts and number of switches of an imported network file.
 inline constexpr std::size_t kMaxFabricBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kMaxFabricHosts = 65'536, kMaxFabricSwitches = 16'384;
 
 struct HostPort {
   std::string name;               ///< the adapter, such as "mlx5_0"; may be empty
   std::size_t leaf = 0;           ///< an index into FabricSketch::switches
-  double speed = 0;               ///< 0: the link is missing
-  std::size_t unknown_speed = 0;  ///< see FabricSketch::unknown_speeds
+  double speed = 0;               ///< link speed (see FabricSketch::has_speeds); 0: link missing
+  std::size_t unknown_speed = 0;  ///< 1-based index into FabricSketch::unknown_speeds; 0: known
 };
 
 struct HostSketch {
@@ -34,7 +34,7 @@ struct HostSketch {
 struct CableSketch {
   std::size_t a = 0, b = 0;  ///< indices into FabricSketch::switches
   double speed = 0;
-  std::size_t unknown_speed = 0;  ///< see FabricSketch::unknown_speeds
+  std::size_t unknown_speed = 0;  ///< 1-based index into FabricSketch::unknown_speeds; 0: known
 };
 
 struct SwitchSketch {
@@ -43,7 +43,7 @@ struct SwitchSketch {
   std::int64_t ports = 0;        ///< number of external ports; 0 if the file does not state it
 };
 
-/// A speed that a file has and that the reader cannot interpret.
+/// A link speed in the imported file that could not be parsed.
 struct UnknownSpeed {
   std::string text;  ///< the speed as written, such as "4x???"; empty if there is none
   int line = 0;      ///< where it first appears
@@ -53,52 +53,59 @@ struct FabricSketch {
   std::string file;
   std::string kind;  ///< the file type for messages, such as "Slurm's topology.conf"
   std::vector<SwitchSketch> switches;
-  std::vector<CableSketch> cables;  ///< between switches, each once
+  std::vector<CableSketch> cables;  ///< the switch-to-switch cables, each listed once
   std::vector<HostSketch> hosts;
-  /// The adapters whose description identifies no host, in the order of their switches and ports.
-  /// Each has the name that it shares with others, such as "localhost".
+  /// The adapters whose description does not identify a host, ordered by switch and port. Their
+  /// `name` is the generic name from the description, such as "localhost".
   std::vector<HostSketch> unnamed_adapters;
-  /// The link speeds that could not be parsed. A link with `unknown_speed` = i > 0 refers to
-  /// element i - 1. Its `speed` is relative to one port's speed until a port speed is assumed.
+  /// The link speeds that could not be parsed. A port or cable with `unknown_speed` = i > 0 refers
+  /// to element i - 1. Its `speed` is a multiple of a full port's speed until
+  /// scale_unknown_speeds() applies an assumed port speed.
   std::vector<UnknownSpeed> unknown_speeds;
-  /// If true, speeds are in bytes per second per direction. If false, they are multiples of the
-  /// bandwidth of one node instead, and a host has one port for each of its leaves.
+  /// Whether the file gives link speeds. If true, each `speed` is in bytes per second per
+  /// direction. If false, each `speed` is a multiple of one node's bandwidth, and a host has one
+  /// port for each leaf switch that it connects to.
   bool has_speeds = true;
   bool has_blocks = false;  ///< The leaves are Slurm's blocks, which may be NVLink domains.
-  std::vector<Note> notes, warnings;  ///< one sentence each
+  std::vector<Note> notes, warnings;  ///< assumptions and warnings for the user, one sentence each
 };
 
-/// Returns "slurm-topology" or "ibnetdiscover" for a file that begins with `text`, or else "".
+/// Detects the format of a network file from its beginning, `text`. Returns "slurm-topology",
+/// "ibnetdiscover", or "" for any other file.
 std::string_view fabric_format_of(std::string_view text);
 
 /// Reads Slurm's topology.conf, with switches or blocks, or the output of `scontrol show topology`.
-/// Throws Error: kInput for a mistake or a file beyond the limits, kUnsupported for other plugins.
+/// Throws Error(kInput) if the file is malformed or exceeds the kMaxFabric* limits, and
+/// Error(kUnsupported) if it is for another Slurm topology plugin.
 FabricSketch read_slurm_topology(const std::string& text, const std::string& file);
 
-/// Reads the output of `ibnetdiscover`, also with --ports. Throws Error(kInput) for a damaged file
-/// or one beyond the limits.
+/// Reads the output of `ibnetdiscover` or `ibnetdiscover --ports`. Throws Error(kInput) if the file
+/// is malformed or exceeds the kMaxFabric* limits.
 FabricSketch read_ibnetdiscover(const std::string& text, const std::string& file);
 
 /// The user's options for importing a network.
 struct FabricOptions {
-  std::string name;              ///< name of the resulting topology
-  std::string like;              ///< the name or the absolute path of a cluster with the same nodes
-  bool is_like_assumed = false;  ///< The user has not named that cluster.
+  std::string name;  ///< name of the resulting topology
+  /// The name or absolute path of the base topology (--topology), which supplies the node
+  /// description.
+  std::string like;
+  bool is_like_assumed = false;  ///< true if `like` is a default rather than the user's choice
   std::string hosts;             ///< a hostlist, in which * matches any text; empty: all hosts
   double oversubscription = 0;   ///< leaf oversubscription if the file has no speeds; 0: not given
   std::string nic_bandwidth, host_power, device_profile, network_profile;  ///< empty: not given
 };
 
 struct ImportedFabric {
-  std::string text;            ///< a topology file
+  std::string text;            ///< the JSON text of the topology file
   std::vector<Note> messages;  ///< the summary, assumptions and warnings, as lines to print
-  /// The physical switches that join the nodes; 0 if the file does not show them.
+  /// The number of physical switches that connect the nodes; 0 if the file does not list them.
   std::int64_t switches = 0;
 };
 
-/// Returns a topology with the fabric of `sketch`. `base` is the cluster `options.like`, and
-/// `written` is its JSON. Throws Error: kUsage if the options do not suit the file, kInput if the
-/// file does not show its hosts, kUnsupported for a fabric that no topology describes.
+/// Builds a topology file from the network in `sketch`. `base` is the parsed topology that
+/// `options.like` names, and `written` is the JSON of that topology. Throws Error: kUsage if the
+/// options do not apply to the file, kInput if the file does not identify its hosts, and
+/// kUnsupported if the topology format cannot represent the network.
 ImportedFabric fabric_text(FabricSketch sketch, const FabricOptions& options, const Topology& base,
                            const JsonValue& written);
 

@@ -22,8 +22,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the usual speed of the hosts' ports whose speed is known, or of the others, and the
-/// number of such ports.
+/// Considers the host ports whose speed is known (if `is_known`) or unknown (otherwise). Returns
+/// their most common `speed` value and the number of these ports.
 std::pair<double, std::size_t> usual_speed_of(bool is_known, const FabricSketch& sketch) {
   std::map<double, std::size_t> counts;
   std::size_t ports = 0;
@@ -33,8 +33,8 @@ std::pair<double, std::size_t> usual_speed_of(bool is_known, const FabricSketch&
   return {most_common(counts), ports};
 }
 
-/// Returns the largest number of hosts on one leaf. A host on several leaves is divided among them
-/// by its ports.
+/// Returns the largest number of hosts on one leaf switch. A host on several leaves counts
+/// fractionally toward each, in proportion to its ports there.
 double nodes_of_fullest_leaf(const FabricSketch& sketch) {
   std::vector<double> nodes(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)
@@ -98,7 +98,8 @@ class FabricDescriber {
                                                "--host-power is not supported; remove it");
   }
 
-  /// Returns the bandwidth of a NIC whose speed the file does not have.
+  /// Returns the NIC bandwidth to use where the file gives none: --nic-bandwidth, or else the NIC
+  /// bandwidth of the base topology.
   BytesPerSec given_nic_bandwidth() const {
     if (options_.nic_bandwidth.empty() && base_.node.nics == 0)
       throw Error(ErrorKind::kUsage,
@@ -126,7 +127,8 @@ class FabricDescriber {
 
   void select_hosts() {
     const ExpectedHost expected = expected_host();
-    // The ports whose speed is unknown may be narrower than four lanes.
+    // Give the most common port of unknown speed the expected NIC speed. Divide by its relative
+    // width, because it may have fewer than four lanes.
     const double width = usual_speed_of(false, sketch_).first;
     scale_unknown_speeds(expected.speed / (width > 0 ? width : 1), sketch_);
     if (sketch_.has_speeds) group_adapters(expected, sketch_);
@@ -139,8 +141,9 @@ class FabricDescriber {
     if (options_.hosts.empty()) warn_of_host_names(sketch_);
   }
 
-  /// Keeps the hosts that --hosts selects. If the file has no speeds, uplinks were sized for the
-  /// most populated leaf, so rescale them to exclude removed hosts such as login nodes.
+  /// Keeps the hosts that --hosts selects. If the file has no speeds, the reader sized the uplinks
+  /// for the leaf with the most hosts. The uplinks are then scaled down, so that removed hosts,
+  /// such as login nodes, no longer count.
   void keep_hosts_of_option() {
     const double before = nodes_of_fullest_leaf(sketch_);
     keep_named_hosts(options_.hosts, sketch_);
@@ -149,8 +152,9 @@ class FabricDescriber {
     for (CableSketch& cable : sketch_.cables) cable.speed *= share;
   }
 
-  /// Finalizes the links of unknown speed, which provisionally have the speed `assumed`. If most
-  /// ports of the selected hosts have a known speed, that is used instead.
+  /// Chooses the final speed of the links whose speed could not be parsed, and warns about them. On
+  /// entry they have the speed `assumed`. If most ports of the selected hosts have a known speed
+  /// and --nic-bandwidth is not given, the most common known speed is used instead.
   void settle_unknown_speeds(double assumed) {
     std::set<std::size_t> kinds;
     std::int64_t links = 0;
@@ -198,8 +202,9 @@ class FabricDescriber {
                      {{"nics", std::to_string(nics)}, {"topology", base_.name}}));
   }
 
-  /// Returns the number of NICs that fit on one leaf switch, if a leaf in the file may represent
-  /// one switch per rail.
+  /// Returns the number of NICs that fit on one physical leaf switch. The caller uses it to detect
+  /// a leaf in the file that represents one switch per rail. Returns 0 if that cannot be the case,
+  /// because the file has link speeds or the base topology is not rail-optimized.
   std::size_t max_nics_of_rail_leaf(std::size_t nics, BytesPerSec nic) const {
     if (sketch_.has_speeds || base_.fabric.kind != FabricKind::kRailOptimized ||
         base_.node.nics < 2)
@@ -239,8 +244,8 @@ class FabricDescriber {
                          static_cast<std::int64_t>(nics), port);
   }
 
-  /// Writes the fabric and then the nodes, whose order the fabric determines. Each host has `nics`
-  /// NICs.
+  /// Writes the fabric and the nodes, and returns a summary. The fabric comes first because writing
+  /// it reorders the nodes. Each host has `nics` NICs.
   std::string write_network(const WiredNodes& nodes, std::int64_t nics, double port) {
     json_.key("fabric");
     std::string network;
@@ -298,7 +303,8 @@ class FabricDescriber {
     }
     json_.end_object();
     if (nics != base_.node.nics || nic != base_.node.nic_bandwidth) return;
-    // Copy the inherited prices, which redefining the node would otherwise drop.
+    // The NICs are unchanged, so copy the base topology's prices. They would not be inherited,
+    // because the new file redefines "node".
     for (const char* const key :
          {"server", "server_purchase_price", "node_purchase_price", "node_purchase_source"})
       if (const auto value = written_.member(key))
@@ -307,7 +313,8 @@ class FabricDescriber {
 
   std::int64_t hosts_of_domain() const { return base_.node.gpus / kGpusOfTray; }
 
-  /// Writes each of Slurm's blocks as one node, on the fabric of the base cluster.
+  /// Writes each Slurm block as one node (an NVLink domain), and keeps the fabric of the base
+  /// topology. Returns a summary.
   std::string write_blocks() {
     if (!sketch_.has_blocks || options_.oversubscription > 0 || !options_.nic_bandwidth.empty())
       throw Error(ErrorKind::kUnsupported,
@@ -336,7 +343,8 @@ class FabricDescriber {
         blocks, {static_cast<std::int64_t>(expected_host().nics), base_.node.nic_bandwidth});
   }
 
-  /// Writes NVLink domains, each with its name and its number of hosts, and returns their summary.
+  /// Writes one node for each NVLink domain, and returns a summary. `domains` holds the name and
+  /// the number of hosts of each domain.
   std::string write_domains(const std::vector<std::pair<std::string, std::int64_t>>& domains,
                             TrayNics nics) {
     std::vector<std::int64_t> hosts;

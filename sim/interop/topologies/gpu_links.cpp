@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Warns of the GPUs with fewer links than others. `effect` says how GPUs that still have some
-/// links are modeled.
+/// Adds warnings for GPUs that have fewer links than the others. `effect` is appended to the
+/// warning about GPUs that lack only some links.
 void warn_of_missing_links(const std::vector<std::int64_t>& links, const std::string& effect,
                            NodeSketch& sketch) {
   const std::string link = sketch.amd_target.empty() ? "NVLink" : "xGMI link";
@@ -39,7 +39,8 @@ void warn_of_missing_links(const std::vector<std::int64_t>& links, const std::st
                                            {{"names", abridged_names(fewer)}}));
 }
 
-/// Returns the pairs without a link, if most pairs have one.
+/// Returns a warning clause that lists the GPU pairs without a direct link. Returns "" if there are
+/// none, or if fewer than 75 % of all pairs are linked.
 std::string unlinked_pairs(const NodeSketch& sketch) {
   if (4 * std::ssize(sketch.nvlinks) < 3 * sketch.gpus * (sketch.gpus - 1) / 2) return "";
   std::set<std::pair<std::int64_t, std::int64_t>> linked;
@@ -52,7 +53,8 @@ std::string unlinked_pairs(const NodeSketch& sketch) {
   return pairs.empty() ? "" : "; there is none between " + abridged_names(pairs);
 }
 
-/// Returns the size of the groups if they are equally large and consecutive, and otherwise 0.
+/// groups[i] is the group ID of GPU i. Returns the group size if all groups are equally large and
+/// consist of consecutive GPUs, and otherwise 0.
 std::int64_t size_of_even_groups(const std::vector<std::size_t>& groups) {
   const auto size = static_cast<std::size_t>(std::ranges::count(groups, groups.front()));
   bool is_even = groups.size() % size == 0;
@@ -104,7 +106,8 @@ void join_by_switches(const std::vector<std::int64_t>& links, NodeSketch& sketch
 
 void join_by_pairs(NodeSketch& sketch) {
   const std::vector<std::int64_t> links = links_of_gpus(sketch);
-  // One of the two dies of an MI250 may have a link more than the other by design.
+  // Do not warn about unequal link counts on an MI250 (gfx90a). By design, one of its two dies may
+  // have one more link than the other.
   const bool is_uneven_by_design = sketch.amd_target == "gfx90a" && std::ranges::min(links) > 0 &&
                                    2 * std::ranges::count(links, links.front()) == sketch.gpus;
   if (!is_uneven_by_design) warn_of_missing_links(links, unlinked_pairs(sketch), sketch);

@@ -18,7 +18,7 @@ namespace stepcast {
 namespace {
 
 struct HostKind {
-  int likeness = 0;  ///< similarity to the expected host, from 0 to 3
+  int likeness = 0;  ///< similarity to the expected host, from 0 (none) to 3 (a match)
   std::size_t ports = 0;
   double speed = 0;  ///< speed of the ports that provide most of the host's bandwidth
   auto operator<=>(const HostKind&) const = default;
@@ -52,7 +52,8 @@ HostKind kind_of_host(const HostSketch& host, const ExpectedHost& expected) {
   return kind;
 }
 
-/// Returns the kind that has the most ports among those that are most like the expected host.
+/// Returns the kind of host that is taken to have the GPUs. Among the kinds with the highest
+/// `likeness`, it is the kind whose hosts have the most ports in total.
 HostKind usual_host_kind(const std::vector<HostKind>& kinds) {
   const int likeness = std::ranges::max(kinds).likeness;
   std::map<HostKind, std::size_t> ports;
@@ -75,12 +76,13 @@ std::string links_text(std::size_t ports, double speed, const FabricSketch& sket
          (sketch.has_speeds ? " of " + gigabits_text(speed) : "");
 }
 
-/// The names of hosts, by their number of ports and their speed.
+/// Host names, grouped by the host's number of ports and port speed.
 using HostsByLinks = std::map<std::pair<std::size_t, double>, std::vector<std::string>>;
 
-/// Throws if it is ambiguous which hosts have the GPUs. When no host resembles the expected one,
-/// the most common type may be CPU nodes, and a smaller, better connected group may be either GPU
-/// or storage nodes.
+/// Throws if it is ambiguous which hosts have the GPUs. It is called when no host resembles
+/// `expected`. The choice is ambiguous if a group in `others` has more bandwidth per host than the
+/// `usual` hosts, and at least a tenth of their total bandwidth. That group could be storage nodes,
+/// or it could be the GPU nodes of a cluster of mostly CPU nodes.
 void require_clear_choice(const HostsByLinks& others, const HostKind& usual,
                           const ExpectedHost& expected, const FabricSketch& sketch) {
   const double of_usual = static_cast<double>(usual.ports) * usual.speed;
@@ -123,7 +125,9 @@ std::size_t usable_ports(std::size_t ports, const ExpectedHost& expected) {
 /// Aggregate properties of the i-th port of all hosts.
 struct PortPosition {
   double speed = 0;
-  std::size_t neighbors = 0;  ///< ports of the same host on this port's leaf, summed over hosts
+  /// The number of a host's ports that connect to the same leaf as this port, summed over all
+  /// hosts.
+  std::size_t neighbors = 0;
 };
 
 std::vector<PortPosition> port_positions(const FabricSketch& sketch) {
@@ -180,7 +184,8 @@ void keep_gpu_ports(const ExpectedHost& expected, FabricSketch& sketch) {
   std::map<double, std::size_t> counts;
   for (const PortPosition& position : positions) ++counts[position.speed];
   const double speed = speed_for_gpus(counts, expected);
-  // If a host has no more ports than it should, a slow one is a fault.
+  // If hosts have exactly the expected number of ports, count all of them, and treat a slow port as
+  // faulty. Otherwise count only the ports that have `speed`.
   const std::size_t count =
       usable_ports(positions.size() == expected.nics ? expected.nics : counts[speed], expected);
   if (count == positions.size()) return;

@@ -1,6 +1,7 @@
-// Decides which hosts of a fabric have the GPUs, and which of their ports serve them. A dump of a
-// subnet also has servers for storage, CPU nodes and older GPU nodes, and says nothing about GPUs,
-// so hosts are compared with the node of the user's --topology.
+// Decides which hosts of an imported network have GPUs, and which of their ports serve the GPUs. An
+// InfiniBand subnet dump also lists storage servers, CPU nodes and older GPU nodes, and has no GPU
+// information. So each host's links are compared with the NICs of the node in the user's
+// --topology.
 #pragma once
 
 #include <cstddef>
@@ -15,14 +16,14 @@ struct ExpectedHost {
   std::size_t nics = 0;
   double speed = 0;  ///< bandwidth of one NIC, in bytes per second
   std::size_t gpus = 0;
-  std::string cluster;     ///< the name of the topology that has such hosts
-  bool is_stated = false;  ///< The user has named that topology.
+  std::string cluster;     ///< the name of the topology that these values come from
+  bool is_stated = false;  ///< whether the user chose that topology with --topology
 };
 
 /// Assigns adapters without a host name to hosts, or drops them. Also merges apparent hosts that
 /// are really the adapters of a single host, listed under names such as "gpu01-3". Throws
-/// Error(kInput) if the user expects several NICs, and nothing shows which adapters belong
-/// together.
+/// Error(kInput) if hosts are expected to have several NICs, but the file does not show which
+/// adapters belong to the same host.
 void group_adapters(const ExpectedHost& expected, FabricSketch& sketch);
 
 /// Keeps the hosts that best match `expected`, including hosts of the same type with some links
@@ -34,7 +35,8 @@ std::size_t keep_gpu_hosts(const ExpectedHost& expected, bool are_selected, Fabr
 /// in excess of what the GPUs can use. All hosts must have the same number of ports.
 void keep_gpu_ports(const ExpectedHost& expected, FabricSketch& sketch);
 
-/// Warns if the hosts have several kinds of names, such as gpu01 and cpu01.
+/// Warns if the host names have different prefixes, such as gpu01 and cpu01, because all hosts are
+/// assumed to have GPUs.
 void warn_of_host_names(FabricSketch& sketch);
 
 }  // namespace stepcast

@@ -22,7 +22,8 @@ void require_few_names(std::string_view part, double count, std::size_t most) {
                               " names, the limit; keep only the part of the cluster that you use");
 }
 
-/// Returns the numbers of "01-04,07". The first number of a range gives the width of all.
+/// Expands ranges such as "01-04,07" into individual numbers. Each number is zero-padded to the
+/// width of the first number of its range.
 std::vector<std::string> numbers_in_brackets(std::string_view ranges, std::size_t most) {
   std::vector<std::string> numbers;
   for (const std::string& range : split_at(ranges, ",")) {
@@ -42,7 +43,7 @@ std::vector<std::string> numbers_in_brackets(std::string_view ranges, std::size_
   return numbers;
 }
 
-/// Returns the names of one entry, which may have several pairs of brackets.
+/// Expands one hostlist entry, such as "rack[1-2]-n[1-8]", into host names.
 std::vector<std::string> names_of_entry(std::string_view entry, std::size_t most) {
   constexpr std::size_t kLongestName = 255;
   std::vector<std::string> names = {""};

@@ -1,4 +1,4 @@
-// Slurm's hostlist expressions, and the order of host names.
+// Expands Slurm hostlist expressions, and compares host names in natural order.
 #pragma once
 
 #include <cstddef>
@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Returns the names of a list such as "gpu[01-04,07],rack[1-2]-n[1-8]". Throws Error(kInput),
-/// without a file location, if it is malformed or has more than `most` names.
+/// Expands a Slurm hostlist such as "gpu[01-04,07],rack[1-2]-n[1-8]" into host names. Throws
+/// Error(kInput), without a file location, if the list is malformed or has more than `most` names.
 std::vector<std::string> expand_hostlist(std::string_view list, std::size_t most);
 
 /// Returns whether `a` comes before `b` if digits are compared as numbers: "n2" before "n10".

@@ -18,8 +18,9 @@ namespace {
 
 constexpr int kLanesOfPort = 4;
 
-/// Returns "leaf1" for "MF0;leaf1:MQM9700/U1", and "core/L01" for the chip "MF0;core:CS8500/L01/U1"
-/// of a modular switch.
+/// Extracts a switch's name from its node description: "leaf1" from "MF0;leaf1:MQM9700/U1", and
+/// "core/L01" from "MF0;core:CS8500/L01/U1", a chip of a modular switch. Other descriptions are
+/// returned unchanged.
 std::string managed_switch_name(const std::string& description) {
   const std::size_t colon = description.find(':');
   if (!description.starts_with("MF0;") || colon == std::string::npos) return description;
@@ -28,9 +29,10 @@ std::string managed_switch_name(const std::string& description) {
          (slot < chip ? description.substr(slot, chip - slot) : "");
 }
 
-/// Returns whether the ports with one host name belong to several hosts, as when all were installed
-/// from one image. Linux gives every adapter of a host another name, but a site's format may leave
-/// that name out, or have the same word in its place.
+/// Returns whether `ports`, which all report the same host name, actually belong to several hosts,
+/// as happens when hosts are installed from one image. The evidence is a repeated adapter name,
+/// since Linux names each adapter of a host differently. Repeats alone are not conclusive, because
+/// a cluster's description format may omit the adapter name or replace it with a fixed word.
 bool is_shared_host_name(const std::vector<HostPort>& ports) {
   constexpr std::size_t kMaxPortsOfHost = 32;
   std::set<std::string> names;
@@ -85,9 +87,9 @@ class IbReader {
            !device.description.starts_with("MF0;");
   }
 
-  /// An XDR switch has a chip for each plane, and each of its ports has a lane on every chip.
-  /// Returns a key that is equal for all chips of such a switch, or the device ID for any other
-  /// switch.
+  /// Returns a key that identifies the physical switch of the chip `index`. An XDR switch has one
+  /// chip per plane, with one lane of every port on each chip, and all its chips get the same key.
+  /// Any other chip gets its own key.
   std::string box_of(std::size_t index) {
     const IbDevice& device = dump_.devices[index];
     if (device.description.find(":Q3400") != std::string::npos) has_planes_[index] = true;
@@ -112,7 +114,8 @@ class IbReader {
       std::string name = managed_switch_name(device.description);
       if (name.empty() || !names.insert(name).second) name += (name.empty() ? "" : " ") + device.id;
       if (!device.has_record) unrecorded.push_back(name);
-      // A chip also reports internal ports, as for SHARP: 65 for 64, and with planes 149 for 144.
+      // Round down to exclude internal ports, such as those for SHARP. A 64-port chip reports 65,
+      // and a 144-port multi-plane chip reports 149.
       const std::int64_t ports = device.ports - device.ports % (has_planes_[i] ? 8 : 2);
       sketch_.switches.push_back({name, device.description, ports});
     }
@@ -124,16 +127,17 @@ class IbReader {
                        {{"names", abridged_names(unrecorded)}}));
   }
 
-  /// Returns a key that is equal for all planes of one adapter. In the output of --ports, each
-  /// plane has its own ID.
+  /// Returns a key that is equal for all planes of one adapter. The description is preferred to the
+  /// ID, because `ibnetdiscover --ports` gives each plane its own ID.
   std::string adapter_of(std::size_t index) const {
     const IbDevice& device = dump_.devices[index];
     const AdapterName name = split_adapter_name(device.description);
     return name.identifies_host && !name.adapter.empty() ? device.description : device.id;
   }
 
-  /// Returns the links of the dump from switches to switches and hosts, with the planes between two
-  /// boxes joined into cables of up to four lanes.
+  /// Returns the switch-to-switch and switch-to-host links of the dump. A multi-plane switch lists
+  /// each lane as a separate link, so such links between the same two devices are merged into
+  /// cables of up to four lanes.
   std::vector<IbLink> joined_links() const {
     std::vector<IbLink> links;
     std::map<std::tuple<std::size_t, std::size_t, std::string>, std::size_t> latest;
@@ -170,7 +174,8 @@ class IbReader {
                           .port = {"", indices_[link.a], speed, link.unknown_speed}});
     }
     if (plugs_.empty()) reject("has no adapter that is linked to a switch; is the file cut off?");
-    // A file lists its switches in the order of discovery, which says nothing about the hosts.
+    // Sort the host links by switch name and switch port. The file lists switches in discovery
+    // order, which is unrelated to the order of the hosts.
     std::ranges::stable_sort(plugs_, [&](const Plug& a, const Plug& b) {
       if (a.port.leaf == b.port.leaf) return a.position < b.position;
       return is_before_by_numbers(sketch_.switches[a.port.leaf].name,
@@ -183,7 +188,8 @@ class IbReader {
     std::map<std::string, std::vector<HostPort>> named;
     for (Plug& plug : plugs_) {
       const IbDevice& device = dump_.devices[plug.adapter];
-      // The files of simulators have names in place of IDs.
+      // Fall back to the ID if there is no description. Files from InfiniBand simulators have host
+      // names in place of IDs.
       const bool has_name_as_id = device.description.empty() && !is_listed(device.id, "H-* 0x*");
       const AdapterName& name =
           names.emplace_back(split_adapter_name(has_name_as_id ? device.id : device.description));
@@ -191,7 +197,8 @@ class IbReader {
       if (name.identifies_host) named[name.host].push_back(plug.port);
     }
     std::erase_if(named, [](const auto& host) { return is_shared_host_name(host.second); });
-    std::map<std::size_t, std::size_t> unnamed;  // indices of the unnamed adapters, keyed by device
+    // Maps a device index to its index in `sketch_.unnamed_adapters`.
+    std::map<std::size_t, std::size_t> unnamed;
     for (std::size_t i = 0; i < plugs_.size(); ++i) {
       if (names[i].identifies_host && named.contains(names[i].host)) continue;
       const auto [known, is_new] = unnamed.emplace(plugs_[i].adapter, unnamed.size());
@@ -208,8 +215,9 @@ class IbReader {
 
   /// A cable from a switch to an adapter.
   struct Plug {
-    std::size_t adapter = 0;       ///< an index into IbDump::devices
-    int number = 0, position = 0;  ///< the port numbers at the adapter and at the switch
+    std::size_t adapter = 0;  ///< an index into IbDump::devices
+    /// `number` is the port number on the adapter, and `position` the port number on the switch.
+    int number = 0, position = 0;
     HostPort port;
   };
 

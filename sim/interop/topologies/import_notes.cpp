@@ -20,7 +20,8 @@ std::string comment_of_import(const std::vector<Note>& warnings, const std::vect
   const auto add = [&](Note::Kind kind, const char* label, const std::vector<Note>& list) {
     for (const Note& note : list) {
       comment += (comment.empty() ? "" : "; ") + note.text;
-      // The list determines the note's kind, since some findings can be an assumption or a warning.
+      // Set the kind from the list that holds the note, because the same note may be filed as
+      // either an assumption or a warning.
       if (messages != nullptr) messages->emplace_back(prefixed_note(label, note)).kind = kind;
     }
   };

@@ -1,4 +1,5 @@
-// The warnings and assumptions of an imported topology, for the terminal and for its comment.
+// Formats the warnings and assumptions of a topology import, for the terminal and for the topology
+// file's "comment" field.
 #pragma once
 
 #include <string>
@@ -8,11 +9,12 @@
 
 namespace stepcast {
 
-/// Returns the first few of `names`, separated by commas, and the number of the others.
+/// Joins the first eight `names` with commas, and appends " and N more" if there are others.
 std::string abridged_names(const std::vector<std::string>& names);
 
-/// Returns the sentences as one comment, and adds them as labeled lines to `messages` unless that
-/// is null.
+/// Returns the texts of `notes` and `warnings`, joined with semicolons, for the topology's
+/// "comment" field. If `messages` is not null, also appends each to it with the prefix "note: " or
+/// "warning: ".
 std::string comment_of_import(const std::vector<Note>& warnings, const std::vector<Note>& notes,
                               std::vector<Note>* messages);
 

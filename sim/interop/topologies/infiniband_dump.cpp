@@ -25,7 +25,8 @@ namespace {
 
 constexpr std::size_t kNotInLine = std::string_view::npos;
 
-/// The data rates of one lane in Gb/s, without the encoding [InfiniBand Architecture, volume 2].
+/// The data rate of one lane in Gb/s for each InfiniBand generation, excluding the encoding
+/// overhead [InfiniBand Architecture, volume 2].
 constexpr std::pair<std::string_view, double> kLaneRates[] = {
     {"SDR", 2},    {"DDR", 4},     {"QDR", 8},
     {"FDR10", 10}, {"FDR", 13.64}, {"EDR", 25},
@@ -38,14 +39,15 @@ std::string_view enclosed_text(std::string_view line, char open, char close, std
   return end == kNotInLine ? "" : line.substr(begin + 1, end - begin - 1);
 }
 
-/// Returns the description in a line's comment. It may contain quotes.
+/// Returns the quoted node description after the '#' in `line`. It extends to the last quote,
+/// because the description may itself contain quotes.
 std::string_view description_in(std::string_view line) {
   const std::size_t begin = line.find('"', line.find('#')), end = line.rfind('"');
   return begin < end ? line.substr(begin + 1, end - begin - 1) : "";
 }
 
-/// Returns the word after the description that has the width and the rate, or "". The tool prints
-/// "??" for a width and "???" for a rate that it does not know.
+/// Returns the link width and speed that follow the description, such as "4xNDR", or "" if they are
+/// missing. ibnetdiscover prints "??" for an unknown width and "???" for an unknown speed.
 std::string speed_in(std::string_view line) {
   for (const std::string& word : split_at(line.substr(line.rfind('"') + 1), " "))
     if (is_listed(word, "??* 1x* 2x* 4x* 8x* 12x*")) return word;
@@ -104,7 +106,8 @@ class IbParser {
   }
 
   void read_record(std::string_view line, const std::vector<std::string>& words) {
-    // The lines of --list and of ibswitches begin with the same words.
+    // Skip lines of the form "Switch : ...". They come from `ibnetdiscover --list` or ibswitches,
+    // and are not device records.
     if (words.size() > 1 && words[1] == ":") return;
     const std::string_view id = enclosed_text(line, '"', '"');
     if (id.empty()) reject("must name its device in quotes, as in Switch 36 \"S-a1\"");
@@ -114,7 +117,8 @@ class IbParser {
     device.ports = words.size() > 1 ? number_of<std::uint8_t>(words[1]).value_or(0) : 0;
     device.system = std::exchange(system_, "");
     device.has_record = true;
-    // A map of node names applies to the lines of ports, but not to the record of an adapter.
+    // Keep a description that a port line has already supplied. ibnetdiscover applies a node name
+    // map to port lines, but not to an adapter's own record.
     if (device.description.empty()) device.description = description_in(line);
   }
 
@@ -132,7 +136,7 @@ class IbParser {
 
   void read_both_ends(std::string_view line, const std::vector<std::string>& words) {
     constexpr std::size_t kDash = 6;
-    if (words.size() < kDash + 5 || words[kDash] != "-") return;  // The port is down.
+    if (words.size() < kDash + 5 || words[kDash] != "-") return;  // Skip a port that is down.
     const std::size_t begin = line.find('\''), middle = line.find("' - '"), end = line.rfind('\'');
     if (middle == kNotInLine || begin == middle || end <= middle + 4)
       reject("must end with two descriptions, as in ( 'leaf1' - 'gpu01' ); is the file cut off?");

@@ -1,12 +1,12 @@
-// Finds what the parts of a cluster usually have, so that exceptions can be named.
+// Finds the most common value of a property across a cluster, so that outliers can be reported.
 #pragma once
 
 #include <map>
 
 namespace stepcast {
 
-/// Returns the key with the highest weight, and of several such keys the largest. Returns zero if
-/// there is none.
+/// Returns the key with the highest weight. Ties go to the largest key. Returns Key{} if the map is
+/// empty.
 template <typename Key, typename Weight>
 Key most_common(const std::map<Key, Weight>& weights) {
   Key best{};

@@ -12,16 +12,18 @@ namespace stepcast {
 /// A NIC: one distinct <net> element of NCCL's topology XML.
 struct NcclNet {
   std::string name;
-  BytesPerSec port;        ///< port bandwidth; zero if unknown
-  std::string card;        ///< host and PCI bus ID without the function; empty if not on PCI
+  BytesPerSec port;  ///< port bandwidth; zero if unknown
+  /// Identifies the physical card by its host and PCI bus. Empty if the NIC is not a PCI device.
+  std::string card;
   pugi::xml_node pci;      ///< the NIC's <pci> element; null if there is none
-  bool lacks_gdr = false;  ///< NCCL found that it has no GPUDirect RDMA.
+  bool lacks_gdr = false;  ///< whether GPUDirect RDMA is off for this NIC (gdr="0")
 };
 
-/// Returns the usable NICs. Drops, with a note, virtual functions of a listed physical NIC, and
-/// NICs that are slower than others: those often serve storage, and NCCL uses the fastest. Each
-/// NIC's bandwidth is limited by its port and by its share of the card's PCIe slot. The notes, and
-/// warnings of slow NICs, go to `sketch`.
+/// Returns the NICs that the topology uses. Virtual functions of a listed physical NIC are dropped.
+/// So are NICs slower than the fastest, because they often serve storage and NCCL uses the fastest
+/// NICs. A NIC's bandwidth is limited by its port and by its share of the card's PCIe slot, and all
+/// NICs are given the lowest such bandwidth. Adds notes and warnings about these choices to
+/// `sketch`.
 std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& xml,
                                    NodeSketch& sketch, Problems& problems);
 

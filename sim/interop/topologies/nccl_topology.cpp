@@ -26,7 +26,7 @@ struct Gpu {
   pugi::xml_node cpu;
 };
 
-/// The number of links from one GPU to another.
+/// Maps a pair of GPU indices (from, to) to the number of links that the first GPU reports.
 using LinkCounts = std::map<std::pair<std::int64_t, std::int64_t>, std::int64_t>;
 
 bool has_prefix(const std::string& pci_class, std::string_view prefix) {
@@ -80,7 +80,8 @@ class NcclReader {
                   problems_);
   }
 
-  /// Collects the GPUs and NICs in file order. The XML reader limits the recursion depth.
+  /// Recursively collects the GPUs and NICs below `element`, in file order. The recursion is safe
+  /// because BoundedXml limits the nesting depth.
   void collect(pugi::xml_node element) {
     for (const pugi::xml_node child : element.children()) {
       if (is(child, "gpu")) add_gpu(child);
@@ -114,14 +115,15 @@ class NcclReader {
     gpus_.push_back(gpu);
   }
 
-  /// Records the NIC of a <net> element. Speeds are in Mb/s; NCCL writes 0 or -1 when it does not
-  /// know. NICs without a number, and those that are parts of a merged one (net="0"), are not used.
-  /// A NIC that is not a PCI device is repeated under every CPU.
+  /// Records the NIC of a <net> element. Its speed is in Mb/s, and 0 or -1 means unknown. Skips
+  /// NICs without a "dev" attribute and members of a merged NIC (net="0"). Also skips duplicates,
+  /// because NCCL repeats a non-PCI NIC under every CPU.
   void add_nic(pugi::xml_node element) {
     if (!element.attribute("dev") || std::string_view(element.attribute("net").value()) == "0")
       return;
     std::int64_t megabits = xml_.integer(element, "speed", -1, 1'000'000'000, problems_);
-    if (megabits > 100'000'000) megabits = 0;  // No port is that fast, so the unit is unknown.
+    // Treat an impossibly high speed as unknown, since it cannot be in Mb/s.
+    if (megabits > 100'000'000) megabits = 0;
     NcclNet net{
         .name = xml_.text(element, "name", problems_),
         .port = BytesPerSec(static_cast<double>(std::max<std::int64_t>(megabits, 0)) * 1e6 / 8),
@@ -137,8 +139,9 @@ class NcclReader {
     nets_.push_back(std::move(net));
   }
 
-  /// Tasks that see only their own GPUs (Slurm's --gpus-per-task) each number them from 0. If every
-  /// number repeats equally often, on GPUs of different ranks, the PCI order numbers them instead.
+  /// Renumbers the GPUs of `host` in PCI bus order if each task saw only its own GPUs, as with
+  /// Slurm's --gpus-per-task. Every task then numbers its GPUs from 0, so the case is recognized by
+  /// each "dev" number occurring equally often, on GPUs of different ranks.
   void renumber_confined_gpus(std::size_t host) {
     std::multimap<std::string, Gpu*> by_bus;
     std::map<std::int64_t, std::size_t> counts;
@@ -191,8 +194,8 @@ class NcclReader {
                           {{"hosts", std::to_string(hosts)}}));
   }
 
-  /// Reads the GPU architecture. RCCL names it in the attribute "gcn", and uses "sm" for the number
-  /// of compute units.
+  /// Reads the GPU architecture. NCCL stores the compute capability in "sm". RCCL stores the number
+  /// of compute units there, so an AMD architecture is read from "gcn" instead.
   void read_architecture() {
     const pugi::xml_node first = gpus_.front().element;
     if (first.attribute("gcn") || first.child("xgmi")) {
@@ -278,7 +281,8 @@ class NcclReader {
       throw unsupported("its GPUs are those of several hosts that no NVSwitch joins");
   }
 
-  /// A link counts only if both of its GPUs report it.
+  /// Adds the direct GPU-to-GPU links to the sketch. A link that only one of its two GPUs reports
+  /// is omitted with a warning.
   void add_pairs(const LinkCounts& pairs) {
     std::vector<std::string> one_sided;
     for (const auto& [ends, count] : pairs) {
@@ -326,7 +330,8 @@ class NcclReader {
 
   /// Groups the GPUs by their outermost PCIe switch and by their CPU socket.
   void read_pcie() {
-    std::vector<std::size_t> switches, sockets;  // Each is identified by its first GPU.
+    // The PCIe switch and the socket of each GPU, identified by the index of their first GPU.
+    std::vector<std::size_t> switches, sockets;
     for (const Gpu& gpu : gpus_) {
       switches.push_back(
           static_cast<std::size_t>(std::ranges::find(gpus_, gpu.root, &Gpu::root)->dev));
@@ -341,7 +346,7 @@ class NcclReader {
   /// Sets the PCIe bandwidth to that of the narrowest GPU slot. An idle GPU lowers its link's speed
   /// but not its width, so the highest reported speed is used for all slots.
   void read_slots() {
-    constexpr double kSlowestOfVolta = 8;  // GT/s; every GPU since Volta has Gen3 at least
+    constexpr double kSlowestOfVolta = 8;  // GT/s; Volta and later GPUs support at least PCIe Gen3
     std::vector<PcieSlot> slots;
     for (const Gpu& gpu : gpus_) slots.push_back(read_slot(xml_, gpu.element.parent(), problems_));
     const double fastest = std::ranges::max(slots, {}, &PcieSlot::giga_transfers).giga_transfers;
@@ -376,7 +381,7 @@ class NcclReader {
   std::vector<Gpu> gpus_;
   std::vector<NcclNet> nets_;
   std::vector<std::string> hosts_;       ///< host hashes, in order of appearance
-  std::set<std::string> names_of_nics_;  ///< each name is qualified with its host
+  std::set<std::string> names_of_nics_;  ///< "HOST_INDEX NAME" of each NIC seen, to skip duplicates
 };
 
 }  // namespace

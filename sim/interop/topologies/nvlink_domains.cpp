@@ -13,8 +13,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the number of distinct keys, or 0 unless the hosts with equal keys could be domains of
-/// `size` hosts.
+/// Groups the hosts by `keys`, which has one key per host, and returns the number of groups.
+/// Returns 0 if the groups are implausible as NVLink domains of `size` hosts: the largest group
+/// must have more than size / 2 and at most `size` hosts.
 std::size_t count_domains(const std::vector<std::string>& keys, std::size_t size) {
   std::map<std::string, std::size_t> counts;
   std::size_t most = 0;
@@ -57,7 +58,8 @@ void join_into_domains(std::size_t size, FabricSketch& sketch) {
     by_name.emplace_back(without_last_counter(host.name.substr(0, host.name.find_first_of(".#"))));
     by_leaf.push_back(sketch.switches[host.ports.front().leaf].name);
   }
-  // Prefer the grouping with fewer domains, or hosts with unusual names would form an extra one.
+  // Prefer the grouping with fewer domains. Otherwise a few hosts with unusual names would form an
+  // extra domain.
   const std::size_t named = count_domains(by_name, size), wired = count_domains(by_leaf, size);
   const bool uses_leaves = wired > 0 && (named == 0 || wired < named);
   const bool uses_names = named > 0 && !uses_leaves;

@@ -1,5 +1,5 @@
-// NVLink domains of several hosts, such as NVL72 racks. A file lists their hosts, whereas a node of
-// a topology is a whole domain.
+// Groups hosts into multi-host NVLink domains, such as NVL72 racks. An imported file lists
+// individual hosts, whereas a stepcast topology models each domain as one node.
 #pragma once
 
 #include <cstdint>
@@ -25,8 +25,10 @@ struct TrayNics {
   BytesPerSec bandwidth{};
 };
 
-/// Writes `num_nodes` and `node`, or `node_groups`, for domains with the given numbers of `hosts`.
-/// Each domain gets a proportional share of the host resources of `node`, whose JSON is `written`.
+/// Writes one node for each NVLink domain, where hosts[i] is the number of hosts in domain i. Equal
+/// domains are written as "num_nodes" and "node", and unequal domains as "node_groups". `node` is
+/// the base topology's node and `written` is its JSON; its host power, memory and memory bandwidth
+/// are scaled to each domain's size.
 void write_domain_nodes(JsonWriter& json, const std::vector<std::int64_t>& hosts, TrayNics nics,
                         const Node& node, const JsonValue& written);
 

@@ -8,14 +8,15 @@
 namespace stepcast {
 namespace {
 
-constexpr double kGen3 = 8;  ///< GT/s
+constexpr double kGen3 = 8;  ///< the speed of one PCIe Gen3 lane in GT/s
 
 std::int64_t whole_number(const pugi::xml_attribute& attribute) { return attribute.as_llong(0); }
 
 }  // namespace
 
-/// Transfers per second and lane, times the share of payload bits of the encoding (PCI Express base
-/// specification: 8b/10b up to 5 GT/s, then 128b/130b, 242 of 256 bytes of a flit at 64 GT/s).
+/// The bandwidth is the transfer rate per lane, times the number of lanes, times the payload
+/// fraction of the encoding. By the PCI Express base specification, that fraction is 8/10 up to 5
+/// GT/s, 128/130 up to 32 GT/s, and 242 of the 256 bytes of a flit at 64 GT/s.
 BytesPerSec PcieSlot::bandwidth() const {
   const double speed = giga_transfers > 0 ? giga_transfers : kGen3;
   const double coding = speed <= 5 ? 8.0 / 10 : speed <= 32 ? 128.0 / 130 : 242.0 / 256;
@@ -44,15 +45,16 @@ BytesPerSec socket_link(pugi::xml_node cpu) {
   if (arch == "arm64") return BytesPerSec(6e9);
   if (vendor == "AuthenticAMD") return BytesPerSec(16e9);
   if (vendor != "GenuineIntel" || family != 6) return BytesPerSec(6e9);
-  // The three cases are Emerald Rapids and later (some with lower model numbers), Sapphire Rapids,
-  // and Skylake.
+  // By Intel model number: 40 GB/s for Emerald Rapids and later CPUs, some of which have the lower
+  // numbers 0xAD to 0xAF; 22 GB/s for Sapphire Rapids; and 10 GB/s for Skylake.
   if (model >= 0xCF || (model >= 0xAD && model <= 0xAF)) return BytesPerSec(40e9);
   if (model >= 0x8F) return BytesPerSec(22e9);
   return BytesPerSec(model >= 0x55 ? 10e9 : 6e9);
 }
 
 bool is_virtual_function(pugi::xml_node pci) {
-  // The PCI ID repository's "Virtual Function" rows of ConnectX-4 to ConnectX-8.
+  // The device IDs of the virtual functions of ConnectX-4 to ConnectX-8, from the PCI ID
+  // repository.
   constexpr std::array<std::string_view, 6> kDevices{"0x1014", "0x1016", "0x1018",
                                                      "0x101a", "0x101c", "0x101e"};
   return std::string_view(pci.attribute("vendor").value()) == "0x15b3" &&

@@ -23,13 +23,13 @@ std::size_t max_nics_of_node(const FabricSketch& sketch) {
   return nics;
 }
 
-/// How the NICs fill the leaves, in the terms of LeafMap.
+/// The assignment of NICs to leaf switches, given by the parameters of a LeafMap.
 struct LeafLayout {
   std::size_t rails = 1, nics_per_leaf = 0;
   std::vector<std::size_t> groups = {};  ///< for each leaf, its index in SwitchLevels::groups
 };
 
-/// Returns a fabric that has only its kind and the size of the leaves.
+/// Returns a fabric in which only the kind, the number of rails and the leaf size are set.
 RegularFabric fabric_of_leaves(std::size_t nics, std::size_t rails, std::size_t nics_per_leaf) {
   RegularFabric fabric{rails > 1 ? "rail_optimized" : "fat_tree"};
   if (rails > 1 && rails < nics) fabric.fields.emplace_back("rails", static_cast<double>(rails));
@@ -71,8 +71,8 @@ class RegularityTest {
           "a node's NICs are renumbered so that consecutive ones are on different rails"));
       return fabric;
     }
-    // Retry in plain leaf order. If nodes span leaves, node counts do not show which leaf is partly
-    // filled.
+    // Retry with the nodes in plain leaf order. If a node's NICs span several leaves,
+    // order_nodes(true) may have misjudged which leaves are partly filled.
     hosts_ = by_leaf;
     return in_this_order();
   }
@@ -99,7 +99,8 @@ class RegularityTest {
     });
   }
 
-  /// Turns NICs on the leaves A, A, B, B into NICs on A, B, A, B.
+  /// Reorders the host's NICs round-robin over their leaves. For example, NICs on the leaves A, A,
+  /// B, B become A, B, A, B.
   void interleave_leaves(HostSketch& host) const {
     std::map<std::size_t, std::size_t> seen;
     std::map<std::pair<std::size_t, std::size_t>, HostPort> ordered;
@@ -109,11 +110,12 @@ class RegularityTest {
     for (const auto& port : ordered) host.ports.push_back(port.second);
   }
 
-  /// Returns the layout with `rails` rails, if it puts every NIC on its leaf.
+  /// Returns the regular layout with `rails` rails if it assigns every NIC to the leaf that the NIC
+  /// is actually cabled to. Otherwise returns nothing.
   std::optional<LeafLayout> layout_with(std::size_t rails) const {
     LeafLayout layout{.rails = rails};
-    // Measure the first leaf by following its rail until the leaf changes. A node with fewer NICs
-    // still occupies all its ports.
+    // Find the leaf size by counting the NICs of rail 0, node by node, until one is on a different
+    // leaf. A node with fewer NICs than the others is counted as if it had all of them.
     const std::size_t per_rail = nics_ / rails, first = group_of(hosts_.front().ports.front());
     for (std::size_t& i = layout.nics_per_leaf; i < hosts_.size() * per_rail; ++i) {
       const std::vector<HostPort>& ports = hosts_[i / per_rail].ports;
@@ -135,8 +137,8 @@ class RegularityTest {
         group = group_of(port);
       }
     }
-    // Every level-0 group has a NIC and the counts match, so groups and leaves now correspond one
-    // to one.
+    // No further check is needed. Every actual leaf (level-0 group) has a NIC, and the layout has
+    // equally many leaves, so they correspond one to one.
     return layout;
   }
 
@@ -172,7 +174,9 @@ class RegularityTest {
     return groups_at(1) == layout.rails;
   }
 
-  /// Returns the uplink bandwidth of a healthy leaf, or 0 if the leaves differ by more than faults.
+  /// Adds the leaves' oversubscription and uplink faults to `fabric`, and returns the total uplink
+  /// bandwidth of a healthy leaf. Returns 0 if the oversubscription is out of range, or if the
+  /// differences between leaves cannot be represented as faults.
   double add_uplinks(const LeafLayout& layout, RegularFabric& fabric) const {
     double most = 0;
     for (const std::size_t group : layout.groups) most = std::max(most, uplinks_[group]);
@@ -246,7 +250,7 @@ class RegularityTest {
   std::size_t nics_;                  ///< number of NICs in the largest node
   std::vector<std::size_t> parents_;  ///< the parent of each switch group
   std::vector<double> uplinks_;       ///< the bandwidth to the parent, by group
-  bool is_tree_ = true;               ///< No link joins two groups of one level.
+  bool is_tree_ = true;               ///< false if a link joins two groups of the same level
 };
 
 }  // namespace

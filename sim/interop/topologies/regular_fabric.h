@@ -1,4 +1,5 @@
-// Finds the regular kind of fabric that has the wiring of an imported network.
+// Checks whether an imported network matches a regular fabric kind (single switch, fat tree,
+// rail-optimized or rail-only), and derives its parameters.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +18,7 @@ namespace stepcast {
 /// port is one NIC, and `levels` groups the switches by tier.
 struct WiredNodes {
   FabricSketch& sketch;
-  const SwitchLevels& levels;  ///< with speeds in bytes per second
+  const SwitchLevels& levels;  ///< link speeds must be in bytes per second
   double nic = 0;              ///< the usual bandwidth of a NIC, in bytes per second
   std::size_t planes = 1;
   /// The number of NICs that fit on one leaf switch, if a leaf in the sketch may represent several
@@ -40,11 +41,12 @@ struct RegularFabric {
 
 /// Returns the number of rails that one leaf of a Slurm topology represents. Such a leaf often
 /// describes a group of nodes with one physical switch per rail. The result is the smallest rail
-/// count at which the NICs fit into the switches, or 1 if there is none.
+/// count for which the NICs fit on the switches, or 1 if no rail count fits.
 std::size_t rails_in_one_leaf(const WiredNodes& nodes);
 
-/// Returns the fabric if it is regular. Orders the nodes leaf by leaf in any case, and a node's
-/// NICs rail by rail if that makes it regular. Adds its assumptions to the notes of the sketch.
+/// Returns the regular fabric that matches the network, or nothing if none does. Modifies
+/// `nodes.sketch`: the nodes are always sorted by leaf switch, and each node's NICs are reordered
+/// by rail if that is needed for a match. Assumptions are added to the sketch's notes.
 std::optional<RegularFabric> regular_fabric(const WiredNodes& nodes);
 
 /// Approximates an irregular network by a two-level fabric with identical leaves and the same total

@@ -1,6 +1,6 @@
-// Reads Slurm's topology.conf [topology.conf(5)]. It has the tree of switches but no bandwidths, so
-// each switch's uplink bandwidth is set to the largest downlink bandwidth of any switch at its
-// level.
+// Reads Slurm's topology.conf [topology.conf(5)]. The file gives the tree of switches but no
+// bandwidths, so the tree is assumed to be non-blocking: each switch's total uplink bandwidth is
+// set to the largest total downlink bandwidth of any switch at its level.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -25,8 +25,9 @@ struct SlurmSwitch {
   int height = -1;  ///< 0 for a leaf; -1: not yet known
 };
 
-/// Returns the settings of a line as "Key=value". Slurm allows spaces around "=", and in a value
-/// between quotes [src/common/parse_config.c], where they separate the names of a list.
+/// Splits a line into "Key=value" settings. Slurm allows spaces around "=", which are removed. It
+/// also allows spaces as list separators inside a quoted value, which are converted to commas
+/// [src/common/parse_config.c].
 std::vector<std::string> slurm_settings(const std::string& line) {
   std::vector<std::string> settings;
   bool is_quoted = false, follows_space = true;
@@ -146,7 +147,8 @@ class SlurmReader {
       if (known == "linkspeed") entry.link_speed = link_speed_of(value, line);
       if (known == "level") is_from_scontrol = true;
     }
-    // `scontrol` prints 1 for a switch without a LinkSpeed.
+    // Treat LinkSpeed=1 in `scontrol` output as not given, because scontrol prints 1 for a switch
+    // without a LinkSpeed.
     if (is_from_scontrol && entry.link_speed == 1) entry.link_speed = 0;
     if (name.empty() || has_control_characters(name))
       reject(line, "must name its switch or block, with SwitchName= or BlockName=");
@@ -165,7 +167,7 @@ class SlurmReader {
   }
 
   void find_children() {
-    // The blocks are assumed to be the leaves of one spine.
+    // Blocks have no parent switch in the file, so add one spine that has all blocks as its leaves.
     if (sketch_.has_blocks) {
       SlurmSwitch spine;
       for (const SwitchSketch& block : sketch_.switches) spine.child_names.push_back(block.name);
@@ -197,7 +199,8 @@ class SlurmReader {
     return entry.height = height;
   }
 
-  /// Returns the speed of the links below a switch, relative to the fastest of its level.
+  /// Returns the speed of a switch's downlinks as a fraction of the highest LinkSpeed at its level,
+  /// or 1 if it has no LinkSpeed.
   double relative_speed(const SlurmSwitch& entry) const {
     return entry.link_speed > 0 ? entry.link_speed / fastest_.at(entry.height) : 1;
   }
@@ -223,7 +226,8 @@ class SlurmReader {
   }
 
   void add_cables() {
-    std::vector<double> below(switches_.size());  // in multiples of a node's bandwidth
+    // The total downlink bandwidth of each switch, in multiples of one node's bandwidth.
+    std::vector<double> below(switches_.size());
     for (const HostSketch& host : sketch_.hosts)
       for (const HostPort& port : host.ports)
         below[port.leaf] += 1 / static_cast<double>(host.ports.size());

@@ -68,7 +68,7 @@ class LevelFinder {
     return levels_[cable.a] != kUnusedSwitch && levels_[cable.b] != kUnusedSwitch;
   }
 
-  /// Returns the number of cables from a switch to each switch of the next level.
+  /// Returns the number of cables from the switch `index` to each of its neighbors one level up.
   std::map<std::size_t, std::size_t> uplinks_of(std::size_t index) const {
     std::map<std::size_t, std::size_t> uplinks = neighbors_[index];
     std::erase_if(uplinks,
@@ -82,8 +82,8 @@ class LevelFinder {
     std::map<std::size_t, bool> has_one_neighbor;
     for (const std::size_t index : order_)
       for (const auto& link : uplinks_of(index)) {
-        // A switch linked only to the spines of one pod is a leaf of unselected hosts, not a core
-        // switch.
+        // Do not merge a switch that is linked only to the spines of one pod. It is a leaf whose
+        // hosts were not selected, not a core switch.
         const auto [known, is_new] = has_one_neighbor.emplace(link.first, false);
         if (is_new && levels_[index] > 0) known->second = is_linked_only_to(link.first, index);
         if (!known->second)
@@ -91,14 +91,16 @@ class LevelFinder {
       }
   }
 
-  /// Returns whether all neighbors of a switch are in the group of `member`.
+  /// Returns whether all used neighbors of the switch `index` are in the same group as the switch
+  /// `member`.
   bool is_linked_only_to(std::size_t index, std::size_t member) {
     return std::ranges::all_of(neighbors_[index], [&](const auto& link) {
       return levels_[link.first] == kUnusedSwitch || sets_.find(link.first) == sets_.find(member);
     });
   }
 
-  /// Removes the groups without hosts that have one neighbor, such as the leaves of other hosts.
+  /// Repeatedly removes switch groups that have no hosts and at most one neighboring group, since
+  /// no traffic crosses them. An example is a leaf whose hosts were not selected.
   void remove_dead_ends() {
     for (std::size_t before = 0; before != order_.size();) {
       before = order_.size();
@@ -124,7 +126,8 @@ class LevelFinder {
         totals[sets_.find(above)][index] += count;
     std::vector<std::string> missing;
     for (const auto& group : totals) {
-      std::map<std::size_t, std::size_t> switches_with, example_with;  // keyed by uplink count
+      // For each uplink count, the number of switches with that count, and one such switch.
+      std::map<std::size_t, std::size_t> switches_with, example_with;
       for (const auto& [index, total] : group.second) {
         ++switches_with[total];
         example_with[total] = index;

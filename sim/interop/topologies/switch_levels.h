@@ -1,5 +1,6 @@
-// Reduces the switches of a fabric to leaves and to groups of spines. Adaptive routing spreads a
-// leaf's traffic over all its spines, so they act as one switch with the sum of their links.
+// Simplifies the switches of a network to individual leaves and merged groups of spines. Adaptive
+// routing spreads a leaf's traffic over all its spines, so those spines act as one switch with
+// their combined bandwidth.
 #pragma once
 
 #include <cstddef>
@@ -23,15 +24,18 @@ struct SwitchGroup {
 
 struct SwitchLevels {
   std::vector<SwitchGroup> groups;
-  std::vector<std::size_t> group_of;  ///< for each switch of the sketch; may be kUnusedSwitch
+  /// The index in `groups` of each switch of the FabricSketch, or kUnusedSwitch.
+  std::vector<std::size_t> group_of;
   /// The total speed of the cables between two groups. In each key, the first group's level is at
   /// most the second's.
   std::map<std::pair<std::size_t, std::size_t>, double> links;
-  std::map<std::size_t, double> cable_speeds;  ///< the usual speed of one uplink, by level
+  /// The most common speed of a single uplink cable, keyed by the level of its lower end.
+  std::map<std::size_t, double> cable_speeds;
 };
 
-/// Returns the groups that traffic between the hosts of `sketch` can cross. Adds warnings of
-/// missing and slow cables to `sketch`. A cable below `port_speed` is slow in any case.
+/// Groups the switches that can carry traffic between the hosts of `sketch`. Adds warnings about
+/// missing and slow cables to `sketch`. A cable counts as slow if it is slower than most cables at
+/// its level, or than `port_speed`, the speed of a host port.
 SwitchLevels switch_levels(FabricSketch& sketch, double port_speed);
 
 }  // namespace stepcast

@@ -17,7 +17,7 @@ namespace stepcast {
 namespace {
 
 struct SwitchModel {
-  std::string part;        ///< the name in the parts catalog; empty if it has none
+  std::string part;        ///< the model's name in the hardware catalog; empty if it is not listed
   std::int64_t ports = 0;  ///< port count at the NICs' cable speed; 0 if unknown
   auto operator<=>(const SwitchModel&) const = default;
 };
@@ -26,8 +26,9 @@ struct SwitchLoad {
   double slowest = 0, fastest = 0;  ///< speeds of the switch's slowest and fastest cables
 };
 
-/// Returns the catalog part named in a switch's description, or else one with the same port count.
-/// A switch with split ports reports their number at the lower speed.
+/// Returns the catalog switch whose name appears in the description of `own`, or else a catalog
+/// switch with the same port count, or null. The port count is tried at both the fastest and the
+/// slowest cable speed, because a switch with split ports reports the count at the lower speed.
 const NetworkPart* matching_switch(const SwitchSketch& own, SwitchLoad load,
                                    const std::vector<const NetworkPart*>& parts) {
   const std::string description = lower_case(own.description);
@@ -53,7 +54,8 @@ std::vector<SwitchLoad> switch_loads(const WiredNodes& nodes, double port_speed)
   return loads;
 }
 
-/// Returns the usual model of the leaves and that of the switches above them.
+/// Returns the most common model of the leaf switches, and the most common model of the switches
+/// above them.
 std::pair<SwitchModel, SwitchModel> usual_models(const WiredNodes& nodes, double port_speed,
                                                  const NetworkHardware& hardware) {
   std::vector<const NetworkPart*> parts = parts_of_type(hardware, PartType::kSwitch);
@@ -89,7 +91,8 @@ void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_
     removed.erase(key);
     json.member(key, value);
   };
-  // The format has one number of ports for all switches that are not in the catalog.
+  // The topology format has a single "switch_ports" for all switches that are not in the catalog,
+  // so write the larger port count if both leaves and spines depend on it.
   if (!leaf.part.empty() && (!spine.part.empty() || spine.ports <= leaf.ports))
     write("switch", leaf.part);
   else

@@ -1,4 +1,5 @@
-// Finds the switches of an imported network in the catalog of parts.
+// Matches the switches of an imported network with the switch models in stepcast's hardware
+// catalog.
 #pragma once
 
 #include <optional>
@@ -9,9 +10,10 @@
 
 namespace stepcast {
 
-/// Writes the member `network_hardware` with the models or the ports that the file states for its
-/// switches, and nothing if it states none. `port_speed` is that of a cable to a NIC. `hardware`
-/// comes from the base topology, and `inherited` is its JSON.
+/// Writes the topology's "network_hardware" object with the switch models, or else the port counts,
+/// that the imported file reports. Writes nothing if the file reports neither. `port_speed` is the
+/// speed of a cable between a NIC and a leaf. `hardware` is the base topology's network hardware,
+/// and `inherited` is its JSON.
 void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_speed,
                          const NetworkHardware& hardware,
                          const std::optional<JsonValue>& inherited);

@@ -14,7 +14,8 @@ namespace {
 
 std::string text_of(BytesPerSec rate) { return number_text(rate.value() / 1e9) + " GB/s"; }
 
-/// An architecture of AMD's, with the bandwidth per direction of one xGMI link by its datasheets.
+/// An AMD GPU architecture. `link` is the bandwidth of one xGMI link per direction, from AMD's
+/// datasheets.
 struct AmdTarget {
   std::string_view names, generation;
   BytesPerSec link;
@@ -61,8 +62,8 @@ class Describer {
   }
 
  private:
-  /// Fills in defaults for omitted options. With several nodes, the network type selects the
-  /// network profile, so the user has to specify it.
+  /// Fills in defaults for omitted options. The network profile gets a default only for a single
+  /// node. With several nodes it depends on the network type, so the user must specify it.
   void assume_missing_options() {
     if (options_.num_nodes == 0) {
       options_.num_nodes = 1;
@@ -98,7 +99,8 @@ class Describer {
     if (value.empty()) missing(option, hint);
   }
 
-  /// Returns the option's value if it was given, or else the file's. Records a problem if both are
+  /// Parses `option_text`, the value of the command-line option `option`. If it is empty, returns
+  /// `from_file`, the value in the imported file. Records a problem with `hint` if both are
   /// missing.
   template <typename Q>
   Q quantity(const std::string& option_text, const std::string& option, Q from_file,
@@ -155,8 +157,9 @@ class Describer {
     return std::ssize(sketch_.nics) < sketch_.gpus && 2 * std::ssize(sketch_.nics) > sketch_.gpus;
   }
 
-  /// Assigns NICs to GPUs. Either each NIC serves the same number of GPUs, or each GPU has the same
-  /// number of NICs, which are merged into one.
+  /// Sets the node's NIC count. If there are several NICs per GPU, they are merged into one NIC per
+  /// GPU with their combined bandwidth. If there are slightly fewer NICs than GPUs, warns that some
+  /// are missing. Throws for any other uneven ratio.
   void share_nics() {
     node_.nics = static_cast<std::int64_t>(sketch_.nics.size());
     if (sketch_.gpus % node_.nics == 0) return;

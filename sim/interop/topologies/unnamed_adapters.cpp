@@ -1,4 +1,5 @@
-// Groups adapters into hosts where their descriptions do not.
+// Infers which InfiniBand adapters belong to the same host when their descriptions have no unique
+// host name.
 #include <algorithm>
 #include <deque>
 #include <map>
@@ -62,8 +63,8 @@ class AdapterGrouper {
     return count;
   }
 
-  /// Returns whether some host has multiple NICs and looks like a GPU host: it has the expected
-  /// number of NICs, or half as many if that number is only assumed.
+  /// Returns whether some host looks like a multi-NIC GPU host. Such a host has at least the
+  /// expected number of NICs, or half as many if the user did not give --topology.
   bool has_gpu_hosts() const {
     const std::size_t least = expected_.is_stated ? expected_.nics : expected_.nics / 2;
     return least > 1 && std::ranges::any_of(sketch_.hosts, [&](const HostSketch& host) {
@@ -71,8 +72,7 @@ class AdapterGrouper {
            });
   }
 
-  /// Adds a host with a generated name, such as "localhost#1", or "gpu01#1" if it is patterned on
-  /// gpu01.
+  /// Adds a host whose name is `name` plus a serial number, such as "localhost#1" or "gpu01#2".
   void add_host(const std::string& name, std::vector<HostPort> ports) {
     sketch_.hosts.push_back(
         {name + "#" + std::to_string(sketch_.hosts.size() - named_ + 1), std::move(ports)});
@@ -109,7 +109,9 @@ class AdapterGrouper {
     return examples;
   }
 
-  /// Forms hosts that have the leaves and speeds of a named one with at least `least` ports.
+  /// Groups the unassigned `ports` into hosts, using each named host with at least `least` ports as
+  /// a template. A new host has ports on the same leaves and with the same speeds as its template.
+  /// Assigned ports are removed from `ports`.
   void group_like_named_hosts(std::size_t least, std::vector<HostPort>& ports) {
     using Place = std::pair<std::size_t, double>;
     std::map<Place, std::deque<HostPort>> free;
@@ -131,8 +133,9 @@ class AdapterGrouper {
       ports.insert(ports.end(), place.second.begin(), place.second.end());
   }
 
-  /// Groups the adapters into hosts if the fabric has a single switch, where any grouping is
-  /// equivalent.
+  /// If the network has a single switch, groups the adapters arbitrarily into hosts with the
+  /// expected number of NICs, since all groupings are then equivalent. Returns whether this yields
+  /// GPU hosts.
   bool group_on_one_switch() {
     if (!expected_.is_stated || expected_.nics < 2 || sketch_.switches.size() > 1) return false;
     for (auto& [name, ports] : ports_) {
@@ -174,17 +177,18 @@ class AdapterGrouper {
 
   const ExpectedHost& expected_;
   FabricSketch& sketch_;
-  std::size_t named_;  ///< the number of hosts that the file names, which come first
+  std::size_t named_;  ///< number of named hosts; they precede generated hosts in `sketch_.hosts`
   std::size_t named_ports_ = 0;
-  /// Unassigned ports, keyed by their shared name.
+  /// The ports not yet assigned to a host, keyed by their generic host name, such as "localhost".
   std::map<std::string, std::vector<HostPort>> ports_;
-  /// Named hosts, keyed by their first leaf.
+  /// The indices of the named hosts, keyed by the leaf switch of their first port.
   std::map<std::size_t, std::vector<std::size_t>> named_on_;
-  std::set<std::string> rules_;  ///< how hosts were formed
+  std::set<std::string> rules_;  ///< descriptions of the grouping rules used, for the warning
 };
 
-/// Merges entries such as "gpu01-1" to "gpu01-8" into one host, provided that no host has several
-/// ports yet and most merged hosts have the expected number.
+/// Merges apparent hosts such as "gpu01-1" to "gpu01-8", which are really adapters, into one host
+/// "gpu01". Does so only if every host has a single port, and most of them end up in merged hosts
+/// with the expected number of NICs.
 void join_numbered_adapters(const ExpectedHost& expected, FabricSketch& sketch) {
   std::map<std::string, std::vector<HostPort>> joined;
   for (const HostSketch& host : sketch.hosts) {

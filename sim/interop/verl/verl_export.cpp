@@ -16,7 +16,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns `text` as a word of the shell that Hydra reads as that string.
+/// Quotes `text` for both the shell and Hydra, so that Hydra receives it as a literal string.
 std::string hydra_word(const std::string& text) {
   constexpr std::string_view kPlain =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
@@ -24,7 +24,8 @@ std::string hydra_word(const std::string& text) {
     return text;
   std::string quoted = "\"";
   for (std::size_t i = 0; i < text.size(); ++i) {
-    // Hydra and OmegaConf read a backslash as an escape only before a quote or an interpolation.
+    // Escape double quotes and "${", and the backslashes that directly precede them or the closing
+    // quote. Hydra and OmegaConf treat all other backslashes literally.
     const std::size_t next = std::min(text.find_first_not_of('\\', i), text.size());
     const std::string_view rest = std::string_view(text).substr(next);
     if (rest.starts_with('"') || rest.starts_with("${") || (rest.empty() && next > i))
@@ -34,8 +35,8 @@ std::string hydra_word(const std::string& text) {
   return shell_word(quoted + '"');
 }
 
-/// Returns the shell argument for the path `given`, or a reference to the environment `variable` if
-/// it is empty.
+/// Returns the path `given`, quoted as a shell argument. If `given` is empty, returns a reference
+/// to the environment variable `variable` instead.
 std::string path_word(const std::string& given, const std::string& variable) {
   return given.empty() ? "\"'${" + variable + ":?}'\"" : hydra_word(given);
 }
@@ -94,7 +95,8 @@ class VerlOverrides {
   }
 
   void add_batch() {
-    // verl's default worker count, which must divide the number of responses.
+    // The default of verl's rollout.agent.num_workers. It must divide the number of responses, so
+    // it is lowered below if necessary.
     constexpr std::int64_t kAgentWorkers = 8;
     if (const std::string why = why_not_verl_batch(scenario_); !why.empty())
       problems_.add({.file = scenario_.trainer.file,
@@ -240,7 +242,8 @@ class VerlOverrides {
     worker("rollout.gpu_memory_utilization", number_text(rl_.engine.memory_utilization));
     worker_switch("rollout.enforce_eager", !rl_.engine.cuda_graphs);
     worker("rollout.max_num_seqs", rl_.engine.max_num_seqs);
-    // vLLM would otherwise need a cache for the model's whole context.
+    // Limit the sequence length, or vLLM would need a KV cache large enough for the model's maximum
+    // context length.
     worker("rollout.max_model_len", rl_.longest_sequence());
     if (rl_.engine.fp8) add("++actor_rollout_ref.rollout.quantization", "fp8");
     if (rl_.pool_gpus > 0) worker_switch("hybrid_engine", false);
@@ -260,7 +263,8 @@ class VerlOverrides {
   Problems problems_;
 };
 
-/// Imports `command` again, and returns a comment line for each field of the plan that differs.
+/// Finds the plan fields that the export loses, by importing `command` again and comparing the
+/// plans. Returns a shell comment that lists the differences, or "" if there are none.
 std::string unexpressed_fields(const RlScenario& scenario, const std::string& command) {
   VerlSettings settings = read_verl_script(command, "the exported script", {});
   const ImportedRun run = read_verl_rl(settings, {}, {.topology = "any", .model = "any"});

@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Returns a bash script with the overrides of verl 0.7. Throws Error(kUnsupported) for a plan that
-/// they cannot express, and the errors of require_runnable().
+/// Returns a bash script that starts the scenario in verl 0.7 with Hydra overrides. Throws
+/// Error(kUnsupported) if verl's settings cannot represent the plan, and the errors of
+/// require_runnable().
 std::string verl_script(const RlScenario& scenario, const LaunchOptions& options);
 
 }  // namespace stepcast

@@ -36,7 +36,7 @@ void require_same_run(const VerlInput& input, VerlSettings& logged) {
   try {
     script = settings_of_script(input);
   } catch (const Error&) {
-    return;  // The log has all settings, so a script that needs arguments does not matter.
+    return;  // Skip the check if the script cannot be evaluated; the log has all settings.
   }
   const std::vector<std::string> unread = logged.config.never_asked();
   Problems problems;
@@ -61,7 +61,8 @@ void require_same_run(const VerlInput& input, VerlSettings& logged) {
 VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
   if (!is_verl_log(input.file)) {
     if (!input.log.empty()) log = read_verl_log(input.log);
-    // The logged configuration has all values, also those of the release's defaults.
+    // Prefer the configuration in the log to the script, because it also includes the defaults of
+    // the verl release.
     if (log && log->settings) return *log->settings;
     return settings_of_script(input);
   }
@@ -73,7 +74,8 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
                                               input.file + " --topology NAME -o run.json`"}});
 }
 
-/// Loads the scenario as the other commands will. Its errors name the imported file.
+/// Checks that `scenario` loads as it will in other commands. Errors are rethrown with the imported
+/// `file` as their location.
 void require_loadable(const std::string& scenario, const std::string& file,
                       const Library& library) {
   try {
@@ -102,7 +104,7 @@ bool is_verl_file(const std::string& file) {
   try {
     return is_verl_script(read_text_file(file, kMaxRunFileBytes));
   } catch (const Error&) {
-    return false;  // The readers of other formats say what is wrong with the file.
+    return false;  // Leave it to the importers of other formats to report the error.
   }
 }
 

@@ -1,5 +1,5 @@
-// Imports a run of verl: GRPO and its relatives from a launch script or a log, and supervised
-// fine-tuning from a script.
+// Imports a verl run. GRPO and related algorithms are imported from a launch script or a log, and
+// supervised fine-tuning from a launch script.
 #pragma once
 
 #include <cstdint>
@@ -18,19 +18,22 @@ bool is_verl_file(const std::string& file);
 
 struct VerlInput {
   std::string file;
-  std::string log = {};  ///< the log of a script; may be empty
-  /// The values of --set: overrides of verl, which have a dot in their name, and shell variables.
+  std::string log = {};  ///< path of the run's log if `file` is a script; may be empty
+  /// The --set values. A name with a dot overrides a verl setting, and any other name sets a shell
+  /// variable.
   std::map<std::string, std::string> settings = {};
-  FrameworkOptions options = {};  ///< `mean_length` is that of the responses
-  std::int64_t run = 0;           ///< selects one of the script's runs, from 1; 0: the only one
-  /// For a measured run: the mean response length, in case its log has only a progress bar.
-  /// With 0, such a log is an error.
+  FrameworkOptions options = {};  ///< `options.mean_length` is the mean response length
+  /// The 1-based number of the run to import if the script starts several. With 0, the script must
+  /// start only one.
+  std::int64_t run = 0;
+  /// Set when the run is imported as a measurement. It is the mean response length to use if the
+  /// log has step times from a progress bar but no lengths. If it is 0, such a log is an error.
   std::optional<std::int64_t> unlogged_length = {};
 };
 
 /// Imports the run, and checks that the resulting scenario loads. Throws Error(kUnsupported) with
-/// the name of each feature that is not modeled, and Error(kInput) for values that the script does
-/// not show.
+/// the name of each feature that is not modeled, and Error(kInput) if a required value cannot be
+/// determined from the script.
 ImportedRun import_verl(VerlInput input, const Library& library);
 
 }  // namespace stepcast

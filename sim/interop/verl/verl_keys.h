@@ -1,4 +1,5 @@
-// The settings that verl's releases have, to tell a misspelled key from a harmless one.
+// Lists the configuration keys of verl's releases, to distinguish a misspelled key from a valid key
+// that the importer ignores.
 #pragma once
 
 #include <optional>

@@ -20,15 +20,17 @@ constexpr std::string_view kConfigStart = "{'actor_rollout_ref':", kStepTime = "
 
 constexpr std::string_view kBarStart = "Training Progress:";
 
-/// Returns the index of the quote that ends the Python string at `at`, or one beyond the text.
+/// Returns the index of the closing quote of the Python string that starts at `at`. If the string
+/// is not closed, the result is at least text.size().
 std::size_t closing_quote(std::string_view text, std::size_t at) {
   std::size_t end = at + 1;
   while (end < text.size() && text[end] != text[at]) end += text[end] == '\\' ? 2 : 1;
   return end;
 }
 
-/// Returns `line` without `label`: Ray's, such as "(TaskRunner pid=7) ", or else a time stamp,
-/// whose digits may differ. Returns nothing if the line has another source.
+/// Strips the log prefix `label` from `line`. The label is either a Ray actor prefix, such as
+/// "(TaskRunner pid=7) ", or a time stamp, in which any digit matches any other digit. Returns
+/// nothing if the line lacks that prefix and so comes from another source.
 std::optional<std::string_view> without_label(std::string_view line, std::string_view label) {
   if (label.starts_with('(')) return text_after(line, label);
   const auto is_digit = [](char letter) { return letter >= '0' && letter <= '9'; };
@@ -46,7 +48,9 @@ class PrintedDictionary {
 
   /// Reads one line, and returns whether the dictionary has ended.
   bool read(std::string_view text, int line) {
-    // Other output interrupts the dictionary, and Ray may break a line between a key and its value.
+    // Skip unrelated output inside the dictionary. A line continues the dictionary if it is
+    // indented or starts with a quote. It also does if a value is pending, because Ray may break a
+    // line between a key and its value.
     const std::size_t first = std::min(text.find_first_not_of(' '), text.size());
     const bool continues =
         first > 1 || keys_.empty() || awaits_value_ || text.substr(first).starts_with('\'');
@@ -131,8 +135,8 @@ class StepLines {
                      .clip_ratio = median_of("response_length/clip_ratio"),
                      .longest = std::llround(median_of("response_length/max"))};
     log.reward_time = time("reward");
-    // Before verl logged update_weights, weight synchronization was included in the generation
-    // time.
+    // Older verl releases do not log update_weights, and include the weight synchronization
+    // ("reshard") in the generation time. Move that time from generation to weight_sync.
     const Seconds reshard =
         time("update_weights") > Seconds(0) ? Seconds(0) : std::min(time("reshard"), time("gen"));
     log.measured = {.step_time = time("step"),

@@ -12,18 +12,20 @@ namespace stepcast {
 
 struct VerlLog {
   std::optional<VerlSettings> settings = {};
-  /// The figures below are medians of this many steps. The first step, and steps with a validation
-  /// or a checkpoint, do not count.
+  /// The number of logged steps over which the fields below are medians. The first step, and steps
+  /// that include validation or a checkpoint, are excluded.
   std::int64_t steps = 0;
   double prompt_mean = 0;
   ResponseLengths responses = {};  ///< the maximum response length is not set here
   Seconds reward_time{};
-  MeasuredPhases measured = {};  ///< only the step time if the log has just a progress bar
+  /// The measured phase times. Only the step time is set if the log has just a progress bar.
+  MeasuredPhases measured = {};
 
   bool has_lengths() const { return responses.mean > 0 && prompt_mean > 0; }
 };
 
-/// Returns whether the first 16 MiB of `file` have verl's configuration or one of its steps.
+/// Returns whether the first 16 MiB of `file` contain verl's printed configuration or a line of its
+/// step metrics.
 bool is_verl_log(const std::string& file);
 
 /// Reads the last run of the log. Throws Error(kIo) if the file cannot be read.

@@ -49,7 +49,8 @@ constexpr std::string_view kHarmlessParts =
 constexpr std::string_view kHarmlessOverrides =
     "*dropout *_pdrop *_token_id *attn_implementation use_cache max_position_embeddings rope_* "
     "freeze_moe_router router_aux_loss_coef";
-/// Settings that slightly change the kernels. They are ignored and reported as left out.
+/// Settings that change the kernels only slightly. The importer ignores them, and reports them as
+/// not modeled.
 constexpr std::string_view kLeftOutParts =
     "use_liger use_torch_compile entropy_* forward_prefetch engine_kwargs cudagraph_capture_sizes "
     "attention_backend mixed_precision "
@@ -62,7 +63,8 @@ bool has_part_in(const std::string& key, std::string_view parts) {
                              [&](const std::string& part) { return is_listed(part, parts); });
 }
 
-/// Restores the decimal points that a folder's name has replaced: "qwen2-5-1-5b" is "qwen2.5-1.5b".
+/// Restores the decimal points that were replaced with "-" or "_" in a model's folder name. For
+/// example, "qwen2-5-1-5b" becomes "qwen2.5-1.5b".
 std::string with_points(std::string name) {
   const auto is_digit = [&](std::size_t i) { return name[i] >= '0' && name[i] <= '9'; };
   for (std::size_t i = 1; i + 1 < name.size(); ++i)
@@ -88,7 +90,8 @@ void VerlReader::read_model(std::string_view keys) {
   lora_rank_ = std::max(config_.whole("model.lora_rank", 0), config_.whole("model.lora.rank", 0));
   lora_targets_ = split_at(config_.word("model.target_modules", "all-linear"), "[], '\"");
   refuse_if(options_.model.empty() && names_multimodal_model(name), key, "training with images");
-  settings_.unknown.erase(key);  // Only the end of the path matters.
+  // Allow a partly unknown path, because its last component identifies the model.
+  settings_.unknown.erase(key);
   for (const std::string& folder : {find_named_path(name, config_.file()), cached_checkpoint(name)})
     if (std::error_code failed; !name.empty() && !folder.empty() &&
                                 std::filesystem::exists(folder + "/config.json", failed))
@@ -175,8 +178,8 @@ void VerlReader::read_megatron(const VerlTrainerKeys& keys, std::int64_t gpus) {
 }
 
 void VerlReader::read_megatron_layers(const std::string& prefix) {
-  // Older releases use FSDP's checkpointing switch for Megatron too. Newer ones still log it, but
-  // ignore it.
+  // Older verl releases apply model.enable_gradient_checkpointing to Megatron as well as to FSDP.
+  // Newer releases ignore it for Megatron but still log it, so honor it only if a script sets it.
   const bool checkpoints = !settings_.is_log() && config_.on("model.enable_gradient_checkpointing");
   const std::string granularity =
       config_.word(prefix + "recompute_granularity", checkpoints ? "full" : "");
@@ -215,7 +218,8 @@ void VerlReader::check_settings() {
   config_.has("model.use_fused_kernels");
   refuse_unknown_values();
   config_.raise_problems();
-  // A log prints every setting of its release, and those that are not read have their defaults.
+  // Do not report the unread keys of a log. A log prints every setting of its release, so the
+  // unread settings are assumed to have their defaults.
   if (settings_.is_log()) return;
   std::vector<UnknownSetting> unknown, foreign;
   for (const std::string& key : config_.never_asked()) {

@@ -1,5 +1,5 @@
-// What the readers of verl's RL and supervised trainers share: the model, and the plan of FSDP or
-// Megatron-Core.
+// The base class of the importers for verl's RL and supervised trainers. It reads the model and the
+// FSDP or Megatron-Core parallelism settings.
 #pragma once
 
 #include <cstdint>
@@ -13,34 +13,37 @@
 
 namespace stepcast {
 
-/// The prefixes under which a trainer has its settings.
+/// The key prefixes of a verl trainer's FSDP, Megatron and optimizer settings, such as
+/// "actor.fsdp_config.".
 struct VerlTrainerKeys {
   std::string fsdp, megatron, optimizer;
 };
 
 class VerlReader {
  public:
-  /// Keeps references to its arguments.
+  /// `settings` and `options` must outlive the reader.
   VerlReader(VerlSettings& settings, const FrameworkOptions& options)
       : settings_(settings), config_(settings.config), options_(options) {}
 
  protected:
-  /// Reads the model at the first of `keys`, and its adapters.
+  /// Reads the model and its LoRA settings. The model's path comes from the first of the
+  /// space-separated `keys` that is set.
   void read_model(std::string_view keys);
   /// Returns the number of GPUs: --gpus, or else the product of the settings `nodes` and
   /// `per_node`.
   std::int64_t gpus_of(const char* nodes, const char* per_node, std::int64_t usual_per_node);
   void read_fsdp(const VerlTrainerKeys& keys, std::string_view ulysses_keys, std::int64_t gpus);
   void read_megatron(const VerlTrainerKeys& keys, std::int64_t gpus);
-  /// Records `key` as enabling the unsupported `feature` if `is_used` is true.
+  /// If `is_used` is true, records an error that the setting `key` enables `feature`, which is not
+  /// supported.
   void refuse_if(bool is_used, std::string_view key, const std::string& feature);
 
   /// Throws an Error for the problems recorded so far, for settings that were read but have unknown
   /// values, and for unread keys that are not known to be harmless.
   void check_settings();
-  /// Opens the scenario's object, and writes all members but `training`, `rl` and `run`.
+  /// Begins the scenario's JSON object, and writes all members except "training", "rl" and "run".
   void begin_scenario(JsonWriter& json, std::int64_t gpus) const;
-  /// Writes the members of `training` that do not describe the batch.
+  /// Writes the precision, loss and adapter members of the scenario's "training" object.
   void write_training(JsonWriter& json) const;
   std::vector<Note> notes() const;
 

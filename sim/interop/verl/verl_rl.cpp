@@ -1,4 +1,4 @@
-// The defaults are those of verl 0.7.
+// Imports the settings of verl's RL trainer. The default values in this file are those of verl 0.7.
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
@@ -138,8 +138,8 @@ class VerlRlReader : VerlReader {
     rl_.padded = !config_.on("model.use_remove_padding", true);
   }
 
-  /// Reads the placement of the trainer and the rollout engines, and returns the total number of
-  /// GPUs.
+  /// Reads whether the rollout engines share the trainer's GPUs or have a separate pool. Returns
+  /// the total number of GPUs.
   std::int64_t read_placement() {
     const std::int64_t gpus = gpus_of("trainer.nnodes", "trainer.n_gpus_per_node", 8);
     if (!has_word("one_step_off") && config_.on("hybrid_engine", true)) return gpus;
@@ -185,8 +185,9 @@ class VerlRlReader : VerlReader {
           microbatch_of("rollout.log_prob_micro_batch_size", plan_.micro_batch_size);
   }
 
-  /// Returns the per-GPU microbatch size. Older releases specify it for all replicas together. If
-  /// `otherwise` is 0, the setting is required.
+  /// Returns the per-GPU microbatch size from the setting `key` + "_per_gpu". Older releases
+  /// instead set `key` itself, to the total over all data-parallel replicas. If neither is set,
+  /// returns `otherwise`, or records an error if `otherwise` is 0.
   std::int64_t microbatch_of(const std::string& key, std::int64_t otherwise) {
     if (config_.has(key + "_per_gpu")) return config_.count(key + "_per_gpu", 1);
     if (config_.has(key)) return std::max<std::int64_t>(config_.count(key, 1) / plan_.dp, 1);
@@ -221,7 +222,9 @@ class VerlRlReader : VerlReader {
   }
 
   void read_lengths(const std::optional<VerlLog>& log) {
-    constexpr double kUsualPrompt = 150;  // Published runs on mathematics have 80 to 200 tokens.
+    // The mean prompt length to assume without a log. Published runs on math data sets have 80 to
+    // 200 tokens.
+    constexpr double kUsualPrompt = 150;
     const auto limit = static_cast<double>(rl_.responses.max);
     const bool is_logged = log && log->has_lengths();
     rl_.prompt_mean =

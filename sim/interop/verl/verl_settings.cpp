@@ -21,7 +21,8 @@ bool is_verl_program(const std::string& word) {
              "verl.* recipe.* *main_ppo *main_ppo.py *main_dapo *main_dapo.py *sft_trainer.py");
 }
 
-/// Returns the index of the program in a command with overrides, or 0.
+/// Returns the index of the Python program or module in `words`, or 0 if the command does not start
+/// verl.
 std::size_t program_index(const shell::Fields& words) {
   const bool is_verl = std::ranges::any_of(words, [](const shell::Field& word) {
     return word.text.find(kWorkersPrefix) != std::string::npos || is_verl_program(word.text);
@@ -87,7 +88,8 @@ const shell::Invocation& chosen_run(const shell::EvaluatedScript& script, const 
                    "; give its variables and arguments with --set NAME=VALUE or --set 1=VALUE"}});
 }
 
-/// Returns a sentence for each command that begins with an override: the rest of a broken command.
+/// Returns a message for each command that begins with a Hydra override. Such a line was detached
+/// from the verl command, for example by a missing backslash, and so has no effect.
 std::vector<std::string> stray_overrides(const shell::EvaluatedScript& script) {
   std::vector<std::string> sentences;
   for (const shell::Invocation& call : script.invocations) {
@@ -149,7 +151,8 @@ bool is_verl_script(const std::string& text) {
 VerlSettings read_verl_script(const std::string& text, const std::string& file,
                               std::map<std::string, std::string> given, std::int64_t run) {
   VerlSettings settings{.config = Config(FlagList(file, {}))};
-  // verl's examples try to import torch_npu to find out their hardware.
+  // verl's example scripts detect the hardware by importing torch_npu. That test cannot be
+  // evaluated here, so assume DEVICE=gpu.
   if (has_code(text, "torch_npu") && has_code(text, "DEVICE=") &&
       given.emplace("DEVICE", "gpu").second)
     settings.assumed.push_back(assumption_note("default_device", "DEVICE=gpu", {}, "--set"));

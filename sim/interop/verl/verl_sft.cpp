@@ -1,4 +1,5 @@
-// verl has two supervised trainers: fsdp_sft_trainer, and the newer sft_trainer with its `engine`.
+// Imports verl's two supervised trainers: fsdp_sft_trainer, and the newer sft_trainer, whose
+// `engine` setting selects FSDP or Megatron.
 #include <algorithm>
 
 #include "sim/base/plain_text.h"

@@ -1,4 +1,5 @@
-// Turns the settings of each of verl's trainers into a scenario, which is not yet checked.
+// Converts the settings of verl's RL or supervised trainer into a scenario. The caller must
+// validate the scenario.
 #pragma once
 
 #include <optional>

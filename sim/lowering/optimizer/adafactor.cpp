@@ -23,7 +23,8 @@ namespace {
 class Adafactor {
  public:
   explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {
-    // A tensor that stacks several experts has separate row and column sums for each.
+    // Split a tensor that stacks several experts into one matrix per expert, because each expert
+    // has its own row and column sums.
     for (const UpdatedTensor& stack : update.tensors)
       for (std::int64_t i = 0; i < shape(stack).matrices; ++i) {
         UpdatedTensor& one = tensors_.emplace_back(stack);
@@ -89,7 +90,8 @@ class Adafactor {
     return {.buffer = update_.state.master, .layout = Layout::dense(1, tensor.count, tensor.state)};
   }
 
-  /// All-reduces `view_of(t)` for every split tensor t, over its tensor-parallel group.
+  /// For every tensor t that tensor parallelism splits, all-reduces `view_of(t)` over the
+  /// tensor-parallel group.
   template <typename ViewOf>
   void add_up(EventId added, ViewOf view_of) {
     std::map<std::string_view, CollectiveOp> by_ranks;

@@ -73,16 +73,18 @@ class Muon {
  private:
   static constexpr std::size_t kUnderWay = 3;
   struct Batch {
-    std::vector<const UpdatedTensor*> matrices;  ///< equal shapes; at most one per rank
-    std::int64_t momentum = 0;                   ///< offset of the first matrix in `momentum_`
+    /// The matrices of the batch. They have the same shape, and there is at most one per
+    /// data-parallel rank.
+    std::vector<const UpdatedTensor*> matrices;
+    std::int64_t momentum = 0;    ///< offset of the first matrix in `momentum_`
     BufferId directions = kNone;  ///< this rank's slice of each matrix's update direction
-    BufferId own = kNone;         ///< this rank's matrix
+    BufferId own = kNone;         ///< buffer for the full matrix that this rank orthogonalizes
 
     const ParameterGroup& group() const { return *matrices.front()->group; }
   };
 
-  /// Returns the row count, before the tensor-parallel split, of each matrix in the tensor. Stacked
-  /// experts and fused projections are several matrices.
+  /// Returns the row count, before the tensor-parallel split, of each matrix in the tensor. A
+  /// tensor of stacked experts or of fused projections holds several matrices.
   static std::vector<std::int64_t> rows_of(const UpdatedTensor& matrix) {
     const WeightShape& shape = matrix.tensor->shape;
     const std::int64_t ranks = shape.split == SplitAxis::kRows ? matrix.group->tensor.size : 1;
@@ -245,7 +247,8 @@ class Muon {
     for (const std::int64_t rows : rows_of(like)) {
       const std::int64_t columns = columns_of(like), own = rows * columns / tp;
       const View whole = products.matrix(rows, columns);
-      // These two functions locate a rank's slice in the matrix and in the all-gather's output.
+      // in_whole() returns a rank's slice within the assembled matrix. in_all() returns the slice
+      // at `offset` in the all-gather's output.
       const auto in_whole = [&](std::int64_t rank) {
         View view = whole;
         view.layout = by_rows
@@ -328,7 +331,8 @@ class Muon {
   ProgramBuilder& program_;
   Dtype stored_;
   EventId tensor_gathered_;
-  /// Completion events of the collectives to and from the owners, which batches use in rotation.
+  /// The completion events of the collectives that send matrices to their owner ranks (`there_`)
+  /// and return the results (`back_`). Batch b uses index b % kUnderWay.
   std::vector<EventId> there_, back_;
   std::vector<const UpdatedTensor*> matrices_, others_;
   std::vector<Batch> batches_;

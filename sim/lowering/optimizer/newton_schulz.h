@@ -10,8 +10,8 @@ namespace stepcast {
 
 inline constexpr int kNewtonSchulzSteps = 5;
 
-/// Returns the FLOPs of orthogonalizing one matrix with five Newton-Schulz iterations: 5 (4 m^2 n +
-/// 2 m^3) for sides m <= n.
+/// Returns the FLOPs of orthogonalizing one matrix with five Newton-Schulz iterations. For
+/// dimensions m <= n, they are 5 * (4 m^2 n + 2 m^3).
 Flops newton_schulz_flops(std::int64_t rows, std::int64_t columns);
 
 /// Emits the kernels of Muon's Newton-Schulz orthogonalization, with a workspace that all matrices
@@ -26,8 +26,10 @@ class NewtonSchulz {
   /// Returns a view of the dense (rows, columns) matrix to orthogonalize. Fill it before run(), and
   /// read the result from it afterwards.
   View matrix(std::int64_t rows, std::int64_t columns) const;
-  /// Emits the orthogonalization of the workspace matrix x: normalizes x, then applies x = 3.4445 x
-  /// - 4.7750 x x' x + 2.0315 (x x')^2 x five times.
+  /// Emits the kernels that orthogonalize the workspace matrix x. They normalize x and then apply
+  /// this update five times, where x' is the transpose:
+  ///
+  ///   x = 3.4445 x - 4.7750 (x x') x + 2.0315 (x x')^2 x
   void run(std::int64_t rows, std::int64_t columns);
   void free();
 

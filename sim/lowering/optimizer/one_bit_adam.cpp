@@ -1,10 +1,11 @@
 // One step on each of n replicas [Tang et al. 2021, algorithm 1]:
 //
 //   error   += beta / n * moment1 + (1 - beta) * gradient
-//   moment1  = sign-compressed all-reduce of `error`, which keeps the residual (signed_sum.h)
+//   moment1  = sign-compressed all-reduce of `error` (signed_sum.h)
 //   weights -= learning_rate * moment1 / (sqrt(moment2) + epsilon)
 //
-// The gradient is not divided by n, because the replicas' gradients already sum to their mean.
+// The all-reduce leaves the compression residual in `error`. The gradient is not divided by n,
+// because it is already scaled so that the sum over the replicas is the mean gradient.
 #include "sim/lowering/optimizer/one_bit_adam.h"
 
 #include <utility>
@@ -14,7 +15,8 @@
 namespace stepcast {
 namespace {
 
-constexpr double kBetaOfMoments = 0.9;  ///< Adam's beta1, as in live runs (AdamSettings)
+/// Adam's beta1. It matches AdamSettings, which is used when programs run on real devices.
+constexpr double kBetaOfMoments = 0.9;
 
 View stretch(BufferId buffer, std::int64_t count, std::int64_t first) {
   return {.buffer = buffer, .layout = Layout::dense(1, count, first)};

@@ -1,5 +1,6 @@
-// 1-bit Adam [Tang et al. 2021, algorithm 1] after the second moments are frozen. Replicas reduce
-// their sign-compressed first moments, and gradients stay local.
+// Emits 1-bit Adam [Tang et al. 2021, algorithm 1] in its compression phase, in which the second
+// moments are frozen. Data-parallel replicas all-reduce their sign-compressed first moments instead
+// of their gradients.
 #pragma once
 
 #include "sim/lowering/stage_buffers.h"

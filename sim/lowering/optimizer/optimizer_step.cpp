@@ -40,15 +40,16 @@ void OptimizerStep::write(bool compresses) {
   writer_.host_work(HostTask::kStep);
 }
 
-/// Emits the global gradient norm, which the CPU reads to decide whether to clip. With a sharded
-/// optimizer, a rank has only its shard of the reduced gradients, so the partial norms are also
-/// all-reduced across replicas.
+/// Emits the computation of the global gradient norm, which the CPU reads to decide whether to
+/// clip. With a sharded optimizer, a rank has only its shard of the reduced gradients, so the
+/// partial norms are also all-reduced across replicas.
 void OptimizerStep::clip() {
   if (!step_.traits.grad_norm_clip) return;
   writer_.set_origin(Phase::kOptimizer);
   if (buffers_.counts_gradients()) compute_norm(false);
-  // With post-validation, the optimizer does not wait for the global norm. Its reduction overlaps
-  // with the next step, and the rare rollback is not modeled.
+  // Emit no all-reduce with optimizer post-validation, in which the update runs without waiting for
+  // the global norm. The norm's reduction overlaps with the next step, and the rare rollback is not
+  // modeled.
   if (step_.validates_later()) return;
   Stream last = Stream::kCompute;
   const BufferId norm = buffers_.gradient_norm();
@@ -63,7 +64,8 @@ void OptimizerStep::clip() {
   writer_.host_wait(last);
 }
 
-/// A gradient that is replicated on several ranks is counted on only the first of them.
+/// A gradient that is replicated on several ranks contributes to the norm only on the first of
+/// those ranks, so that the all-reduce counts it once.
 void OptimizerStep::compute_norm(bool of_experts) {
   Compute norm{.kernel = {.kind = KernelKind::kGradNorm, .dtype = step_.sum_dtype()}};
   norm.operands.push_back(
@@ -142,7 +144,8 @@ std::vector<UpdatedTensor> OptimizerStep::updated_tensors() const {
 void OptimizerStep::update() {
   writer_.set_origin(Phase::kOptimizer);
   if (step_.shards_by_tensor()) {
-    // Copies to the host cannot wait for a kernel that was issued before the CPU's work.
+    // With optimizer offload, make the CPU wait for the preceding kernels now. The copies to the
+    // host cannot be given a dependency on a kernel that was emitted before host_work().
     if (step_.keeps_on_host(Offload::kOptimizer)) writer_.wait_for_compute_on_host();
     writer_.host_work(HostTask::kShard,
                       static_cast<std::uint32_t>(buffers_.weight_tensors() * step_.sharers()));
@@ -169,8 +172,9 @@ void OptimizerStep::update() {
   if (widened != kNone) writer_.free(widened);
 }
 
-/// Adam's foreach implementation holds the square roots of all second moments at once. Under
-/// DeepSpeed they are part of the update's peak.
+/// Emits the update of an elementwise optimizer, such as Adam. Adam's foreach implementation holds
+/// the square roots of all second moments at once, so a temporary buffer is allocated for them.
+/// Under DeepSpeed, write_deepspeed_update_peak() already counts that memory.
 void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors) {
   const bool foreach = step_.traits.foreach_optimizer &&
                        step_.optimizer.update == KernelKind::kAdam && !step_.runs_under_deepspeed();
@@ -179,8 +183,9 @@ void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors
                                                  step_.moment_dtype(), BufferCategory::kWorkspace)
                              : kNone;
   Compute update = update_of(tensors);
-  // The kernel's traffic is that of fp32 state, so 16-bit state is timed as fewer parameters.
-  // Live launchers take their sizes from the operands.
+  // The cost model assumes fp32 optimizer state for this kernel. With 16-bit state, scale down the
+  // element count so that the modeled memory traffic is correct. Execution on real devices is
+  // unaffected, because it takes the sizes from the operands.
   if (step_.formats.has_half_moments()) {
     const Kernel one{.kind = update.kernel.kind, .dtype = update.kernel.dtype, .dims = {1}};
     std::int64_t& count = update.kernel.dims[0];
@@ -190,8 +195,8 @@ void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors
   if (foreach) writer_.free(roots);
 }
 
-/// LAMB and Adafactor overwrite the gradients with fp32 directions. 16-bit gradients are copied
-/// to fp32 first.
+/// The cast is needed because LAMB and Adafactor overwrite the gradients with fp32 update
+/// directions.
 BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
   const ParameterGroup& group = *tensors.front().group;
   const KernelKind update = group.optimizer->update;
@@ -217,7 +222,7 @@ View OptimizerStep::norm_of_all() const {
   return {.buffer = buffers_.gradient_norm(), .layout = Layout::dense(1, 1)};
 }
 
-/// The optimizer's kernel for everything that this rank updates.
+/// Returns one fused optimizer kernel that updates all of `tensors`.
 Compute OptimizerStep::update_of(const std::vector<UpdatedTensor>& tensors) const {
   const std::int64_t total = buffers_.updated();
   const ParameterGroup& group = *tensors.front().group;

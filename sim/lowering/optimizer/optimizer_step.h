@@ -19,18 +19,19 @@ bool sums_moments(const Step& step, bool compresses);
 
 class OptimizerStep {
  public:
-  /// Creates the writer of a stage's optimizer step. The all-gather of the updated weights signals
-  /// `gathered`. Keeps references to its arguments.
+  /// Creates the emitter of a pipeline stage's optimizer step. The all-gather of the updated
+  /// weights signals the event `gathered`. The reference arguments must outlive this object.
   OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                 const GroupChannels& groups, StateOffload& host, EventId gathered);
 
-  /// Emits the ops of the optimizer step into the op sequence (block) that is being written.
-  /// `compresses` is whether gradient compression is active.
+  /// Emits the optimizer step into the writer's current block (op sequence). `compresses` is
+  /// whether gradient compression is active in this training step.
   void write(bool compresses);
 
  private:
   void clip();
-  /// Computes this rank's partial gradient norm, for the expert-parallel weights or for all others.
+  /// Emits the kernel for this rank's partial gradient norm. It covers the expert-parallel weights
+  /// if `of_experts` is set, and all other weights otherwise.
   void compute_norm(bool of_experts);
   void add_norm_of_experts();
   void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);

@@ -36,7 +36,9 @@ void add_up(StageWriter& writer, const GroupChannels& groups, const RankSet& ran
 
 void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total) {
-  // The order is: dense tensors that tensor-parallel ranks split, other dense ones, experts.
+  // Order the tensors so that each all-reduce below covers a contiguous range: first the dense
+  // tensors that tensor parallelism splits, then the replicated dense tensors, and then the
+  // experts.
   const auto experts = std::stable_partition(
       tensors.begin(), tensors.end(), [](const UpdatedTensor& t) { return t.group->is_dense(); });
   const auto whole = std::stable_partition(

@@ -1,7 +1,7 @@
-// Optimizer updates that need a per-tensor statistic before any weight changes, such as LAMB's
-// norms [You et al. 2020, algorithm 2]. Each tensor then has a separate range of the flat weight
-// buffer, so ranks shard it individually and all-reduce their partial statistics. Vocabulary
-// padding rows are included.
+// Emits optimizer updates that need a per-tensor statistic before any weight changes, such as
+// LAMB's norms [You et al. 2020, algorithm 2]. Each tensor then has a separate range of the flat
+// weight buffer, so ranks shard it individually and all-reduce their partial statistics. The
+// statistics include the padding rows of the vocabulary.
 #pragma once
 
 #include <vector>
@@ -16,8 +16,9 @@ namespace stepcast {
 struct UpdatedTensor {
   View parameters, gradients;
   std::int64_t count = 0;
-  std::int64_t state = 0;  ///< element offset into each moment and the fp32 master copy
-  bool whole = false;      ///< replicated across tensor-parallel ranks
+  /// The slice's element offset in each moment buffer and in the fp32 master weights.
+  std::int64_t state = 0;
+  bool whole = false;                    ///< replicated across tensor-parallel ranks
   const WeightTensor* tensor = nullptr;  ///< null if the slice spans several tensors
   bool of_layer = false;                 ///< belongs to a layer, not to the embedding or the head
   const ParameterGroup* group = nullptr;

@@ -1,5 +1,6 @@
-// Optimizers whose state is not simply fp32 values per weight. Each has a file that declares its
-// state and emits its step.
+// Optimizers with a custom state layout (8-bit Adam, Adafactor and Muon), as opposed to a fixed
+// number of fp32 moments per weight. Each has a source file that allocates its state and emits its
+// step.
 #pragma once
 
 #include <vector>
@@ -14,7 +15,8 @@ struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
   const GroupChannels& groups;
-  /// The optimizer's common buffers. They hold no moments, but may hold fp32 master weights.
+  /// The buffers that are allocated for every optimizer. For these optimizers they hold at most the
+  /// fp32 master weights, and no moments.
   const OptimizerBuffers& state;
   View norm = {};  ///< global gradient norm, if gradients are clipped
   std::vector<UpdatedTensor> tensors;
@@ -26,7 +28,8 @@ void write_own_update(const OwnUpdate& update);
 
 /// Emits 8-bit Adam: one byte per moment, with an fp32 scale per 256 elements.
 void write_adam_8bit(const OwnUpdate& update);
-/// Emits Adafactor, whose state is the row and column sums of squares.
+/// Emits Adafactor, whose state is the moving averages of the row and column sums of the squared
+/// gradients.
 void write_adafactor(const OwnUpdate& update);
 /// Emits Muon, which orthogonalizes the momentum of each whole matrix.
 void write_muon(const OwnUpdate& update);

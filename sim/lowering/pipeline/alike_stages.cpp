@@ -8,7 +8,8 @@ namespace stepcast {
 std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
                                           const std::vector<Chunk>& parts, std::uint32_t stage) {
   std::vector<std::uint32_t> shape;
-  // Mirrored stages (DualPipe) reduce gradients in pairs, so no two stages share their blocks.
+  // Give every stage a distinct key under DualPipe. Its mirrored stages reduce gradients in pairs,
+  // so stages cannot share their blocks.
   if (step.schedule.copies > 1) shape.push_back(stage);
   const auto stages = static_cast<std::uint32_t>(step.plan.pp);
   const auto place = [&](std::uint32_t part) { return step.schedule.place(part, stages); };
@@ -25,8 +26,8 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     shape.insert(shape.end(),
                  {here.chunk, input_direction, output_direction, chunk.embedding, chunk.head,
                   chunk.copy, part == 0, static_cast<std::uint32_t>(chunk.num_layers)});
-    // If the teacher has more graphs than an embedding, one kind of layer and a head, its layers
-    // may differ between stages, so every stage gets a distinct key.
+    // Give every stage a distinct key if the distillation teacher has more than three kinds of
+    // graphs (embedding, layer and head), because its layers may then differ between stages.
     if (step.teacher)
       shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),
                                  parts_of(step.teacher->model).kinds.size() > 3 ? stage : 0});

@@ -1,6 +1,6 @@
 // Finds pipeline stages whose op sequences (blocks) differ only in the names and indices of their
-// layers, such as the middle stages of a deep pipeline. For timing-only programs, these blocks are
-// emitted once.
+// layers, such as the middle stages of a deep pipeline. If the programs are only simulated and not
+// executed, such stages share one copy of their blocks.
 #pragma once
 
 #include <cstdint>

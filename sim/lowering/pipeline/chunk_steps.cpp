@@ -47,14 +47,16 @@ class StepsOfPass {
  private:
   void add(ChunkStep::Kind kind, std::size_t graph) { steps_.push_back({kind, graph}); }
 
-  /// Returns whether the backward pass all-gathers the graph's weights. During a layer's backward
-  /// pass, FSDP2 prefetches the preceding layer, even if that one is frozen.
+  /// Returns whether the backward pass all-gathers the graph's weights. This includes a frozen
+  /// layer just before the first layer with a backward pass, because FSDP2 always prefetches the
+  /// preceding layer.
   bool is_gathered_backward(std::size_t graph) const {
     const bool prefetched = step_.uses_fsdp2() && graph > 0 && graph + 1 < weights_.size() &&
                             weights_[graph + 1].read_backward;
     return weights_[graph].read_backward || prefetched;
   }
-  /// Returns whether this pass needs the graph's sharded weights. Weight-gradient GEMMs do not.
+  /// Returns whether the graph's weights are sharded and this pass needs them all-gathered. The
+  /// weight-gradient pass never does, because its GEMMs do not read the weights.
   bool reads_weights(std::size_t graph) const {
     return step_.splits_parameters() &&
            (pass_ == Pass::kForward || (pass_ == Pass::kBackward && is_gathered_backward(graph)));
@@ -77,7 +79,8 @@ class StepsOfPass {
     return reads_weights(graph) && (pass_ != Pass::kForward || !stay_gathered(graph));
   }
 
-  /// Starts the all-gathers of the first `count` graphs of the pass, unless they have started.
+  /// Starts the weight all-gathers of the first `count` graphs in this pass's order, skipping those
+  /// already started.
   void gather_before(std::size_t count) {
     for (; gathered_ < std::min(count, order_.size()); ++gathered_)
       if (gathers(order_[gathered_])) add(kGatherWeights, order_[gathered_]);
@@ -113,7 +116,8 @@ class StepsOfPass {
   std::vector<std::size_t> order_;
   std::vector<ChunkStep> steps_;
   std::size_t gathered_ = 0;  ///< number of graphs that gather_before() has handled
-  /// The gradient bucket that is being filled, and the one that is being reduced.
+  /// `bucket_` is the gradient bucket that is being filled. `under_way_` is the bucket whose
+  /// reduction is in flight.
   std::optional<ChunkStep> bucket_, under_way_;
   std::int64_t in_bucket_ = 0;
 };

@@ -1,5 +1,6 @@
-// The schedule of a virtual stage (chunk) within a pass: the order of its layers' graphs and, with
-// sharded weights, when weights are all-gathered and released and when gradients are reduced.
+// Schedules the work of one virtual pipeline stage (chunk) within a pass. It determines the order
+// of the layers and, with ZeRO or FSDP, when weights are all-gathered and released and when
+// gradients are reduced.
 #pragma once
 
 #include <cstdint>
@@ -31,15 +32,18 @@ struct GraphWeights {
   /// precede all trainable ones, since they have no backward pass. It is also false for an
   /// embedding whose weight gradient is computed in a separate pass.
   bool read_backward = true;
-  bool holds_head = false;  ///< The embedding's FSDP unit includes the head.
+  bool holds_head = false;  ///< true for the embedding if its FSDP unit also holds the head
 };
 
-/// Returns the order of compute, all-gathers and reductions in one pass over a virtual stage;
-/// `weights` has one entry per graph (layer, embedding or head). Sharded weights are all-gathered
-/// for one graph at a time and released after it. ReplicaPlan::prefetch further graphs are gathered
-/// while it computes (as in FSDP2, an all-gather waits for the previous one's copy-out, not for its
-/// layer). Gradients are reduced after every graph, or every bucket of graphs, overlapped with the
-/// next graph. One reduction is in flight at a time.
+/// Returns the order of compute, all-gathers and reductions in one pass over a virtual stage.
+/// `weights` has one entry per graph (layer, embedding or head).
+///
+/// Sharded weights are all-gathered before a graph runs and released afterward. While a graph
+/// computes, the weights of the next ReplicaPlan::prefetch graphs are gathered. As in FSDP2, an
+/// all-gather waits for the previous all-gather's copy-out, not for that layer's compute.
+///
+/// Gradients are reduced after every graph, or every bucket of graphs, overlapped with the next
+/// graph. At most one reduction is in flight.
 std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<GraphWeights>& weights,
                                    const Step& step, MicrobatchRole role);
 

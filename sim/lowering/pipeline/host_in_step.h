@@ -9,17 +9,17 @@ namespace stepcast {
 
 /// Returns whether a pipeline stage's CPU blocks until its earlier sends finish before it posts a
 /// receive. That happens if the framework waits for each message. It also happens with dropless MoE
-/// routing and with int8 weights, where the CPU waits for counts from kernels that in turn wait for
-/// the sends.
+/// routing and with int8 weights: there the CPU must read counts that kernels compute, and those
+/// kernels are queued after the sends.
 inline bool host_keeps_in_step(const Model& model, const Plan& plan, const Training& training,
                                const Traits& traits) {
   return traits.p2p_host_wait || (model.experts.are_used() && !plan.experts.has_static_shapes()) ||
          (training.adapters && training.adapters->base_weights == BaseWeights::kInt8);
 }
 
-/// Returns whether pipeline messages overlap with compute even if the stack otherwise waits for
-/// them. `sends_ahead` is whether messages arrive long before their turn, in which case a CPU that
-/// waited for them would deadlock.
+/// Returns whether pipeline sends and receives must overlap with compute, even if the framework
+/// normally waits for them. `sends_ahead` is whether the schedule sends messages long before the
+/// receiver needs them. A CPU that waited for such a send would deadlock.
 inline bool forces_p2p_overlap(bool sends_ahead, const Model& model, const Plan& plan,
                                const Training& training, const Traits& traits) {
   return (traits.interleaved_p2p_overlap && plan.virtual_stages > 1) ||

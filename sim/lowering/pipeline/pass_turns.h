@@ -28,8 +28,9 @@ struct PassParts {
 };
 
 /// Interleaves the forward and backward passes in `round`, each of which is split into segments at
-/// its MoE communication. Calls `call(index in round, segment)` for each segment. Backward passes
-/// go first, because they are the first to communicate MoE tokens.
+/// its MoE communication. Calls `call(i, segment)` for each segment of round[i], in execution
+/// order. Among segments with the same index, backward passes go first, because they reach their
+/// MoE communication first.
 template <typename Call>
 void in_turn(std::span<const Action> round, std::span<const PassParts> parts, Call call) {
   std::uint32_t most = 0;

@@ -18,7 +18,8 @@ std::string chunk_name(const char* what, std::uint32_t chunk, std::uint32_t task
          (task > 0 ? ".task" + std::to_string(task) : "");
 }
 
-/// Returns the virtual stages that the schedule places on stage `at`, by local chunk index.
+/// Returns the virtual stages that the schedule places on the pipeline stage `at`, indexed by their
+/// chunk number on that stage.
 std::vector<Chunk> chunks_of(const std::vector<Chunk>& parts, const Schedule& schedule,
                              const StagePosition& at) {
   std::vector<Chunk> chunks(at.chunks);
@@ -55,7 +56,8 @@ GraphWeights weights_of(const GraphInstance& instance, const ChunkBuffers& chunk
   return result;
 }
 
-/// Returns the pass that completes the gradients of the weights.
+/// Returns the pass that computes the weight gradients: kWeights if the schedule splits the
+/// backward pass, and otherwise kBackward.
 Pass last_pass(const Step& step) {
   return step.schedule.splits_backward ? Pass::kWeights : Pass::kBackward;
 }
@@ -203,7 +205,8 @@ void PipelineStage::write_versions(Pass pass, std::uint32_t chunk) {
   Passes& versions = passes(pass, chunk);
   versions.usual = write({}, "");
   if (first_differs) versions.first = write({.first = true}, ".first_microbatch");
-  // In a multi-task model, the last microbatch always belongs to task 0 (task_of).
+  // Only task 0 needs a last-microbatch version, because task_of() always assigns the last
+  // microbatch of a multi-task model to task 0.
   if (last_differs && task_ == 0) versions.last = write({.last = true}, ".last_microbatch");
 }
 
@@ -227,8 +230,9 @@ void PipelineStage::write_teacher(std::uint32_t chunk) {
   autocast_.end_forward(buffers);
 }
 
-/// Returns the teacher's activation that is received (if `arrives`) or sent along with the
-/// student's. Returns kNone without a teacher, and in the backward pass.
+/// Returns the buffer of the distillation teacher's activation that is received (if `arrives`) or
+/// sent along with the student's activation. Returns kNone if there is no teacher or `pass` is not
+/// the forward pass.
 BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) const {
   if (!teacher_ || pass != Pass::kForward) return kNone;
   const ChunkBuffers& buffers = buffers_.teacher()->chunks()[chunk];
@@ -237,7 +241,8 @@ BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) con
 
 void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, MicrobatchRole role) {
   if (buffers.graphs.empty()) return;
-  // In the last microbatch, each graph's gradients become final and may start a bucket's reduction.
+  // Gradients become final in the last microbatch, so only then can a graph's backward pass start
+  // the reduction of a gradient bucket.
   const bool reduces = role.last && pass == last_pass(step_);
   scaled_weights_.share_maxima(buffers, pass);
   std::vector<GraphWeights> weights;
@@ -249,7 +254,8 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
                  ? 1 + kernels_of(graph.graph().operators[step.op], step).size()
                  : 1;
   }
-  // Interleaved passes are split into many short blocks, for which the estimate is too large.
+  // Do not reserve for interleaved passes. They are split into many short blocks, so the estimate
+  // is far too large for one block.
   if (!step_.takes_turns()) writer_.program().facts().blocks.back().ops.reserve(ops);
   KeptLayerInputs kept_inputs(writer_, step_, pass);
   for (const ChunkStep& step : chunk_steps(pass, weights, step_, role)) {
@@ -316,8 +322,9 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   std::vector<EventId> waits = arrivals(backward.messages);
   if (buffers.output == kNone) waits = loss_done_;
-  // A pass that begins with an all-gather must wait for earlier kernels. With only the embedding,
-  // it overwrites a reused buffer that they read. With a chunked loss, it reads their output.
+  // If the pass may begin with an all-gather, make it wait for the earlier kernels. In a virtual
+  // stage with only the embedding, the all-gather overwrites a reused buffer that those kernels
+  // read. With a chunked loss, it reads the output of those kernels.
   const bool gathers_first =
       step_.keeps_gather_buffers() || (buffers.output == kNone && step_.shape.chunked_loss);
   if (gathers_first && !buffers.graphs.empty()) add_new({writer_.computed()}, waits);
@@ -325,22 +332,24 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
   gather_arrival(backward.messages, buffers.output_gradient);
   write_graphs(Pass::kBackward, buffers, role);
   // The versions of this pass (first, last and other microbatches) share one send but may end with
-  // different events, so the send waits for the final events of all of them.
+  // different events, so make the send wait for the final events of every version.
   add_new(writer_.end_block(), backward.messages.sent_after);
 }
 
 void PipelineStage::write_weights(std::uint32_t chunk, MicrobatchRole role, std::string name) {
-  // A pass that begins with a collective must wait for earlier kernels. An all-gather may overwrite
-  // a reused buffer that they read. If the first graph has no weight-gradient GEMM or is the
-  // embedding, the first collective reads their output.
+  // If the pass may begin with a collective, make it wait for the earlier kernels. An all-gather
+  // may overwrite a reused buffer that those kernels read. If the first graph of the pass is the
+  // embedding or has no weight-gradient GEMM, the first collective reads the output of those
+  // kernels.
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   const bool has_no_product =
       !buffers.graphs.empty() && (buffers.graphs.back().entry->steps.of(Pass::kWeights).empty() ||
                                   buffers.graphs.back().graph().input == kNoTensor);
   std::vector<EventId> waits;
   if (step_.keeps_gather_buffers() || has_no_product) waits.push_back(writer_.computed());
-  // Also wait for the events that the backward pass left pending: the receive of its gradient if it
-  // has no kernels, or the first adapter's collective if it ends with that.
+  // Also wait for the events that the input-gradient pass left pending. If that pass has no
+  // kernels, nothing has waited for the receive of the output gradient yet. With adapters, that
+  // pass may end with the first adapter's collective.
   const Messages& backward = passes(Pass::kBackward, chunk).messages;
   if (step_.adapters || std::ranges::count(backward.sent_after, backward.received) > 0)
     add_new(backward.sent_after, waits);
@@ -363,8 +372,8 @@ void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arriv
                                    BufferCategory::kCommunication);
   const BufferId buffer = step_.gathers_messages() ? messages.part : arrives;
   messages.receive = writer_.begin_block("receive." + name);
-  // The teacher's activation is received first. Messages on a channel stay in order, so the event
-  // of the student's message covers both.
+  // Receive the teacher's activation first, without an event. Messages on a channel arrive in
+  // order, so the event of the student's activation covers both.
   if (const BufferId of_teacher = taught(pass, chunk, true); of_teacher != kNone) {
     program.alloc(of_teacher);
     program.recv(side.stream,
@@ -498,8 +507,9 @@ void PipelineStage::call_round(std::span<const Action> round) {
   if (round.size() > 1 && forward && step_.takes_turns()) {
     std::vector<PassParts> parts;
     for (const Action& action : round) parts.push_back(parts_of(action));
-    // The loss comes last, as in Megatron-LM: a backward pass that recomputes has more parts than
-    // the forward pass, and its activations would otherwise be alive together with the logits.
+    // Defer the forward segment that computes the loss to the end, as Megatron-LM does. A backward
+    // pass with recomputation has more segments than the forward pass, so its activations would
+    // otherwise be allocated at the same time as the logits.
     std::vector<std::size_t> losses;
     in_turn(round, parts, [&](std::size_t i, std::uint32_t part) {
       const bool is_loss = round[i].pass == Pass::kForward && part + 1 == parts[i].count &&
@@ -526,7 +536,8 @@ std::span<const Action> PipelineStage::weight_passes_at(std::span<const Action> 
 std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) const {
   if (rest.empty()) return rest;
   std::size_t count = 1;
-  // With p2p_overlap, nothing waits for a send, so it is not deferred until after the next pass.
+  // Returns whether the next pass belongs to the same round. With p2p_overlap a send blocks
+  // nothing, so it is issued immediately instead of being deferred until after the next pass.
   const auto goes_on = [&](const Action& action) {
     return action.one_with_next || (action.exchanges_with_next && !step_.traits.p2p_overlap);
   };
@@ -549,7 +560,8 @@ std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) co
       program.call(receive, action.microbatch);
   for (const Action& action : meanwhile) call_pass(action);
   for (const Action& action : before)
-    if (messages_of(action).release != kNone)  // compute waits for this send, and so may the CPU
+    // The CPU waits only for sends that also block the compute stream.
+    if (messages_of(action).release != kNone)
       call_host_wait(messages_of(action).sent_on, action.microbatch);
   for (const Action& action : after)
     if (messages_of(action).receive != kNone)

@@ -1,10 +1,10 @@
-// Lowers one pipeline stage: its compute blocks, the messages between them, and the calls in
-// schedule order.
+// Generates the program of one pipeline stage: the op sequences (blocks) of its passes, the sends
+// and receives between them, and the order in which the schedule calls these blocks.
 //
-// Between two passes, a stage sends the output of the first and receives the input of the second
-// concurrently, as Megatron-LM's send_forward_recv_backward does. The receive is posted without
-// waiting for the preceding compute, so a message depends only on its sender, and stages cannot
-// deadlock in a cycle of sends.
+// Between two passes, a stage sends the output of the first pass and receives the input of the
+// second concurrently, as Megatron-LM's send_forward_recv_backward does. The receive is posted
+// without waiting for the preceding compute, so a message depends only on its sender, and stages
+// cannot deadlock in a cycle of sends.
 #pragma once
 
 #include <array>
@@ -40,10 +40,10 @@ class PipelineStage {
 
   Program lower(const std::vector<Action>& actions) &&;
 
-  /// These two functions do the work of lower() in two phases, so that pipeline stages with
-  /// identical ops (alike_stages.h) share the first. write_blocks() emits the ops once, and
-  /// program() builds each stage's program from them. Calling program() with `is_last` consumes
-  /// this object's state.
+  /// write_blocks() and program() do the work of lower() in two phases, so that pipeline stages
+  /// with identical ops (alike_stages.h) can share the first phase. Call write_blocks() once to
+  /// emit the ops, and then program() for each stage. Set `is_last` in the final call, which moves
+  /// the ops out of this object.
   void write_blocks();
   Program program(const StagePosition& at, const std::vector<Action>& actions, bool is_last);
 
@@ -54,30 +54,35 @@ class PipelineStage {
     BlockId receive = kNone, send = kNone, release = kNone;
     EventId received = kNone, sent = kNone;
     Stream received_on{}, sent_on{};
-    BufferId part = kNone;            ///< receive buffer, if the tensor is sent in slices
-    std::vector<EventId> sent_after;  ///< events that the send waits for, besides computed()
+    /// The receive buffer for this rank's slice, if each tensor-parallel rank receives only a
+    /// slice.
+    BufferId part = kNone;
+    /// The events that the send waits for in addition to the pass's last kernel.
+    std::vector<EventId> sent_after;
   };
   struct Passes {
     PassParts usual;
-    /// The ops of this pass for the last microbatch, which also start the reductions of the
-    /// gradient buckets.
+    /// The version of this pass for the last microbatch, if that microbatch does extra work such as
+    /// starting the gradient reduction.
     PassParts last;
-    const Action* last_action = nullptr;  ///< the last microbatch's action
-    /// The ops of this pass for the first microbatch, if that microbatch does extra work.
+    const Action* last_action = nullptr;  ///< the schedule entry of the last microbatch
+    /// The version of this pass for the first microbatch, if that microbatch does extra work such
+    /// as all-gathering weights.
     PassParts first;
     const Action* first_action = nullptr;
     Messages messages;
   };
   /// The position in the model of one of this rank's virtual stages.
   struct PartAt {
-    /// The index among all virtual stages. Messages across the boundary after virtual stage g have
-    /// tag g.
+    /// The index among all virtual stages of the model. Messages between virtual stages g and g + 1
+    /// have the tag g.
     std::uint32_t number = 0;
     /// The connections over which the input arrives and the output leaves. Each is null if that
     /// tensor is not exchanged with another pipeline stage.
     const PipelineDirection *input = nullptr, *output = nullptr;
-    /// Whether the virtual stage sends a gradient for its input, and receives one for its output.
-    /// Each is false if no weights before that boundary are trainable.
+    /// `gives_gradient` is whether the virtual stage sends the gradient of its input, and
+    /// `gets_gradient` whether it receives the gradient of its output. Each is false if no weights
+    /// before that boundary are trainable.
     bool gives_gradient = true, gets_gradient = true;
   };
 
@@ -112,8 +117,8 @@ class PipelineStage {
   Bytes message_size(BufferId whole);
   std::optional<Channel> part_sent() const;
 
-  /// Returns the op sequences (blocks) emitted from block `first` on, which together form one
-  /// forward or backward pass.
+  /// Returns the range of blocks (op sequences) from `first` to the most recently emitted block.
+  /// Together they form one pass.
   PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
   void call_pass(const Action& action);
@@ -159,7 +164,7 @@ class PipelineStage {
   BlocksBetweenSites sites_;
 };
 
-/// Returns "stage 3 of 8", with which the names of that stage's programs begin.
+/// Returns the prefix of the names of a stage's programs, such as "stage 3 of 8".
 std::string stage_name(const StagePosition& at);
 
 }  // namespace stepcast

@@ -14,7 +14,8 @@ using When = SlotExchange::When;
 /// The number of chunks into which Transformer Engine splits a reduce-scattered GEMM output.
 constexpr std::int64_t kReducedParts = 4;
 
-/// Returns the index of a GEMM's output operand. Its input rows are always operand 0.
+/// Returns the index of the output among the operands of a forward or input-gradient GEMM. The
+/// input is always operand 0.
 std::size_t result_of(const KernelCall& product) {
   return product.kernel.kind == KernelKind::kGemmForward ? 3 : 2;
 }
@@ -29,8 +30,9 @@ KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t
   return product;
 }
 
-/// Restricts a GEMM to chunk `part` of every rank's rows. The outputs are contiguous, so that a
-/// reduce-scatter gives each rank that chunk of its own rows.
+/// Splits each rank's rows into kReducedParts chunks, and returns the GEMM restricted to chunk
+/// `part` of every rank. Its output is stored contiguously, so that one reduce-scatter delivers
+/// each rank's chunk to that rank.
 KernelCall on_part_of_all_ranks(KernelCall product, std::int64_t part, std::int64_t ranks) {
   const std::int64_t rows = (product.kernel.dims[0] /= kReducedParts) / ranks;
   Layout &x = product.operands.front().layout, &y = product.operands[result_of(product)].layout;
@@ -47,8 +49,9 @@ void leave_out(Operator& op, When when, CollectiveKind kind) {
   });
 }
 
-/// All-gathers `local` in a ring, one shard per step, while the GEMMs process the shard from the
-/// previous step. `is_read_again` means that the weight gradient needs the entire gathered tensor.
+/// Replaces an all-gather of `local` with a ring exchange that overlaps with the operator's GEMMs.
+/// Each step transfers one shard while the GEMMs process the shard that arrived in the previous
+/// step. Set `is_read_again` if the weight-gradient GEMM needs the entire gathered tensor.
 void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot& local,
                     bool is_read_again) {
   std::vector<KernelCall>& calls = when == When::kAmidForward ? op.forward : op.backward;
@@ -57,7 +60,8 @@ void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot
   const auto ranks = static_cast<std::uint32_t>(shape.tp);
   const OperandRef own_place = on_rows_of_rank(products.front(), 0, ranks).operands.front();
   const OperandRef own{.source = own_place.source, .id = local.tensor, .layout = own_place.layout};
-  // Shards arrive from the previous rank, so step s holds the rows of the rank s positions back.
+  // Returns the shard that this rank processes in ring step `step`. Shards arrive from the previous
+  // rank, so it is the shard of the rank `step` positions earlier in the ring.
   const auto part_at = [&](std::uint32_t step) {
     return SlotExchange::Part{.index = (ranks - step) % ranks, .count = ranks, .shifted = true};
   };
@@ -79,8 +83,8 @@ void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot
                             .to_part = part_at(step + 1),
                             .chained = step > 0});
   }
-  // Copy the local shard into the gathered tensor. With FP8 or FP4, the cast writes it there for
-  // free.
+  // Copy the local shard into the gathered tensor. With FP8 or FP4 no copy is needed, because the
+  // quantization kernel can write the shard there directly.
   if (is_read_again && !shape.scales_products())
     calls.push_back({.kernel = {.kind = KernelKind::kCopy,
                                 .dtype = shape.storage(),

@@ -1,6 +1,6 @@
-// The loss of direct preference optimization [Rafailov et al. 2023, equation 7]. It needs the
-// log-probability of each sequence, which is a sum of cross entropies, and its gradient is that of
-// the cross entropy with a weight for each sequence.
+// The loss of direct preference optimization (DPO) [Rafailov et al. 2023, equation 7]. It reuses
+// the cross-entropy kernels: a sequence's log-probability is the negated sum of its tokens' cross
+// entropies, and the DPO gradient is the cross-entropy gradient scaled by one weight per sequence.
 #pragma once
 
 #include "sim/model/layers/graph_builder.h"
@@ -14,9 +14,9 @@ class PreferenceLoss {
   /// this object.
   PreferenceLoss(GraphBuilder& graph, Operator& op, std::int64_t tokens);
 
-  /// Inserts DPO's loss before the operator's last backward kernel, and changes that kernel to
-  /// compute DPO's gradient. It must be the cross-entropy of the tokens that start at index
-  /// `first`.
+  /// Inserts the DPO loss kernel before the operator's last backward kernel, and changes the latter
+  /// to compute the DPO gradient. That last kernel must be the cross-entropy backward kernel for
+  /// the tokens that start at index `first`.
   void replace_cross_entropy(std::int64_t first);
 
  private:
@@ -25,7 +25,8 @@ class PreferenceLoss {
   const LocalShape& shape_;
   Operator& op_;
   std::int64_t sequences_;
-  /// The reference model's outputs; kNoTensor if its log-probabilities are precomputed.
+  /// The per-token softmax sums and target logits of the reference model. Both are kNoTensor if its
+  /// log-probabilities are precomputed.
   TensorId reference_sums_, reference_targets_;
   TensorId weights_;
 };

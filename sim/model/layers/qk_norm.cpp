@@ -15,7 +15,8 @@ TensorId add_qk_norm(GraphBuilder& graph, TensorId qkv, const Heads& heads) {
     const Layout dense = Layout::dense(tokens, columns);
     const TensorId own =
         add_pieces(graph, name, tokens * columns, {{.from = qkv, .at = at, .to = dense}});
-    // Each tensor-parallel rank holds only some heads, but the heads share the norm's weight.
+    // All heads share the norm's weight, but each tensor-parallel rank holds only some heads. Mark
+    // the weight's gradient as partial, so that it is summed across ranks.
     const TensorId normal = add_norm_of_rows(graph, name + "_norm", own,
                                              {.rows = by_head ? tokens * count : tokens,
                                               .width = by_head ? heads.dim : columns,

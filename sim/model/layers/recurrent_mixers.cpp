@@ -1,7 +1,11 @@
-// Gated DeltaNet, KDA and Mamba-2. Each is an input projection, a causal convolution, a scan, a
-// gated norm and an output projection. Tensor parallelism shards the heads, as in attention. Under
-// context parallelism, an all-to-all on either side gives each rank whole sequences for a share of
-// its heads, and the rank uses that share of the weights [Megatron-Core, megatron/core/ssm].
+// The recurrent layers that replace attention: Gated DeltaNet, Kimi Delta Attention (KDA) and
+// Mamba-2. Each consists of an input projection, a causal convolution, a scan, a gated norm and an
+// output projection.
+//
+// Tensor parallelism shards the heads, as in attention. With context parallelism, an all-to-all
+// after the input projection gives each rank complete sequences for a subset of its heads, and the
+// rank uses only the weights of those heads. A second all-to-all reverses the exchange before the
+// output projection [Megatron-Core, megatron/core/ssm].
 #include <algorithm>
 #include <cmath>
 #include <numeric>
@@ -76,7 +80,7 @@ class RecurrentMixer {
     Layout at = {};
   };
 
-  /// Returns the sizes of the heads that this tensor-parallel rank has weights for.
+  /// Returns the scan dimensions for the heads that belong to this tensor-parallel rank.
   static ScanDims sizes_on_rank(const GraphBuilder& graph) {
     const LocalShape& shape = graph.shape();
     const Mamba2& mamba = graph.model().mamba;
@@ -144,8 +148,9 @@ class RecurrentMixer {
                           .projection = up});
   }
 
-  /// Repeats Mamba's B and C if there are fewer groups than context-parallel ranks, and widens
-  /// their `sections`.
+  /// If Mamba has fewer B and C groups than there are context-parallel ranks, replicates the B and
+  /// C columns of `projected` so that every rank gets a group. Returns the resulting tensor, and
+  /// updates the column widths in `sections` to match.
   TensorId repeat_groups(TensorId projected, std::vector<std::int64_t>& sections) {
     const std::int64_t times = shape_.cp / held_.key_heads, tokens = shape_.tokens();
     if (times <= 1) return projected;
@@ -182,11 +187,13 @@ class RecurrentMixer {
     return parts;
   }
 
-  /// A vector of weights, with the operands by which kernels read it and write its gradient.
+  /// The kernel operands for a one-dimensional weight and for its gradient.
   struct Vector {
     OperandRef value = {}, gradient = {};
   };
-  /// Adds a vector whose `sections` are each sharded by heads. Kernels use the part `used` of it.
+  /// Adds a one-dimensional weight to `op`. `sections` lists the lengths of its consecutive
+  /// segments, each of which tensor parallelism shards by heads. The returned operands cover only
+  /// the elements that `used` selects.
   Vector add_vector(Operator& op, const char* name, std::vector<std::int64_t> sections,
                     const Layout& used, Initial initial, double deviation = 1) {
     WeightShape shape{.columns = std::reduce(sections.begin(), sections.end()),
@@ -228,7 +235,8 @@ class RecurrentMixer {
                 .outputs = {output},
                 .saved = {input},
                 .always_again = is_mamba()};
-    // PyTorch initializes a convolution uniformly within 1 / sqrt(window).
+    // PyTorch initializes these weights uniformly within +-1 / sqrt(window). Use a normal
+    // distribution with the same variance.
     const Vector weight = add_vector(op, ".weight", {k * window, k * window, v * window},
                                      Layout::dense(width, window), Initial::kNormal,
                                      1 / std::sqrt(3 * static_cast<double>(window)));
@@ -244,8 +252,9 @@ class RecurrentMixer {
     return output;
   }
 
-  /// Adds a scan, whose kernels read the convolved tensor, `gates` and `weights` in this order.
-  /// `saved` is the number of further elements per token that it keeps for the backward pass.
+  /// Appends the scan operator and returns its output. Its kernels take `convolved`, `gates` and
+  /// `weights` as operands, in this order. `saved` is the number of elements per token that the
+  /// scan saves for the backward pass in addition to its inputs.
   TensorId scan(Operator op, TensorId convolved, const std::vector<Columns>& gates,
                 const std::vector<Vector>& weights, std::int64_t saved) {
     const std::int64_t k = keys(scan_), width = channels(scan_);
@@ -274,7 +283,8 @@ class RecurrentMixer {
       op.saved.push_back(op.outputs.back());
       kept = value(op.outputs.back(), Layout::dense(rows_, saved));
     }
-    // The backward pass computes the state at the start of each chunk again.
+    // Allocate a temporary for the recurrent state at the start of each chunk of tokens. The
+    // backward pass recomputes these states instead of saving them.
     const std::int64_t chunk = is_mamba() ? kMambaChunk : kDeltaRuleChunk;
     const Layout states = Layout::dense(shape_.batch * ((shape_.seq_len + chunk - 1) / chunk),
                                         values(scan_) * scan_.key_dim);
@@ -297,10 +307,12 @@ class RecurrentMixer {
   }
 
   /// Adds the tensors that the unfused delta rule saves for the backward pass. Without
-  /// flash-linear-attention, Transformers runs the scan and its gated norm as PyTorch operators in
-  /// fp32, and autograd saves their operands with autocast's 16-bit copies. The bytes for a token
-  /// and a value head are counted from torch_chunk_gated_delta_rule() of Transformers 5.17. Each
-  /// pass is timed as one more copy of these tensors, which is a lower bound.
+  /// flash-linear-attention, Transformers runs the scan and its gated norm as fp32 PyTorch
+  /// operators. Autograd saves their operands, as well as the 16-bit copies that autocast makes.
+  ///
+  /// `bytes` is the saved size per token and value head, counted from
+  /// torch_chunk_gated_delta_rule() of Transformers 5.17. The extra time of each pass is modeled as
+  /// one copy of these tensors, which is a lower bound.
   void add_fallback_tensors(Operator& op) {
     const std::int64_t states = 8 * scan_.key_dim * scan_.value_dim / kDeltaRuleChunk;
     const std::int64_t bytes =
@@ -316,8 +328,9 @@ class RecurrentMixer {
                                                              {absent(), states_written}));
   }
 
-  /// Appends the delta rule's scan. GPU kernels save the queries and keys repeated for each value
-  /// head, and a row of each chunk's triangular matrix for each token and value head.
+  /// Appends the scan of the delta rule. Like the real GPU kernels, it saves two extra tensors for
+  /// the backward pass: the queries and keys, replicated to the number of value heads, and each
+  /// chunk's triangular matrix (one row per token and value head).
   TensorId delta_rule(TensorId convolved, const Columns& decay, const Columns& beta) {
     Operator op{.name = "mixer.scan"};
     const Vector a_log = per_head(op, ".a_log", 1, Initial::kZeros);
@@ -335,15 +348,17 @@ class RecurrentMixer {
     return scan(std::move(op), convolved, {step}, {skip, a_log, dt_bias}, 0);
   }
 
-  /// Appends the gated norm. Mamba normalizes each group after the gate, and has a weight for every
-  /// element. The delta rule normalizes each head before the gate, and its heads share their
-  /// weights.
+  /// Appends the gated norm. Mamba applies the gate first and then normalizes each group of heads,
+  /// with a separate weight for every channel. Delta-rule layers normalize each head first and then
+  /// apply the gate, and all heads share one weight vector.
   TensorId gated_norm(TensorId input, const Columns& gate, Function function) {
     const std::int64_t width = values(scan_);
     const Layout all = Layout::dense(rows_, width);
     const TensorId output = graph_.activation("mixer.gated_norm", all.elements());
-    // Mamba's fused kernel recomputes the result for the gradient of the output projection, unless
-    // that projection saves a tensor of its own: a cast, or the result of the all-to-all.
+    // Mamba's fused kernel does not save the norm's output; it recomputes the output for the weight
+    // gradient of the output projection (`always_again`). This does not apply with FP8, FP4 or
+    // context parallelism, where the projection saves a quantized copy or the all-to-all's result
+    // instead.
     Operator op{.name = "mixer.gated_norm",
                 .inputs = {input, gate.tensor},
                 .outputs = {output},
@@ -377,7 +392,8 @@ class RecurrentMixer {
   std::int64_t hidden_;
   std::int64_t rows_;  ///< number of tokens in the microbatch, before sharding
   ScanDims held_;      ///< scan sizes for the heads of this tensor-parallel rank
-  ScanDims scan_;      ///< scan sizes for this context-parallel rank's share of those heads
+  /// Scan sizes after context parallelism has further divided the heads of `held_`.
+  ScanDims scan_;
 };
 
 }  // namespace

@@ -56,7 +56,8 @@ class RelativeAttention {
   }
 
  private:
-  /// Returns the layout of the keys or values of all tokens, including the segment memory.
+  /// Returns the layout of the keys (`section` = 1) or the values (`section` = 2) in the packed QKV
+  /// tensor. It includes the cached tokens of the previous segment.
   Layout packed(std::int64_t section) const {
     return {.offset = section * width_,
             .rows = keys_,
@@ -74,8 +75,9 @@ class RelativeAttention {
             .inner = {.count = heads_.query, .stride = heads_.dim}};
   }
 
-  /// Prepends the previous segment's hidden states (the memory) to the current ones. The memory has
-  /// no gradient. Updating it for the next segment costs a copy of the memory's size.
+  /// Prepends the cached hidden states of the previous segment (Transformer-XL's "memory") to
+  /// `input`. The cached states get no gradient. Updating the cache for the next segment is modeled
+  /// as one copy of its size.
   TensorId join_memory(TensorId input) {
     const std::int64_t kept = heads_.batch * form_.memory * hidden_;
     const std::int64_t own = heads_.batch * heads_.tokens * hidden_;
@@ -138,8 +140,8 @@ class RelativeAttention {
     return output;
   }
 
-  /// Returns the position scores, a (queries, distances) matrix per sequence and head, from one
-  /// projection of the distance encodings.
+  /// Projects the encodings of the relative distances and multiplies the queries by the result.
+  /// Returns the position scores: one (queries, distances) matrix per sequence and head.
   TensorId score_distances(TensorId queries_moved) {
     using enum KernelKind;
     const TensorId codes = graph_.activation("attention.distance_codes", distances_ * hidden_);
@@ -154,7 +156,7 @@ class RelativeAttention {
                                               .rows = distances_,
                                               .inputs = hidden_,
                                               .outputs = width_});
-    // All sequences share the same distance encodings.
+    // All sequences share the same distance encodings, so the layout `r` has a batch stride of 0.
     const Layout q = queries(width_), square = raw();
     const Layout r{.rows = distances_,
                    .columns = heads_.dim,
@@ -187,9 +189,10 @@ class RelativeAttention {
             .inner = {.count = heads_.query, .stride = square}};
   }
 
-  /// Converts scores by distance into scores by key (the relative shift). Row i must start i
-  /// columns further left, which a row stride of one less than the row length achieves. Frameworks
-  /// implement this by padding the scores and copying them.
+  /// Applies the relative shift, which converts scores indexed by distance to scores indexed by
+  /// key. Row i must be read starting i columns further left, so the source is read with a row
+  /// stride of one less than its row length. Frameworks pad the scores and then copy them, so the
+  /// forward pass runs two copy kernels.
   TensorId shift(TensorId scores) {
     const std::int64_t elements = heads_.batch * heads_.query * heads_.tokens * keys_;
     const TensorId shifted = graph_.activation("attention.shifted", elements);

@@ -1,14 +1,15 @@
 // Ring attention: keys and values circulate among the context-parallel ranks [Liu et al. 2023;
-// Transformer Engine's p2p]. Each rank holds two chunks ("pieces") of every sequence, which
-// balances the work of all steps under a causal mask. A rank attends first to its own keys, then to
-// the previous rank's, and so on. For keys from a lower rank, all local queries attend to the first
-// chunk; for keys from a higher rank, the second query chunk attends to both chunks. Each step's
-// transfer overlaps with its attention.
+// Transformer Engine's p2p]. A rank attends first to its own keys, then to the previous rank's, and
+// so on. Each step's transfer overlaps with its attention kernel.
 //
-// In the backward pass the keys circulate again, followed one step later by their accumulated
-// gradients, which end at the owning rank. This doubles the traffic. The backward ring starts with
-// the keys that arrived first in the forward pass, which are saved. Transformer Engine instead
-// saves the last ones and reverses the direction.
+// Each rank holds two chunks ("pieces") of every sequence, which balances the work under a causal
+// mask. If the keys come from a lower rank, both local query chunks attend to the first key chunk.
+// If they come from a higher rank, only the second query chunk attends to both key chunks.
+//
+// In the backward pass the keys circulate again. Their accumulated gradients follow one step later
+// and end at the rank that owns the keys, which doubles the traffic. The forward pass saves the
+// first keys that it receives, and the backward ring starts with them. Transformer Engine instead
+// saves the last keys and reverses the ring's direction.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
@@ -17,10 +18,15 @@ namespace {
 
 using When = SlotExchange::When;
 
-/// The memory traffic of PyTorch's eager ring attention, in units of one addition of 16-bit tensors
-/// (6 bytes per element). A merge casts to fp32, subtracts twice, multiplies and concatenates: 42
-/// bytes. The queries' gradient is added in fp32, and half of the steps concatenate it: 12 to 18.
-/// The keys' gradient is added, concatenated twice and copied for the message: 30.
+/// The memory traffic of three operations in PyTorch's eager ring attention, as multiples of one
+/// addition of 16-bit tensors (6 bytes per element).
+///
+/// kEagerMerge: merging a partial output casts it to fp32, subtracts twice, multiplies and
+/// concatenates, which moves 42 bytes per element.
+/// kEagerQuerySum: the query gradient is accumulated in fp32, and concatenated in half of the ring
+/// steps, which moves 12 to 18 bytes per element.
+/// kEagerKeySum: the key gradient is accumulated, concatenated twice and copied to the send buffer,
+/// which moves 30 bytes per element.
 constexpr std::int64_t kEagerMerge = 7, kEagerQuerySum = 3, kEagerKeySum = 5;
 
 class RingCore {
@@ -53,8 +59,8 @@ class RingCore {
  private:
   /// The query and key chunks that take part in one step of the ring.
   struct Seen {
-    bool first_queries = true;  ///< false: only the second chunk's queries
-    bool second_keys = true;    ///< false: only the first chunk's keys
+    bool first_queries = true;  ///< whether the first query chunk is used; the second always is
+    bool second_keys = true;    ///< whether the second key chunk is used; the first always is
     bool masked = false;        ///< the keys are this rank's own, so the causal mask applies
   };
   Seen seen_of(std::int64_t rank) const {
@@ -80,7 +86,7 @@ class RingCore {
   }
   TensorId inner_keys(const std::string& name) { return inner(name, rows_ * width_); }
 
-  // ---- Layouts: each sequence stores this rank's two chunks consecutively ----
+  // ---- Tensor layouts: this rank's two chunks of each sequence are stored consecutively ----
 
   /// Returns the layout of the queries that `seen` selects, in a tensor with `held` tokens per
   /// sequence and `side` columns per head.
@@ -231,8 +237,9 @@ class RingCore {
     }
   }
 
-  /// Returns the log-sum-exps of the second query chunk, copied if necessary, because kernels need
-  /// them contiguous.
+  /// Returns a contiguous copy of the log-sum-exps of the second query chunk, as the backward
+  /// kernel requires in ring steps that use only that chunk. If this rank has no such step, returns
+  /// `log_sum_` without copying.
   TensorId copy_second_sums() {
     if (!causal_ || ring_.index + 1 == ring_.size) return log_sum_;
     const std::int64_t rows = heads_.batch * heads_.query;
@@ -303,7 +310,7 @@ class RingCore {
   }
 
   GraphBuilder& graph_;
-  const Heads heads_;  ///< `tokens` counts only this rank's part of a sequence
+  const Heads heads_;  ///< `heads_.tokens` counts only this rank's tokens of each sequence.
   const RingPlace ring_;
   std::int64_t piece_, rows_;
   std::int64_t width_;  ///< elements of one token's keys and values
@@ -311,7 +318,7 @@ class RingCore {
   Operator op_;
   TensorId context_ = kNoTensor, log_sum_ = kNoTensor;
   TensorId kept_ = kNoTensor;  ///< the first keys and values received; saved for backward
-  /// The gradients of a single ring step.
+  /// Temporaries for the query gradient and the key and value gradient of one ring step.
   TensorId query_gradient_ = kNoTensor, key_gradient_ = kNoTensor;
   TensorId second_sums_ = kNoTensor;
 };

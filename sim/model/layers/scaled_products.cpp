@@ -23,7 +23,8 @@ bool moves_parts(const SlotExchange& exchange) {
   return exchange.kind == CollectiveKind::kAllGather || exchange.kind == CollectiveKind::kSendRecv;
 }
 
-/// Redirects operand number `place` of each GEMM to the quantized tensor.
+/// Makes each GEMM in `products` read a quantized tensor: if its operand at index `place` is a
+/// 16-bit tensor listed in `replaced`, substitutes the quantized version.
 void read_instead(std::vector<KernelCall>& products, std::size_t place,
                   const std::vector<Replaced>& replaced) {
   for (KernelCall& call : products) {
@@ -38,7 +39,8 @@ void read_instead(std::vector<KernelCall>& products, std::size_t place,
   }
 }
 
-/// Redirects the collectives that gather shards to the quantized tensors.
+/// Makes the all-gathers and ring transfers in the forward or backward pass of `op` communicate the
+/// quantized tensors of `replaced` instead of the 16-bit tensors.
 void exchange_instead(Operator& op, bool forward, const std::vector<Replaced>& replaced) {
   for (SlotExchange& exchange : op.exchanges) {
     const bool is_forward = exchange.when == When::kBeforeForward ||
@@ -60,8 +62,10 @@ struct Cast {
   TensorId maximum = kNoTensor;  ///< the tensor's amax, if the scale is computed from it
 };
 
-/// Inserts the quantization kernels before the GEMMs. The all-gather into `gathered` moves between
-/// the two, after the ranks have agreed on the scale.
+/// Inserts the quantization kernels `cast` before the GEMMs in the forward or backward pass of
+/// `op`. The all-gather into `gathered`, if any, is moved between the quantization and the GEMMs.
+/// If its scale depends on the amax, the amax is all-reduced first, so that all ranks use the same
+/// scale.
 void put_first(Operator& op, bool forward, Cast cast, const Slot& gathered) {
   std::vector<KernelCall>& products = forward ? op.forward : op.backward;
   const When before = forward ? When::kBeforeForward : When::kBeforeBackward;
@@ -100,7 +104,8 @@ class Casts {
     const Bytes size = scaled_size(format_, rows, columns, false) * copies;
     return graph_.tensor(op_.name + name, size.value(), Dtype::kFp8);
   }
-  /// Returns a buffer like room(), which lives only while the operator runs.
+  /// Returns a temporary buffer for `copies` quantized copies of a (rows, columns) tensor. The
+  /// buffer exists only while the operator runs.
   TensorId inner(const std::string& name, std::int64_t rows, std::int64_t columns,
                  std::int64_t copies = 1) {
     op_.inner.push_back(room(name, rows, columns, copies));
@@ -140,11 +145,13 @@ class Casts {
 
 }  // namespace
 
-/// Converts the GEMMs of the linear operator `op` to FP8 or FP4, if the run uses them. The input is
-/// quantized once for the forward GEMM and once, transposed, for wgrad. The output gradient is
-/// quantized for dgrad and wgrad together, but into separate buffers, so that a deferred wgrad
-/// retains only what it reads. A single copy suffices if the tensor cores accept any layout, and
-/// copies that are all-gathered share one buffer.
+/// Converts the GEMMs of the linear operator `op` to FP8 or FP4, if training uses these formats.
+///
+/// The input is quantized twice: once for the forward GEMM, and once transposed for wgrad. The
+/// output gradient is quantized for dgrad and wgrad by one kernel, but into separate buffers, so
+/// that a deferred wgrad keeps only its own buffer alive. If the gradient is all-gathered, its
+/// copies share one buffer. If the tensor cores accept any layout, one quantized copy of each
+/// tensor suffices.
 void GraphBuilder::scale_products(Operator& op) {
   if (!graph_.recomputes || !shape_->scales_products()) return;
   const OperandRef x = op.wgrad.front().operands[0], dy = op.wgrad.front().operands[1];
@@ -156,8 +163,8 @@ void GraphBuilder::scale_products(Operator& op) {
   const std::int64_t input_rows = gathers_input ? rows / shape_->tp : rows;
   const std::int64_t gradient_rows = gathers_gradient ? rows / shape_->tp : rows;
   const bool two = shape_->keeps_two_copies();
-  // Ranks all-gather both layouts only with block scaling, where one cannot be derived from the
-  // other.
+  // An all-gathered gradient needs both a row-wise and a column-wise quantized copy only with block
+  // scaling, where one copy cannot be derived from the other.
   const bool of_blocks = format_of(shape_->recipe).is_in_blocks();
   const std::int64_t copies = (gathers_gradient ? of_blocks : two) ? 2 : 1;
   for (const WeightId id : op.weights)

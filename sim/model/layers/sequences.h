@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// The output of an encoder, which cross-attention reads. This rank holds equal numbers of encoder
-/// and decoder sequences.
+/// The output of an encoder, which cross-attention reads. Its batch size on this rank equals the
+/// decoder's.
 struct OtherSequence {
   TensorId tensor = kNoTensor;
   std::int64_t tokens = 0;  ///< tokens per sequence
@@ -19,15 +19,18 @@ struct OtherSequence {
 
 /// Settings of relative-position attention.
 struct RelativePositions {
-  /// Tokens of the previous text segment that a sequence also attends to (Transformer-XL).
+  /// The number of cached tokens from the previous text segment that a sequence also attends to
+  /// (Transformer-XL).
   std::int64_t memory = 0;
-  bool both_directions = false;  ///< tokens also attend to later ones, so distances are signed
+  /// Whether tokens also attend to later tokens, so that distances can be negative.
+  bool both_directions = false;
 };
 
 /// Options for the attention of a transformer layer that struct Model has no fields for, such as
 /// cross-attention.
 struct LayerForm {
-  /// The encoder output, if cross-attention to it follows self-attention.
+  /// The encoder output that the layer's cross-attention reads. If it is unset, the layer has only
+  /// self-attention.
   OtherSequence asks = {};
   /// Queries, keys and values have separate GEMMs, and keys have no bias (Whisper).
   bool unbiased_keys = false;
@@ -43,8 +46,9 @@ TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
 /// result are (local_tokens, H).
 TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerForm& form);
 
-/// Appends relative-position attention, for simulation only: the data has no previous segment, and
-/// distances are not encoded. Input and result are (local_tokens, H).
+/// Appends relative-position attention. Input and result have shape (local tokens, hidden size).
+/// The layer can be simulated but not executed, because the data provides no previous segment and
+/// the distance encodings are never computed.
 TensorId add_relative_attention(GraphBuilder& graph, TensorId input, const RelativePositions& form);
 
 }  // namespace stepcast

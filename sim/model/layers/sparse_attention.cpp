@@ -1,8 +1,10 @@
 // DeepSeek Sparse Attention [DeepSeek-AI 2025, DeepSeek-V3.2, section 2.1]. An indexer scores all
-// earlier tokens, and each query attends to the best of them. Attention runs on the latent vectors,
-// which all heads share: the key up-projection is applied to the queries, and the value
-// up-projection to the results. The indexer is replicated on every tensor-parallel rank. It learns
-// from the attention probabilities, and passes no gradient to its inputs.
+// earlier tokens, and each query attends only to the top-k tokens. Attention runs directly on the
+// latent KV vectors, which all heads share. To allow this, the key up-projection is applied to the
+// queries, and the value up-projection to the attention output.
+//
+// The indexer is replicated on every tensor-parallel rank. It is trained to match the attention
+// probabilities, and passes no gradient to its inputs.
 #include <algorithm>
 #include <cmath>
 #include <utility>

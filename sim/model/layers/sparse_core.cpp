@@ -11,11 +11,12 @@
 namespace stepcast {
 namespace {
 
-/// The index scores are assumed to exist for at most this number of queries at a time.
+/// The assumed maximum number of queries that the indexer scores at a time. It bounds the size of
+/// the temporary score buffer.
 constexpr std::int64_t kScoredQueries = 4096;
 
-/// Shrinks `dims` so that its number of query-key pairs equals the number that the document mask
-/// leaves.
+/// Accounts for a document mask by shrinking the query and key counts in `dims`. The returned sizes
+/// have as many query-key pairs as remain unmasked.
 SparseDims within_documents(const Heads& heads, SparseDims dims) {
   if (heads.document_share == 0) return dims;
   for (std::int64_t* const count : {&dims.queries, &dims.keys})
@@ -24,9 +25,10 @@ SparseDims within_documents(const Heads& heads, SparseDims dims) {
   return dims;
 }
 
-/// Adds tensor-parallel all-reduces of the indexer's training target and of the keys' gradient,
-/// since each rank has only its own heads' contribution to them. With sequence parallelism, the
-/// reduce-scatter of add_all_gather() reduces that gradient instead.
+/// Adds tensor-parallel all-reduces of the indexer's training target and of the keys' gradient.
+/// Both are sums over all heads, and each rank has summed only its own heads. With sequence
+/// parallelism the keys' gradient is skipped here, because add_all_gather() already reduce-scatters
+/// it.
 void add_sums_over_heads(const LocalShape& shape, Operator& op, TensorId keys, TensorId target) {
   if (shape.tp == 1) return;
   using enum SlotExchange::When;
@@ -45,8 +47,8 @@ void add_sums_over_heads(const LocalShape& shape, Operator& op, TensorId keys, T
                             .to = {keys, true}});
 }
 
-/// Returns kernel sizes with 1 / `ratio` of the query-key pairs of `pairs`, for keys that each
-/// represent `ratio` tokens.
+/// Returns the kernel sizes for compressed keys, each of which represents `ratio` tokens. The
+/// result has 1 / `ratio` as many query-key pairs as `pairs`.
 SparseDims with_fewer_keys(SparseDims pairs, std::int64_t ratio) {
   pairs.batch *= ratio;
   pairs.queries = std::max<std::int64_t>(pairs.queries / ratio, 1);
@@ -148,7 +150,8 @@ TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCo
   }
   op.saved = op.inputs;
   op.saved.insert(op.saved.end(), op.outputs.begin(), op.outputs.end());
-  // These kernels are simulated but never executed, so their operands can be whole tensors.
+  // Returns an operand that covers all of `tensor`. Exact layouts are unnecessary, because these
+  // kernels are only simulated and never executed.
   const auto of = [&](TensorId tensor) {
     const bool is_fp32 = tensor == log_sum || (core.index && tensor == indices) ||
                          tensor == target || tensor == scores;

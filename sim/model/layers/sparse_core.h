@@ -23,7 +23,8 @@ struct HeadLinear {
   std::int64_t heads = 0;
   std::int64_t inputs = 0, outputs = 0;  ///< input and output features per head
   std::int64_t passed = 0;               ///< additional features per head that are copied unchanged
-  std::int64_t columns = 0;  ///< columns of the stored weight matrix: `inputs` or `outputs`
+  /// The number of columns in the stored weight matrix, which equals either `inputs` or `outputs`.
+  std::int64_t columns = 0;
 };
 
 TensorId add_head_linear(GraphBuilder& graph, const HeadLinear& layer);
@@ -39,7 +40,7 @@ struct IndexInputs {
 struct SparseCore {
   TensorId queries = kNoTensor, keys = kNoTensor;
   std::int64_t key_width = 0, value_width = 0;
-  std::optional<IndexInputs> index = {};  ///< empty: the layer has no indexer of its own
+  std::optional<IndexInputs> index = {};  ///< the indexer's inputs, if the layer has an indexer
   std::int64_t tokens_per_key = 1;        ///< tokens that are compressed into each candidate key
   std::int64_t most_chosen = 0;           ///< maximum number of candidate keys selected per query
   std::int64_t window = 0;  ///< number of recent tokens that each query also attends to

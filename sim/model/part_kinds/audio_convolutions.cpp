@@ -12,11 +12,13 @@ namespace {
 constexpr IntegerRange kBlockChannels = {.min = 1, .max = 1'000'000};
 constexpr IntegerRange kFrames = {.min = 1, .max = 100'000};
 
-/// The residual connections of a block. Each passes through a pointwise convolution and a norm.
+/// Selects the residual connections that are added to a block's output. Each connection passes
+/// through a pointwise convolution and a norm.
 enum class Residual : std::uint8_t {
   kNone,
   kInput,
-  kAllInputs,  ///< the inputs of this block and of all earlier blocks with this setting
+  /// Adds the inputs of this block and of the directly preceding blocks that also use kAllInputs.
+  kAllInputs,
 };
 
 struct Block {
@@ -90,7 +92,8 @@ class AudioBlocks {
     const Flow flow = add_function(graph_, "relu", input, KernelArguments::Function::kRelu);
     return block.dropout ? add_dropout(graph_, "dropout", flow) : flow;
   }
-  /// Zeroes the frames past the end of each audio clip, since clips differ in length.
+  /// Appends a copy that models zeroing the padding frames after the end of each audio clip. Clips
+  /// are padded because they differ in length.
   Flow masked(const Flow& input) {
     if (!masked_ || input.is_data()) return input;
     const std::int64_t elements = graph_.shape().batch * input.elements();

@@ -8,15 +8,16 @@
 
 namespace stepcast {
 
-/// Reuses the language-model loss, with the classes as the vocabulary and `count` as the sequence
-/// length.
+/// Appends the cross-entropy loss for `count` predictions per sample. It reuses the language-model
+/// loss, with `classes` as the vocabulary size and `count` as the sequence length.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,
                          std::int64_t classes) {
   Model words = graph.model();
   words.vocab_size = classes;
   LocalShape shape = graph.shape();
   shape.tp = 1;
-  // The loss is averaged per sample, not per token.
+  // `loss_scale` averages over tokens. Multiply it by the sequence length to average over samples
+  // instead.
   shape.loss_scale *= static_cast<double>(shape.seq_len);
   shape.seq_len = count;
   shape.padded_vocab = classes;
@@ -24,7 +25,8 @@ void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t coun
   add_loss(graph, logits, kNoTensor);
 }
 
-/// Selects the first token of each sample, which in an encoder has attended to all others.
+/// Selects the first token of each sample as its summary for classification. In an encoder, that
+/// token has attended to all other tokens.
 static Flow add_first_token(GraphBuilder& graph, const Flow& tokens) {
   const std::int64_t samples = graph.shape().batch;
   const Layout all = Layout::dense(samples, tokens.elements());
@@ -56,7 +58,9 @@ PartBuild read_classifier(Fields& fields, Problems&) {
   const std::int64_t classes = fields.integer("classes", {.min = 2, .max = 1'000'000'000});
   return [classes](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     const Flow input = only_input(graph, inputs);
-    std::int64_t& fewest = graph.notes().classes;  // all classifiers share the same labels
+    // All classifiers read the same labels, so record the smallest class count to keep the labels
+    // valid for each of them.
+    std::int64_t& fewest = graph.notes().classes;
     fewest = fewest == 0 ? classes : std::min(fewest, classes);
     keep_whole(graph);
     graph.begin_stretch("head", false);

@@ -17,7 +17,7 @@ PartBuild read_conformer(Fields& fields, Problems&) {
   model.head_dim = model.hidden_size / model.num_heads;
   model.ffn_hidden_size =
       fields.integer("ffn_hidden_size", kWidthOfConformer, 4 * model.hidden_size);
-  model.activation = Activation::kSwiglu;  // SiLU, and here without a gate
+  model.activation = Activation::kSwiglu;  // Without gated_mlp, this selects plain SiLU.
   model.causal = false;
   const std::int64_t window = fields.integer("window", {.min = 1, .max = 10'001}, 31);
   const std::int64_t halvings = fields.integer("halvings", {.min = 1, .max = 5}, 2);

@@ -1,6 +1,7 @@
-// CLIP's loss [Radford et al. 2021, figure 3]: two towers embed the two sides of each pair, and
-// each embedding must identify its counterpart among the samples of all replicas. A replica
-// computes its own rows of the similarity matrix, in both directions.
+// CLIP's contrastive loss [Radford et al. 2021, figure 3]. Two encoders embed the two halves of
+// each pair, such as an image and its caption. Each embedding must identify its counterpart among
+// the samples of all data-parallel replicas. A replica computes the rows of the similarity matrix
+// for its own samples, both image-to-text and text-to-image.
 #include <array>
 
 #include "sim/model/part_kinds/text.h"

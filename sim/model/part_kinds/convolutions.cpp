@@ -11,9 +11,10 @@ namespace stepcast {
 namespace {
 
 using Function = KernelArguments::Function;
-/// The context in which a layer is appended.
+/// Settings that a convolutional layer gets from its position in the enclosing model component.
 struct Place {
-  bool first = true;         ///< first of several repeats; only the first applies the stride
+  /// Whether this is the first of a layer's repetitions. Only the first applies the stride.
+  bool first = true;
   bool frozen_norm = false;  ///< whether the component's batch norms are frozen
 };
 using LayerBuild = std::function<Flow(GraphBuilder&, const Flow&, const Place&)>;
@@ -21,8 +22,9 @@ using LayerBuild = std::function<Flow(GraphBuilder&, const Flow&, const Place&)>
 constexpr IntegerRange kChannels = {.min = 1, .max = 1'000'000};
 constexpr IntegerRange kWindow = {.min = 1, .max = 1'000};
 
-/// Appends the activation that ends a block, and allows a graph split just before it. The
-/// activation saves its output, so it belongs with the next block, which reads that output.
+/// Appends the activation function that ends a block, and marks the point just before it as a place
+/// where the graph may be split. A split after it may be impossible, because ReLU saves the output
+/// that the next block reads.
 Flow add_activation(GraphBuilder& graph, const std::string& name, const Flow& input,
                     Function function) {
   graph.begin_stretch("block");
@@ -80,10 +82,11 @@ Flow add_shortcut(GraphBuilder& graph, const Flow& input, std::int64_t channels,
       place);
 }
 
-/// Reads a ResNet bottleneck block [He et al. 2015, Deep Residual Learning, figure 5 right]: a 1 x
-/// 1 convolution to `width` channels, a 3 x 3, and a 1 x 1 to `channels`. The 3 x 3 has the stride,
-/// as in torchvision (ResNet v1.5). `groups` gives ResNeXt [Xie et al. 2016]. `squeeze` adds
-/// squeeze-and-excitation [Hu et al. 2017], and is its inner width divided by `channels`.
+/// Reads a ResNet bottleneck block [He et al. 2015, Deep Residual Learning, figure 5 right]: a 1x1
+/// convolution to `width` channels, a 3x3 convolution, and a 1x1 convolution to `channels`. The
+/// stride applies to the 3x3 convolution, as in torchvision (ResNet v1.5). `groups` > 1 makes it a
+/// ResNeXt block [Xie et al. 2016]. `squeeze` > 0 adds squeeze-and-excitation [Hu et al. 2017] with
+/// an inner width of `squeeze` * `channels`.
 LayerBuild read_bottleneck(Fields& fields) {
   const std::int64_t width = fields.integer("width", kChannels);
   const std::int64_t channels = fields.integer("channels", kChannels, 4 * width);

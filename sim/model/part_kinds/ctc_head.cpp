@@ -1,5 +1,5 @@
-// A CTC head: per-frame class logits, and the loss over all their alignments with the transcript
-// [Graves et al. 2006].
+// A connectionist temporal classification (CTC) head [Graves et al. 2006]. It computes class logits
+// for each audio frame, and a loss over all alignments of the frames with the transcript.
 #include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/part_kinds/text.h"

@@ -1,5 +1,5 @@
-// Linear layers on every token, with an activation between them: a projector from one width to
-// another.
+// The "dense" model component: linear layers that are applied to every token, with activation
+// functions between them. It projects tokens from one width to another.
 #include <array>
 #include <cmath>
 
@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// Averages squares of `side` x `side` tokens of a square image.
+/// Appends `side` x `side` average pooling over `tokens`, which must form a square grid.
 Flow pool_tokens(GraphBuilder& graph, const Flow& tokens, std::int64_t side) {
   const std::int64_t across = std::llround(std::sqrt(static_cast<double>(tokens.positions())));
   if (across * across != tokens.positions() || across % side != 0)
@@ -27,7 +27,8 @@ Flow pool_tokens(GraphBuilder& graph, const Flow& tokens, std::int64_t side) {
   return pooled;
 }
 
-/// Joins every `count` tokens into one wider token. A remainder, such as a class token, is dropped.
+/// Concatenates every `count` consecutive tokens into one wider token. Leftover tokens, such as a
+/// class token, are dropped.
 Flow merge_tokens(GraphBuilder& graph, const Flow& tokens, std::int64_t count) {
   if (count > tokens.positions())
     throw Error(ErrorKind::kInput, "merge = " + std::to_string(count) + " must be at most the " +
@@ -44,7 +45,8 @@ Flow merge_tokens(GraphBuilder& graph, const Flow& tokens, std::int64_t count) {
       Layout::columns_of(samples, tokens.elements(), tokens.elements() - kept, kept);
   const Layout to = Layout::dense(samples, kept);
   merged.tensor = graph.activation("merged", samples * kept);
-  // The dropped tokens get a gradient of zero.
+  // The backward pass first zeroes the entire input gradient, so that dropped tokens get a zero
+  // gradient.
   graph.add({.name = "merged",
              .inputs = {tokens.tensor},
              .outputs = {merged.tensor},
@@ -58,7 +60,8 @@ Flow merge_tokens(GraphBuilder& graph, const Flow& tokens, std::int64_t count) {
   return merged;
 }
 
-/// Applies SwiGLU to tokens whose halves are gate and value.
+/// Appends SwiGLU. Half of each token's features are the gate and half the value, so the output is
+/// half as wide.
 Flow add_token_swiglu(GraphBuilder& graph, const std::string& name, Flow flow) {
   Model model;
   model.activation = Activation::kSwiglu;

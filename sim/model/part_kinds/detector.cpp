@@ -12,7 +12,8 @@ constexpr std::int64_t kCoordinates = 4;
 
 struct Detector {
   std::int64_t classes = 0;
-  /// Anchors per position: one count per level, or one for all.
+  /// The number of anchor boxes per position on each pyramid level. A single entry applies to all
+  /// levels.
   std::vector<std::int64_t> boxes = {};
   std::int64_t layers = 0;  ///< hidden layers in each of the class and box branches
   bool shared = false;

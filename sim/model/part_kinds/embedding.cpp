@@ -37,9 +37,10 @@ std::shared_ptr<const WordClusters> read_clusters(Fields& fields, Problems& prob
   return std::make_shared<const WordClusters>(std::move(of));
 }
 
-/// Replaces the placeholders in the token embeddings `words` by the tokens of `images`, like
-/// masked_scatter in Transformers. Their positions do not affect the cost, so they are placed
-/// first. If the sequence is sharded, a rank copies only the image tokens that fit in its shard.
+/// Replaces the image placeholders in the token embeddings `words` with the tokens of `images`,
+/// like masked_scatter in Transformers. The placeholders' positions do not affect the cost, so the
+/// image tokens are simply written at the start. If the sequence is sharded, a rank copies only as
+/// many image tokens as fit in its shard.
 TensorId add_image_tokens(GraphBuilder& graph, TensorId words, const Flow& images) {
   const LocalShape& shape = graph.shape();
   const std::int64_t rows = shape.batch * images.positions(), width = images.features;
@@ -122,7 +123,8 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
     if (model.max_positions > 0 && tokens == 0)
       notes.max_seq_len =
           std::min(model.max_positions, notes.max_seq_len.value_or(model.max_positions));
-    // The padded size is unset if the graph is built only for counting, not for training.
+    // Fall back to the unpadded vocabulary size. No padded size is set when the graph is built only
+    // to inspect the model, for example to count its parameters.
     if (shape.padded_vocab == 0) shape.padded_vocab = model.vocab_size;
     const GraphBuilder::Scope scope(graph, model, shape);
     Flow flow{.form = Flow::Form::kTokens, .features = model.hidden_size, .width = shape.seq_len};

@@ -21,16 +21,16 @@ struct PartKind {
 std::span<const PartKind> part_kinds();
 
 inline constexpr std::int64_t kMaxImageSide = 100'000;
-/// Reads the input shape "image": [channels, height, width] of a model component. Returns nothing
-/// if the key is absent.
+/// Reads a model component's "image" field, which gives the input shape as [channels, height,
+/// width]. Returns nullopt if the field is absent.
 std::optional<Flow> read_image(Fields& fields);
-/// Returns the single input of a model component: the output of another component, or else the raw
-/// images of shape `image`. Throws Error(kInput) if it has neither or both.
+/// Returns the single input of a model component: either another component's output from `inputs`,
+/// or the raw images of shape `image`. Throws Error(kInput) if neither or both are given.
 Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image = {});
 
-/// Appends pooling to one feature vector per sample: its first token, or the means of its feature
-/// maps.
+/// Reduces each sample to one feature vector. For tokens, selects the first token. For feature
+/// maps, applies global average pooling.
 Flow add_summary(GraphBuilder& graph, const Flow& flow);
 /// Appends the classification loss for `count` predictions per sample.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,

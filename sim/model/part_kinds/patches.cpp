@@ -45,8 +45,8 @@ Flow add_rows_of_patches(GraphBuilder& graph, const Flow& image, std::int64_t si
   return rows;
 }
 
-/// Adds the position embedding. If its number of `positions` differs from the number of tokens, it
-/// is interpolated, and the time for that is ignored.
+/// Adds a learned position embedding with `positions` rows to `tokens`. If the number of tokens
+/// differs, frameworks interpolate the embedding; that time is not modeled.
 Flow add_places(GraphBuilder& graph, const Flow& tokens, std::int64_t positions) {
   if (positions != tokens.width)
     graph.notes().timing_only = "interpolated positions are only simulated; remove max_positions";

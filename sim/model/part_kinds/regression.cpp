@@ -6,8 +6,9 @@
 namespace stepcast {
 namespace {
 
-/// Appends the mean squared error. With e = r (y - target), where r is the square root of one
-/// element's weight in the mean, the loss is |e|^2 and its gradient 2 r e.
+/// Appends the mean squared error over `values` outputs per sample. The forward pass computes e = r
+/// (y - target), where r is the square root of one element's weight in the mean. The loss is then
+/// |e|^2, and its gradient with respect to y is 2 r e.
 void add_squared_error(GraphBuilder& graph, TensorId results, std::int64_t values) {
   using enum KernelKind;
   const std::int64_t count = graph.shape().batch * values;

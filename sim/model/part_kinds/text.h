@@ -13,8 +13,9 @@ std::int64_t text_length(GraphBuilder& graph, std::int64_t tokens);
 
 Norm read_norm(Fields& fields);
 
-/// Returns the subset of model_fields() that describes layers, for a "transformer" component. The
-/// position embedding is excluded, because a component accepts different values for it.
+/// Returns the JSON fields of a "transformer" component: the entries of model_fields() that
+/// describe layers. "position_embedding" is excluded, because its allowed values differ between a
+/// component and a complete model.
 FieldTable<Model> transformer_part_fields();
 
 /// Puts one learned token before the tokens of every sample.
@@ -29,8 +30,8 @@ inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
 /// all of it, on all tokens.
 inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = true; }
 
-/// Reads the input shape "audio" (alias "sound"): [frequencies, frames] of a model component that
-/// takes audio clips.
+/// Reads a model component's "audio" field (alias "sound"), which gives the input shape as
+/// [frequencies, frames]. Returns nullopt if the field is absent.
 std::optional<Flow> read_audio_shape(Fields& fields);
 /// Returns the single input of a model component: the output of another component, or else the raw
 /// audio clips of shape `audio`.

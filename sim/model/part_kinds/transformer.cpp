@@ -22,9 +22,9 @@ bool has_special_attention(const Model& model) {
          std::ranges::any_of(model.layer_runs, is_special);
 }
 
-/// Selects this context-parallel rank's two chunks of every sequence (LocalShape::piece). The other
-/// tokens get a zero gradient, so summing over these ranks gives the full gradients of the earlier
-/// model components.
+/// Selects from `all` the two chunks of every sequence that belong to this context-parallel rank
+/// (LocalShape::piece). The other tokens get a zero gradient, so that summing over the
+/// context-parallel ranks gives the correct gradients for the preceding model components.
 TensorId keep_own_tokens(GraphBuilder& graph, TensorId all) {
   const LocalShape& shape = graph.shape();
   const std::int64_t width = graph.model().hidden_size, piece = shape.piece() * width;
@@ -78,8 +78,8 @@ TensorId add_layers(GraphBuilder& graph, TensorId stream, const LayerForm& form)
   return add_norm(graph, "final_norm", stream);
 }
 
-/// Reads the layers' position encoding: none, rotary or relative. Only the last has settings to
-/// return.
+/// Reads the layers' position encoding ("none", "rotary" or "relative") and updates `model`.
+/// Returns the relative-position settings for "relative", and nullopt otherwise.
 std::optional<RelativePositions> read_positions(Fields& fields, Model& model) {
   constexpr std::array<std::string_view, 3> kPositions = {"none", "rotary", "relative"};
   const std::size_t choice = fields.choice("position_embedding", kPositions, 0);

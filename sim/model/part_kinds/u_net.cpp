@@ -1,7 +1,8 @@
 // A U-Net [Ronneberger et al. 2015, figure 1], which classifies every pixel. The encoder shrinks
-// the feature maps and adds channels. The decoder upsamples them, and concatenates the encoder's
-// maps of the same size. As in nnU-Net [Isensee et al. 2018], it has norms, and a level's first
-// convolution is strided instead of pooling.
+// the feature maps and adds channels. The decoder upsamples the maps, and concatenates them with
+// the encoder's maps of the same size. As in nnU-Net [Isensee et al. 2018], convolutions are
+// followed by norms, and each level downsamples with a strided first convolution instead of
+// pooling.
 #include <cmath>
 
 #include "sim/compute/dims.h"
@@ -17,8 +18,9 @@ struct UNet {
   std::int64_t classes = 0;
 };
 
-/// Appends two 3 x 3 convolutions, each with a norm and an activation. The graph can be split
-/// before an activation only in the first level, because skip connections cross all later points.
+/// Appends one U-Net level: two 3 x 3 convolutions, each followed by a norm and a ReLU. The point
+/// before each ReLU is marked as a candidate for splitting the graph. Candidates that a skip
+/// connection crosses are discarded later, so only those at the highest resolution take effect.
 Flow add_level(GraphBuilder& graph, const std::string& name, Flow flow, std::int64_t width,
                std::int64_t stride) {
   for (const char* const number : {"1", "2"}) {

@@ -35,8 +35,8 @@ double busbw_factor(BenchOp op, int ranks);
 /// How the collective is launched.
 enum class BenchLaunch : std::uint8_t {
   kProcessPerGpu,
-  kSingleProcess,  ///< one process for all GPUs of a node, as nccl-tests -g 8
-  kPython,         ///< PyTorch, one timed call after the other
+  kSingleProcess,  ///< one process drives all GPUs of a node, as with nccl-tests -g 8
+  kPython,         ///< a PyTorch script makes consecutive timed calls
 };
 
 }  // namespace stepcast

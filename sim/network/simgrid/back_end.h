@@ -1,7 +1,8 @@
-// The only function through which the simulator reaches SimGrid.
+// Declares the only function through which the simulator calls SimGrid.
 //
-// simgrid_solver.cpp defines it. Programs that embed stepcast link that definition. The stepcast
-// program links loader.cpp instead, so that only commands that simulate pay for loading SimGrid.
+// simgrid_solver.cpp defines it, and programs that embed stepcast link that definition. The
+// stepcast executable instead links the definition in loader.cpp, which loads SimGrid dynamically.
+// Commands that do not simulate thus avoid the time to load it.
 #pragma once
 
 #include "sim/network/flow_shares.h"

@@ -12,7 +12,9 @@
 
 namespace {
 
-/// A program that was copied out of its clone finds the clone through STEPCAST_HOME.
+/// Returns the path of the SimGrid back end's shared library. If the library is not installed with
+/// the executable, looks in the build folder of each directory in STEPCAST_HOME. This supports an
+/// executable that was copied out of its source tree.
 std::string back_end_file() {
   constexpr const char* kName = "libstepcast_simgrid.so";
   std::vector<std::string> files = {stepcast::program_part(kName)};
@@ -29,7 +31,8 @@ std::string back_end_file() {
 
 stepcast::MaxminBackEnd* stepcast_new_simgrid_back_end() {
   const std::string file = back_end_file();
-  // SimGrid's symbols stay local, because it defines MPI's functions for the programs it simulates.
+  // Use RTLD_LOCAL so that SimGrid's symbols are not exported. SimGrid defines its own MPI
+  // functions, which must not replace the real ones.
   void* const module = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
   void* const entry =
       module != nullptr ? ::dlsym(module, "stepcast_new_simgrid_back_end") : nullptr;

@@ -1,5 +1,5 @@
-// What SimGrid renamed between 3.32 and 4.1: each function here calls the name that the installed
-// headers declare.
+// Wrappers for the methods that SimGrid renamed between versions 3.32 and 4.1. Each wrapper calls
+// whichever name the installed headers declare.
 #pragma once
 
 #include <string>

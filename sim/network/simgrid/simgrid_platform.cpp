@@ -18,7 +18,8 @@ using simgrid::kernel::resource::ActionHeap;
 /// A payload so large that SimGrid never finishes a transfer before end() is called.
 constexpr std::uint64_t kEndlessPayload = std::uint64_t{1} << 62;
 
-/// Restores the handlers of Ctrl-C and crash signals, which SimGrid's engine replaces.
+/// Saves the handlers of SIGINT, SIGSEGV and SIGBUS, and restores them on destruction. This undoes
+/// SimGrid's engine installing its own handlers.
 class KeptSignals {
  public:
   KeptSignals() {
@@ -57,13 +58,15 @@ SimgridPlatform::SimgridPlatform() : engine_(quiet_engine()) {
         "network/bandwidth-factor:1", "network/latency-factor:1", "network/weight-S:0",
         "maxmin/precision:1e-9"})
     sg::Engine::set_config(option);
-  // SimGrid 4 has made a root zone by now; for earlier ones the first zone is the root.
+  // In SimGrid 4 a root zone already exists, so make the new zone its child. In earlier versions,
+  // the first zone that is created becomes the root.
   sg::NetZone* const root = engine_.get_netzone_root();
   zone_ = new GivenRouteZone("network");
   if (root != nullptr) zone_->set_parent(root->get_impl());
   source_ = add_host(*zone_->get_iface(), "from", 1e9)->seal();
   destination_ = add_host(*zone_->get_iface(), "to", 1e9)->seal();
-  // The first run seals the root zone and its children. A separate zone stays open for new links.
+  // Links are created in a separate zone without a parent. The engine's first run seals the root
+  // zone and its children, after which no link can be added to them.
   pool_ = new GivenRouteZone("pool");
   pool_->set_network_model(zone_->get_network_model());
   for (auto* const model : engine_.get_all_models())

@@ -1,4 +1,4 @@
-// The back end that gets max-min fair rates from SimGrid (simgrid_platform.h).
+// The solver back end that uses SimGrid to compute max-min fair bandwidths (simgrid_platform.h).
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -10,7 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// SimGrid learns of a transfer when a rate first depends on it, and keeps it until it ends.
+/// Computes bandwidths with SimGrid. A transfer is registered with SimGrid only when it is first
+/// passed to solve(), and stays registered until it ends.
 class SimgridLinks final : public MaxminBackEnd {
  public:
   void reset(std::span<const double> capacities) override {
@@ -51,7 +52,8 @@ class SimgridLinks final : public MaxminBackEnd {
   Transfer start(const FlowRoute& route) {
     route_.clear();
     for (std::uint32_t link : route.path) route_.push_back(hops_[link]);
-    // SimGrid ignores the rate limit of a Comm without actors, so a private link enforces it.
+    // Enforce the transfer's bandwidth limit by adding a private link of that capacity to its
+    // route. SimGrid ignores the limit that is set on a Comm without actors.
     const std::int32_t limiter = route.rate_bound > 0 ? take_limiter(route.rate_bound) : -1;
     if (limiter >= 0)
       route_.push_back(limiters_[static_cast<std::size_t>(limiter)].link->get_impl());
@@ -76,11 +78,14 @@ class SimgridLinks final : public MaxminBackEnd {
 
   SimgridPlatform platform_;
   std::vector<PoolLink> links_;
-  SimgridPlatform::Route hops_;  // each link's implementation, cached to avoid a dynamic cast
+  // The SimGrid implementation object of each link, cached to avoid a dynamic cast.
+  SimgridPlatform::Route hops_;
   std::vector<PoolLink> limiters_;
   std::vector<std::int32_t> free_limiters_;
   SimgridPlatform::Route route_;
-  std::vector<Transfer> transfers_;    // indexed by FlowId; empty if unknown to SimGrid
+  // The SimGrid state of each transfer, indexed by FlowId. An entry is empty if the transfer is not
+  // registered with SimGrid.
+  std::vector<Transfer> transfers_;
   std::vector<SharedTransfer> ended_;  // finished transfers not yet removed from SimGrid
 };
 

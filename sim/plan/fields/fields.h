@@ -17,11 +17,12 @@ inline constexpr std::string_view kExpertFields = "experts", kReplicaFields = "r
 inline constexpr std::string_view kStageBalances[] = {"uniform", "ends_minus_one", "balanced",
                                                       "by_compute_cost"};
 
-/// The results that a plan search caches. A plan field's row lists those that depend on it, and
-/// plan_key() makes the caches' keys from the rows.
+/// Bit flags for the kinds of intermediate result that a plan search caches. The FieldRow of each
+/// plan field has the flags of the results that depend on that field, and plan_key() uses them to
+/// build the cache keys.
 enum PlanEffect : std::uint8_t {
-  /// No cached result depends on the field, or its cache key already contains a value derived from
-  /// the field.
+  /// The field is not added to any cache key, because no cached result depends on it or because the
+  /// key already contains a value derived from it.
   kNoCachedResult = 0,
   kLayerPasses = 1,  ///< the ops of a layer's forward and backward pass
   kOptimizerStep = 2,
@@ -35,8 +36,9 @@ using PlanKey = std::vector<std::int64_t>;
 PlanKey plan_key(const Plan& plan, PlanEffect effect,
                  std::initializer_list<std::int64_t> derived = {});
 
-/// The FieldSpec::effects bit that marks a trait as a framework option. Such a trait may also be
-/// set at the top level of a stack file, where it adds no uncertainty to the prediction.
+/// The FieldSpec::effects bit for a trait that is an ordinary option of the training framework. A
+/// stack file may also set such a trait at its top level, and doing so does not increase the
+/// prediction's uncertainty.
 inline constexpr unsigned kStackSwitch = 1;
 
 FieldTable<Plan> plan_fields();
@@ -51,9 +53,9 @@ void write_plan(JsonWriter& json, const Plan& plan);
 /// teacher.
 void write_training(JsonWriter& json, const Training& training);
 
-/// Parses the "training" object of a scenario file. `samples` names the unit of a batch ("images")
-/// for models without token sequences. If it is not empty, batches have no seq_len, and a sample
-/// counts as one token.
+/// Parses the "training" object of a scenario file. `samples` is empty for a model that takes token
+/// sequences. For other models it is the noun for their samples, such as "images"; the object then
+/// has no seq_len, and each sample counts as one token.
 Training read_training_of(JsonValue value, Problems& problems, const std::string& samples);
 
 /// These functions return an enumerator's name in a plan's JSON.

@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// The maximum number of listed sample lengths. Files of lengths are inlined into scenario files,
-/// which could not hold a longer list.
+/// The maximum number of entries in a list of sample lengths. A list that was read from a separate
+/// file gets inlined when the scenario is saved, and a longer list would make the scenario file too
+/// large.
 inline constexpr std::size_t kMaxListedLengths = 1'000'000;
 inline constexpr std::int64_t kLongestSample = 100'000'000;
 
@@ -15,8 +16,9 @@ inline constexpr std::string_view kBatchings[] = {"padded", "padded_to_max", "pa
                                                   "packed", "concatenated"};
 inline constexpr std::string_view kTooLongs[] = {"cut", "drop", "split"};
 
-/// Reads a distribution or a list of sample lengths into `training`. A string is the path of a file
-/// that the scenario's reader loads later; until then, a length of one token is the placeholder.
+/// Parses training.lengths, which is a distribution, a list of sample lengths or a file path. The
+/// scenario loader reads the file later, so for a path this function only sets a placeholder length
+/// of one token.
 void read_lengths(const JsonValue& value, Problems& problems, Training& training);
 /// Returns the JSON value of training.lengths, or "" if there are none.
 std::string lengths_json(const Training& training);

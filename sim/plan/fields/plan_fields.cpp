@@ -78,7 +78,8 @@ std::string offload_modules_json(const Plan& plan) {
   return json_list(names, true);
 }
 
-/// The order of the rows is that of to_text(), which reports print.
+/// The fields of a plan. Their order is visible in reports, because to_text() prints them in this
+/// order.
 constexpr FieldRow<Plan> kPlanFields[] = {
     degree<&Plan::tp>("tp", "Tensor-parallel size; divides the heads, the hidden size and the MLP")
         .always_written()
@@ -393,7 +394,8 @@ void check_rank_order(Fields& fields, Plan& plan) {
                     plan.rank_order + "\"");
 }
 
-/// Parses pipeline_layout, and allows only one way to assign layers to stages.
+/// Parses pipeline_layout, and reports an error if the plan uses more than one method of assigning
+/// layers to pipeline stages.
 void settle_stages(Fields& fields, Plan& plan) {
   const StagePlan stages = field_access::to_read(plan.stages);
   const bool ends = stages.first_stage_layers || stages.last_stage_layers;

@@ -1,5 +1,5 @@
-// The fields of the objects in a plan: between_sites, gradient_compression and servers. Each has a
-// check for what ranges and conditions cannot express.
+// The fields of a plan's nested objects: between_sites, gradient_compression and servers. Each
+// object also has a check function for the rules that its field declarations cannot express.
 #pragma once
 
 #include "sim/plan/compressors.h"

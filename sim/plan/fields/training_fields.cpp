@@ -1,4 +1,4 @@
-// The fields of a training step and of a teacher.
+// Declares the JSON fields of a scenario's training settings and of its distillation teacher.
 #include <algorithm>
 
 #include "sim/base/quantity_text.h"
@@ -203,9 +203,9 @@ constexpr FieldRow<Training> kTrainingFields[] = {
     kDpoBetaField,
 };
 
-/// Returns the index of the teacher's placement: 0 on the student's ranks, 1 on dedicated ranks,
-/// and 2 for logits stored on disk. The last is represented by a positive top_k, whose value is
-/// read by the top_k field.
+/// Returns the index in kTeacherPlaces of where the teacher runs: 0 on the student's ranks, 1 on
+/// dedicated ranks, and 2 if its logits are read from disk. Teacher encodes the disk case as top_k
+/// > 0, so set_place() stores a placeholder of 1 that the "top_k" field later overwrites.
 FieldValue place_of(const Teacher& teacher) {
   return std::int64_t{teacher.runs() ? (teacher.own_ranks ? 1 : 0) : 2};
 }

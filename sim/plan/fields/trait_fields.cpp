@@ -218,13 +218,14 @@ Traits traits_for(const Training& training, Traits traits) {
     // weights apply to them.
     if (!traits.fp32_adapters) traits.fp32_adapters = traits.fp32_weights;
     const std::optional<StateDtype>& dtype = training.adapters->dtype;
-    // All trained weights are modeled with one dtype. If whole modules are trained along with the
-    // adapters, their dtype is used, because they are much larger.
+    // The simulation uses one dtype for all trained weights. If whole modules are trained along
+    // with the adapters, use the modules' dtype, because they are much larger than the adapters.
     const bool follows_model = !training.adapters->also_trained.empty() && !formats.master_weights;
     const bool in_fp32 =
         dtype ? dtype == StateDtype::kFp32 : *traits.fp32_adapters && !follows_model;
-    // The casts of frozen fp32 weights are modeled only together with fp32 adapters. The frozen
-    // weights are far larger, so the adapters count as fp32 whenever those casts are needed.
+    // Casting frozen fp32 weights to 16 bits is simulated only if `fp32_weights` is set, which also
+    // makes the adapters fp32. Set it whenever the casts are needed. The error is small, because
+    // the adapters are far smaller than the frozen weights.
     const bool casts_frozen = training.adapters->upcast_frozen && traits.fp32_weights;
     traits.fp32_weights = (in_fp32 || casts_frozen) && formats.gradients != StateDtype::kBf16;
     if (traits.fp32_weights) {
@@ -235,7 +236,7 @@ Traits traits_for(const Training& training, Traits traits) {
   if (!formats.gradients && formats.master_weights) return traits;
   const bool in_fp32 = formats.gradients == StateDtype::kFp32;
   traits.fp32_gradients = traits.fp32_grad_reduce = in_fp32;
-  // fp32 weights imply fp32 gradients, so 16-bit gradients rule them out.
+  // fp32 weights require fp32 gradients, so clear `fp32_weights` if the gradients have 16 bits.
   traits.fp32_weights &= in_fp32 && formats.master_weights;
   traits.fp32_accumulation_copy &= in_fp32;
   return traits;

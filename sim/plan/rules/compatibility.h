@@ -1,5 +1,6 @@
-// Which features exclude each other, as one table. check_plan() and the search read it, and the
-// support matrix of tools/manual/compatibility.md is generated from it.
+// Checks a scenario for features that cannot be combined. check_plan(), the search and the support
+// matrix in tools/manual/compatibility.md all use the same table of incompatible pairs, which is in
+// exclusions.cpp.
 #pragma once
 
 #include <string>
@@ -10,9 +11,9 @@
 
 namespace stepcast {
 
-/// Returns a problem for each pair of features in use that exclude each other. Problem::unsupported
-/// distinguishes a limit of stepcast from a pair that no software can run. The plan's parallel
-/// sizes must be positive.
+/// Returns a problem for each pair of enabled features that cannot be combined.
+/// Problem::unsupported is true if the conflict is a limitation of stepcast, and false if no
+/// software can run the pair. The plan's parallel sizes must be positive.
 std::vector<Problem> check_compatibility(const Model& model, const Plan& plan,
                                          const Training& training, const Traits& traits);
 

@@ -31,8 +31,8 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,
         "samples make tensors larger than 2^56 elements; use fewer");
-  // Building the model yields the detailed error message. Do that only when the limit is exceeded,
-  // because a search checks thousands of plans.
+  // Build the model to obtain a detailed error message. This is done only if seq_len exceeds the
+  // limit, because it would slow down a search that checks thousands of plans.
   if (training.seq_len > composition.max_seq_len.value_or(training.seq_len)) {
     try {
       pieces_of(model, {.batch = 1, .seq_len = training.seq_len});

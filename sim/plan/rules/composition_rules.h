@@ -1,4 +1,5 @@
-// The plan rules that follow from a model's parts rather than from its layers.
+// The constraints that a model's components (model.parts, such as a vision encoder) place on a
+// plan.
 #pragma once
 
 #include <string>
@@ -11,7 +12,8 @@ namespace stepcast {
 
 struct Model;
 
-/// Returns every reason why the plan cannot train the parts of `model`.
+/// Checks the plan and the sequence length against the limits of the model's components, and
+/// returns the problems found.
 std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                                        const Training& training);
 

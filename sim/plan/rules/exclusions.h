@@ -26,18 +26,18 @@ struct Feature {
   std::string_view name;
   std::string_view path;  ///< the JSON path of the field that enables the feature
   bool (*is_used)(const Usage&);
-  /// A feature that this one implies. The support matrix applies its exclusions to this feature
-  /// too.
+  /// Another feature that this feature implies, or null. The support matrix shows the implied
+  /// feature's exclusions for this feature too.
   const Feature* implies = nullptr;
 };
 
 enum class Verdict : std::uint8_t {
   kInvalid,      ///< No software can run the pair.
-  kUnsupported,  ///< stepcast cannot model it.
+  kUnsupported,  ///< stepcast cannot model the pair.
 };
 
-/// A rule that no feature in `features` can be combined with any feature in `others`. The error
-/// names the field of the feature in `features`.
+/// A rule that no feature in `features` can be combined with any feature in `others`. A violation
+/// is reported at the JSON path of the entry from `features`.
 struct Exclusion {
   std::array<const Feature*, 4> features;
   std::array<const Feature*, 3> others;

@@ -49,7 +49,8 @@ class PlanCheck {
 
   std::vector<Problem> run() && {
     check_positive();
-    if (!problems_.empty()) return std::move(problems_);  // the rules below divide by these numbers
+    // Stop if any size is not positive, because the checks below divide by these sizes.
+    if (!problems_.empty()) return std::move(problems_);
     for (const Problem& problem : check_sites(plan_)) add(problem.path, problem.message);
     if (!problems_.empty()) return std::move(problems_);
     check_gpus();
@@ -144,7 +145,8 @@ class PlanCheck {
       if (problems_.size() == before) check_tensor_parallel(layer.model, layer.kind);
   }
   void check_tensor_parallel(const Model& layer, const LayerKind& kind) {
-    // Multi-token prediction modules have attention, whatever the mixers of the layers.
+    // Also check the attention heads if the model uses multi-token prediction. Its modules always
+    // contain attention, even if this layer does not.
     const bool attends = kind.used_mixer() == Mixer::kAttention || layer.more_predictions > 0;
     if (attends) check_tp_divides("num_heads", layer.num_heads);
     check_tp_divides("hidden_size", layer.hidden_size);
@@ -152,7 +154,8 @@ class PlanCheck {
       check_tp_divides("ffn_hidden_size", layer.ffn_hidden_size);
     if (is_recurrent(kind.mixer)) check_recurrent_heads(layer, kind.mixer);
     if (!attends) return;
-    // DTensor shards whole KV heads. Elsewhere each head may be held by tp / num_kv_heads ranks.
+    // DTensor does not replicate KV heads, so tp must divide their number. Other frameworks also
+    // allow a larger tp, by replicating each KV head on tp / num_kv_heads ranks.
     if (traits_.dtensor)
       check_tp_divides("num_kv_heads", layer.num_kv_heads);
     else if (layer.num_kv_heads % plan_.tp != 0 && plan_.tp % layer.num_kv_heads != 0)
@@ -162,8 +165,9 @@ class PlanCheck {
                          ", " + text(2 * layer.num_kv_heads) + ", ...)");
   }
 
-  /// Tensor and context parallelism both shard the heads of a recurrent mixer. Context-parallel
-  /// ranks replicate Mamba's groups where there are too few, as in Megatron-Core.
+  /// Checks that tp * cp divides the head count of a Mamba or linear-attention layer, because
+  /// tensor and context parallelism both shard these heads. Mamba may have fewer groups than ranks:
+  /// as in Megatron-Core, context-parallel ranks then replicate the groups.
   void check_recurrent_heads(const Model& layer, Mixer mixer) {
     const bool mamba = mixer == Mixer::kMamba2;
     const char* const name = mamba ? "mamba_num_heads" : "linear_num_key_heads";
@@ -221,8 +225,8 @@ class PlanCheck {
                          "); or turn sequence_parallel off");
   }
 
-  /// Checks context parallelism. Each rank gets two chunks of every sequence, to balance the work
-  /// of causal attention.
+  /// Checks context parallelism. The sequence length must be a multiple of 2 * cp, because each
+  /// rank gets two chunks of every sequence to balance the work of causal attention.
   void check_context_parallel() {
     if (plan_.cp == 1) return;
     const std::string cp = "= " + text(plan_.cp);

@@ -1,5 +1,6 @@
-// The search behind nearest_feasible_plan: candidates are made of divisors, since most rules ask
-// for one, and each is judged by check_plan, so that no rule is written twice.
+// Implements nearest_feasible_plan(). Most plan rules are divisibility rules, so the candidate
+// parallel sizes are divisors of the model and batch dimensions. check_plan() validates each
+// candidate, which avoids duplicating the rules here.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -20,8 +21,9 @@ constexpr std::int64_t kMaxStages = 1024;
 /// takes a few milliseconds.
 constexpr int kMaxMemoryChecks = 60;
 
-/// How far a plan is from another; smaller is nearer. The degrees break ties, so that the order in
-/// which candidates are tried does not matter.
+/// The distance between two plans, compared lexicographically: first the number of changed fields,
+/// then the sum of their relative changes. The candidate's tp, pp, virtual_stages and
+/// micro_batch_size break ties, so that the result does not depend on the order of the candidates.
 using Distance = std::tuple<int, double, std::int64_t, std::int64_t, std::int64_t, std::int64_t>;
 
 Distance distance(const Plan& from, const Plan& to) {
@@ -188,7 +190,8 @@ class Search {
   const Traits& traits_;
   const std::vector<std::int64_t> replica_counts_ = divisors(training_.global_batch_size);
   const FitsInMemory& fits_;
-  // All candidates use the same number of GPUs.
+  // The candidate plans for the GPU count being examined, each with its distance from the requested
+  // plan.
   std::vector<std::pair<Distance, Plan>> candidates_;
   std::vector<Plan> too_large_;
   int asked_ = 0;
@@ -204,8 +207,9 @@ bool wrong_without_plan(const Model& model, const Training& training, const Topo
   return training.global_batch_size < 1;
 }
 
-/// Resets to its default each boolean or enumerated field of `plan` that a problem names, if that
-/// leaves fewer problems. Returns whether any field was reset.
+/// Tries to reset each boolean or enum field of `plan` that `problems_of(plan)` reports as a
+/// problem. A field keeps its default value only if that reduces the number of problems. Returns
+/// whether `plan` changed.
 template <typename ProblemsOf>
 bool reset_rejected_switches(Plan& plan, const ProblemsOf& problems_of) {
   bool has_changed = false;

@@ -1,4 +1,5 @@
-// Applies the quantization of a scenario's model file to its training.
+// Handles model files that describe an already quantized checkpoint, by transferring the
+// quantization format to the training settings.
 #pragma once
 
 #include "sim/base/json_fields.h"
@@ -7,15 +8,16 @@
 
 namespace stepcast {
 
-/// Returns the format that a value of training.base_weights names, or nothing.
+/// Parses a value of training.base_weights, such as "nf4". Returns nullopt for an unknown name.
 std::optional<BaseWeights> base_weights_named(std::string_view name);
 
-/// If `model_file` describes a quantized checkpoint, sets the format of the base weights in
-/// `training`. Reports a format that is not modeled, training without adapters, and base weights
-/// that contradict the checkpoint.
+/// If `model_file` describes a quantized checkpoint, sets training.base_weights to the checkpoint's
+/// format. Adds a problem if the format is not supported, if the training has no LoRA adapters, or
+/// if base_weights already specifies a different format.
 void apply_quantized_model(const JsonValue& model_file, Training& training, Problems& problems);
 
-/// Reports a quantized checkpoint as unsupported for a distillation teacher.
+/// Adds an "unsupported" problem if the distillation teacher's `model_file` describes a quantized
+/// checkpoint.
 void reject_quantized_teacher(const JsonValue& model_file, Problems& problems);
 
 }  // namespace stepcast

@@ -102,8 +102,8 @@ class ReplicaCheck {
       add("reshard_root", way_out);
   }
 
-  /// Checks secondary_group (ZeRO++): the neighboring ranks that shard the secondary copy of the
-  /// weights must be a proper subgroup of those that shard the primary copy.
+  /// Checks secondary_group, the number of ranks that shard ZeRO++'s secondary copy of the weights.
+  /// It must be a proper divisor of the number of ranks that shard the primary copy.
   void check_second_copy() {
     const std::int64_t group = replicas_.secondary_group, sharers = plan_.sharers();
     const std::string is = "= " + std::to_string(group) + " ";

@@ -1,4 +1,4 @@
-// The constraints of a ReplicaPlan on the rest of the plan and on the cluster.
+// Validates the data-parallel settings (ReplicaPlan) against the rest of the plan and the cluster.
 #pragma once
 
 #include <vector>
@@ -13,8 +13,9 @@ namespace stepcast {
 std::vector<Problem> check_replicas(const Plan& plan, const Topology& topology,
                                     std::int64_t num_gpus);
 
-/// Resets the data-parallel settings (ReplicaPlan) that the plan's parallel sizes, schedule or
-/// zero_stage, or the training framework's `traits`, do not allow.
+/// Resets data-parallel settings (ReplicaPlan) to their defaults if they do not apply. Whether a
+/// setting applies depends on the plan's parallel sizes, schedule and zero_stage, and on the
+/// framework's `traits`.
 void drop_what_does_not_apply(Plan& plan, const Traits& traits);
 
 }  // namespace stepcast

@@ -61,8 +61,8 @@ class ScheduleCheck {
                                     : "* virtual_stages = " + digits(plan_.pp) + " * " +
                                           digits(plan_.virtual_stages) + " = " + digits(chunks);
     const std::string layers = "num_layers = " + digits(model_.num_layers);
-    // With ends_minus_one, the first and last stages have one layer fewer than the others, so they
-    // may have no layers at all.
+    // With ends_minus_one, allow fewer layers than stages. The first and last stages have one layer
+    // fewer than the others, so they may have no layers at all.
     const bool bare_ends = traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
                            (model_.num_layers + 2) % chunks == 0;
     if (model_.num_layers < chunks && !bare_ends)
@@ -137,8 +137,8 @@ class ScheduleCheck {
     return own > 0 || !traits_.interleaves_groups ? own : plan_.pp;
   }
 
-  /// Checks the microbatch groups of an interleaved schedule. A group of fewer than pp microbatches
-  /// would leave stages idle between two chunks.
+  /// Checks that every microbatch group of an interleaved schedule has at least pp microbatches. A
+  /// smaller group would leave ranks idle when they switch between virtual stages.
   void check_groups(const Schedule& rule) {
     const bool said = plan_.stages && plan_.stages->microbatch_group_size > 0;
     if (said && !rule.groups_microbatches)

@@ -13,7 +13,8 @@ namespace stepcast {
 
 /// Returns whether the schedule uses virtual stages (Plan::virtual_stages).
 bool takes_chunks(std::string_view schedule);
-/// Returns whether the schedule places a copy of the model at each end of the pipeline.
+/// Returns whether the schedule uses two copies of the model that run through the pipeline in
+/// opposite directions, as DualPipe does.
 bool holds_two_copies(std::string_view schedule);
 /// Returns whether the schedule pairs a forward with a backward pass, as ep_overlap requires.
 bool pairs_passes(std::string_view schedule);

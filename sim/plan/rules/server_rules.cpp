@@ -56,7 +56,7 @@ Topology with_servers(const Topology& topology, const ParameterServers& servers,
   std::int64_t used = 0;
   for (const NodeGroup& group : result.node_groups) used += group.num_nodes;
   result.node_groups.push_back(machines);
-  // The parameter servers are attached to the network ports after those of all the cluster's nodes.
+  // Give the parameter servers the network positions that follow the last node of the full cluster.
   const std::int64_t cabled =
       topology.cluster_nodes > 0 ? topology.cluster_nodes : topology.num_nodes;
   std::vector<std::int64_t>& places = result.place_of_node;

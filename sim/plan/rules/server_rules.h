@@ -1,5 +1,5 @@
-// Parameter servers (a plan's `servers`): their constraints on the plan, and the machines that they
-// add to a cluster.
+// Validates a plan's parameter servers (plan.servers), and adds their machines to the cluster's
+// topology.
 #pragma once
 
 #include <vector>

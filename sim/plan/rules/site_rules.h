@@ -1,4 +1,4 @@
-// The constraints of sites on the rest of a plan.
+// Validates the multi-site settings of a plan (plan.sites and plan.between_sites).
 #pragma once
 
 #include <vector>

@@ -1,4 +1,4 @@
-// Renders the exclusions as Markdown tables for the manual.
+// Renders the list of incompatible features as Markdown tables for the manual.
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/exclusions.h"
 

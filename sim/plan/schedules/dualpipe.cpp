@@ -7,9 +7,11 @@
 namespace stepcast {
 namespace {
 
-/// Generates the eight phases of DualPipe for one stage. Along the direction of chunk 0, `before`
-/// stages precede this one, and `behind` stages follow it until chunk 1 begins. Each chunk
-/// processes `microbatches` microbatches.
+/// Generates the eight phases of the DualPipe schedule for one stage, which holds two model chunks.
+/// Each chunk processes `microbatches` microbatches.
+///
+/// A microbatch first passes through chunk 0 of several stages, and then through chunk 1. `before`
+/// and `behind` are the numbers of stages that run its chunk 0 before and after this stage.
 std::vector<Action> eight_steps(std::uint32_t before, std::uint32_t behind,
                                 std::uint32_t microbatches, PassList list) {
   using enum Pass;

@@ -19,9 +19,10 @@ Action nth(const StagePosition& at, std::uint32_t group, Pass pass, std::uint32_
           .microbatch = first + place % size};
 }
 
-/// Returns the number of forward passes before the first backward pass. If there is only one group
-/// of microbatches, Megatron-LM until 2024 runs all forward passes first. Paired passes need one
-/// more warm-up pass, so that the inputs of both are ready (Megatron-LM's combined_1f1b.py).
+/// Returns the number of forward passes before the first backward pass. With Megatron-LM's behavior
+/// until 2024 (at.group == 0) and only one group of microbatches, all forward passes run first.
+/// Overlapping forward and backward passes in pairs needs one more warm-up pass, so that the inputs
+/// of both passes are ready (Megatron-LM's combined_1f1b.py).
 std::uint32_t warm_up_passes(const StagePosition& at, std::uint32_t group) {
   const std::uint32_t total = at.microbatches * at.chunks;
   if (at.group == 0 && at.microbatches == at.stages) return total;

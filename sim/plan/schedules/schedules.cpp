@@ -71,7 +71,8 @@ constexpr Schedule kTable[] = {
      .pairs_passes = true},
 };
 
-/// The rows for schedule files, indexed by 2 * splits_backward + turns_back of the file.
+/// The Schedule entries for schedules that are read from a file. The index is 2 *
+/// ListedSchedule::splits_backward + ListedSchedule::turns_back.
 constexpr Schedule kListed[] = {
     {"file", listed, "", false, in_rounds},
     {"file", listed, "", false, there_and_back, 1, true},

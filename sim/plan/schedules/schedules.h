@@ -1,7 +1,10 @@
-// Pipeline schedules: the placement of virtual stages ("parts") on pipeline stages, and the order
-// in which a stage runs the passes of its virtual stages ("chunks"). The messages between stages
-// follow from both (lowering/pipeline/pipeline.h). To add a schedule, write its generator in a file
-// of this folder, declare it in generators.h, and add a row to schedules.cpp.
+// Pipeline schedules. A schedule assigns virtual stages to pipeline stages, and orders the passes
+// that each stage runs. lowering/pipeline/pipeline.h derives the sends and receives from it. In
+// this code, `part` is the index of a virtual stage within the whole model, and `chunk` is its
+// index within its pipeline stage.
+//
+// To add a schedule, write its generator in a file of this folder, declare it in generators.h, and
+// add a row to schedules.cpp.
 #pragma once
 
 #include <cstdint>
@@ -29,8 +32,8 @@ struct Action {
   /// If true, this pass's blocking sends and receives are batched with those of the next pass
   /// instead of running between the two passes.
   bool exchanges_with_next = false;
-  /// If true, this pass is paired with the next: the inputs of both are received before them, and
-  /// the outputs of both are sent after them.
+  /// If true, this pass and the next one form a pair: the stage receives the inputs of both passes
+  /// before it starts the first, and sends their outputs after it finishes the second.
   bool one_with_next = false;
   bool operator==(const Action&) const = default;
 };
@@ -55,7 +58,8 @@ struct StagePosition {
 struct PartPlace {
   std::uint32_t stage = 0;
   std::uint32_t chunk = 0;  ///< index among that stage's virtual stages
-  bool back = false;        ///< its input comes from the next stage, not from the previous one
+  /// Whether activations arrive from pipeline stage `stage` + 1 instead of `stage` - 1.
+  bool back = false;
   bool operator==(const PartPlace&) const = default;
 };
 
@@ -65,22 +69,25 @@ PartPlace in_rounds(std::uint32_t part, std::uint32_t stages);
 /// Returns the placement of virtual stage `part` in a V: from the first pipeline stage to the last,
 /// and back. Consecutive virtual stages on one rank pass their tensors locally.
 PartPlace there_and_back(std::uint32_t part, std::uint32_t stages);
-/// Returns the placement of virtual stage `part` with two copies of the model (DualPipe), one from
-/// the first pipeline stage to the last and one in reverse. Chunk 0 is the one nearer to the
-/// model's input, so mirrored stages hold identical layers.
+/// Returns the placement of virtual stage `part` under DualPipe. One copy of the model runs from
+/// the first pipeline stage to the last, and a second copy runs in reverse. On each stage, chunk 0
+/// is the chunk nearer to the model's input, so stages s and stages - 1 - s hold the same layers in
+/// the same order.
 PartPlace both_ways(std::uint32_t part, std::uint32_t stages);
 
-/// The schedule of a plan that names none.
+/// The schedule that is used if a plan does not specify one.
 inline constexpr std::string_view kDefaultSchedule = "one_f_one_b";
 /// The value of Schedule::chunks for a schedule that takes any number of chunks above 1.
 inline constexpr std::int64_t kAnyChunks = 0;
 
-/// How the training frameworks select a schedule. An empty name means that the framework lacks it.
+/// The names of a schedule in the configurations of the training frameworks. A name is empty if
+/// that framework does not implement the schedule.
 struct ScheduleInFrameworks {
   /// Whether Megatron-LM runs the schedule. It needs no name there, because Megatron-LM derives the
   /// schedule from the number of virtual stages.
   bool megatron = false;
-  /// The value of --schedules-method in forks of Megatron-LM, which are imported but not exported.
+  /// The value of --schedules-method in forks of Megatron-LM. It is recognized when importing a
+  /// configuration, but never written when exporting one.
   std::string_view megatron_fork = {};
   std::string_view nanotron = {};    ///< the value of parallelism.pp_engine, in lower case
   std::string_view torchtitan = {};  ///< the value of parallelism.pipeline_parallel_schedule
@@ -94,12 +101,14 @@ struct Schedule {
   std::string_view name;
   std::vector<Action> (*actions)(const StagePosition&) = nullptr;
   std::string_view description;
-  bool splits_backward = false;  ///< its actions include Pass::kWeights
+  /// Whether weight gradients run as separate passes (Pass::kWeights).
+  bool splits_backward = false;
   PartPlace (*place)(std::uint32_t part, std::uint32_t stages) = in_rounds;
   /// Number of model copies in the pipeline. With 2, half of the microbatches flow in reverse.
   std::uint32_t copies = 1;
-  /// Whether the CPU waits only for receives under this schedule, even if the training framework
-  /// normally waits for every message. Otherwise, neighbors that send to each other would deadlock.
+  /// If true, the CPU never blocks on a send under this schedule, even if the training framework
+  /// normally waits for every message. Blocking would deadlock neighboring stages that send to each
+  /// other at the same time.
   bool sends_ahead = false;
   std::int64_t chunks = 1;  ///< the required Plan::virtual_stages, or kAnyChunks
   /// Whether microbatches pass through a chunk in groups of pp, or of plan.microbatch_group_size.
@@ -111,10 +120,11 @@ struct Schedule {
   /// Whether all forward passes precede the first backward pass, so that the activation memory
   /// grows with every microbatch.
   bool forward_passes_first = false;
-  /// Another schedule that has the same order of passes with up to two microbatches, if there is
-  /// one. The search then tries only that schedule.
+  /// The name of another schedule that has the same order of passes for up to two microbatches, or
+  /// empty. The search uses it to avoid simulating both schedules.
   std::string_view same_with_two_microbatches = {};
-  /// The name in a plan's one-line summary, if it differs from `name`. An empty label omits it.
+  /// The name to show in a plan's one-line summary. If unset, `name` is shown. An empty string
+  /// hides the schedule.
   std::optional<std::string_view> label = {};
   ScheduleInFrameworks frameworks = {};
 };
@@ -125,10 +135,10 @@ std::span<const Schedule> schedule_table();
 const Schedule& find_schedule(std::string_view name);
 /// Returns the plan's schedule, which may come from a file.
 const Schedule& find_schedule(const Plan& plan);
-/// Returns the row called `name`. For any other name, such as the path of a schedule file, returns
-/// a row with the default properties and no generator.
+/// Like find_schedule(), but does not throw. For an unknown `name`, such as the path of a schedule
+/// file, returns a Schedule with default properties and a null `actions`.
 const Schedule& schedule_properties(std::string_view name);
-/// Returns the schedules that torchtitan has, the default one first.
+/// Returns the schedules that torchtitan implements, starting with the default schedule.
 std::vector<Schedule> torchtitan_schedules();
 
 /// Returns whether the plan is plain gradient accumulation: it has no pipeline, and the backward

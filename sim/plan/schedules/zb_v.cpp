@@ -7,8 +7,8 @@ namespace stepcast {
 std::vector<Action> zb_v(const StagePosition& at) {
   using enum Pass;
   const std::uint32_t before = at.stage, behind = at.stages - at.stage;
-  // Filling the V takes 2 * stages - 1 microbatches. With fewer, generate the order for that many;
-  // PassList drops the passes of the microbatches that do not exist.
+  // Filling the V-shaped pipeline takes 2 * stages - 1 microbatches, so generate the order for at
+  // least that many. If the step has fewer, PassList drops the passes of the extra microbatches.
   const std::uint32_t count = std::max(at.microbatches, 2 * at.stages - 1);
   PassList list(at.microbatches);
   for (std::uint32_t i = 0; i < 2 * behind - 1; ++i) list.add(kForward, 0);

@@ -13,14 +13,14 @@ namespace stepcast {
 namespace {
 
 struct AssumedSetting {
-  std::string summary = {};  ///< empty if nothing is assumed
+  std::string summary = {};  ///< the assumed setting, or empty if nothing is assumed
   std::string remark = {};   ///< the alternative and the field that selects it, or a caveat
 };
 
 AssumedSetting assumed_weights(const Scenario& scenario) {
   const Training& training = scenario.training;
-  // The dtype at loading matters neither in fp32 training nor under DeepSpeed, which casts the
-  // model.
+  // Report no assumption for fp32 training or for DeepSpeed, which casts the model itself. In both
+  // cases the dtype in which the weights are loaded does not affect memory.
   if (size_of(training.precision) == 4 || !scenario.traits.fsdp2) return {};
   if (training.adapters) {
     const bool is_quantized = training.adapters->base_weights != BaseWeights::kUnquantized;
@@ -100,8 +100,8 @@ AssumedSetting assumed_accumulation(const Scenario& scenario) {
   return {"the Trainer's sync_each_batch", "without it: plan.defer_grad_sync=true"};
 }
 
-/// The factors 1.7 and 1.8 below come from axolotl's gpt-oss examples and from LLaMA-Factory's
-/// issue 4772.
+/// Returns the assumption about the caching allocator. The factor 1.7 below comes from axolotl's
+/// gpt-oss examples, and 1.8 from LLaMA-Factory's issue 4772.
 AssumedSetting assumed_allocator(const Scenario& scenario) {
   if (scenario.traits.fsdp2 && scenario.plan.replicas.offload == Offload::kWeights)
     return {"the allocator reuses freed blocks",

@@ -1,5 +1,6 @@
-// The settings of a fine-tuning run that change its memory by over 10 %, and that users often do
-// not know of: dtypes that follow from how a model is loaded, and optional kernel packages.
+// Lists the assumptions behind the memory estimate of a fine-tuning run, for display in reports.
+// They cover settings that change memory use by over 10 % and that users often overlook: the dtypes
+// in which a model is loaded, and optional kernel packages.
 #pragma once
 
 #include <vector>
@@ -9,8 +10,8 @@
 
 namespace stepcast {
 
-/// Returns the assumptions that apply to the scenario; none unless its stack is one for
-/// fine-tuning.
+/// Returns the memory assumptions that apply to the scenario. The list is empty unless the scenario
+/// uses a fine-tuning framework.
 std::vector<MemoryAssumption> memory_assumptions(const Scenario& scenario);
 
 }  // namespace stepcast

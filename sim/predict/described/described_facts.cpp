@@ -24,7 +24,7 @@
 namespace stepcast {
 namespace {
 
-/// Returns "46.7 B parameters (12.88 B active per token)".
+/// Formats the model's size, such as "46.7 B parameters (12.88 B active per token)".
 std::string model_size_text(const Model& model, const WorkloadFacts& facts) {
   std::string all = parameters_text(facts.parameters);
   if (!model.experts.are_used()) return all;
@@ -44,7 +44,8 @@ std::string workload_remark(const Model& model, const Adapters* adapters) {
   return adapters ? text + (text.empty() ? "" : ", ") + adapters_name(*adapters) : text;
 }
 
-/// Returns ", LoRA of rank 16 trains 41.94 M parameters", or "" without adapters.
+/// Returns a description of the LoRA adapters, such as ", LoRA of rank 16 trains 41.94 M
+/// parameters", or "" without adapters.
 std::string adapters_text(const Adapters* adapters, const WorkloadFacts& facts) {
   if (!adapters) return "";
   return ", " + adapters_name(*adapters) + " trains " + parameters_text(facts.trainable_parameters);
@@ -60,7 +61,8 @@ void add_plan(const Scenario& scenario, StepFacts& facts) {
   facts.configuration = {{"plan", facts.plan}, {"tp", plan.tp}, {"pp", plan.pp}, {"dp", plan.dp}};
   if (plan.cp > 1) facts.configuration.push_back({"cp", plan.cp});
   facts.configuration.push_back({"micro_batch_size", plan.micro_batch_size});
-  // Every rank is timed with the expert load of the most loaded one.
+  // Report the MoE load imbalance, because the simulation times every rank with the expert load of
+  // the most loaded rank.
   const double load = fullest_rank(scenario.training.expert_load.get(), scenario.model.experts,
                                    ExpertGrid(plan).ranks, plan.experts.capacity_factor);
   if (load == 1) return;
@@ -74,8 +76,9 @@ std::vector<Note> plan_warnings(const Scenario& scenario) {
   if (std::string text = stack_warning(scenario); !text.empty())
     warnings.push_back(
         warning_note("stack_beyond_fit", std::move(text), {{"stack", scenario.stack.name}}));
-  // The compression kernels are timed by their memory traffic, as if they were fused. The only
-  // published timing is of code that took many times as long (tools/manual/accuracy.md).
+  // Warn that the prediction for top_k and sign may be optimistic. Their kernels are timed by
+  // memory traffic as if they were fused, but the only published measurement is many times slower
+  // (tools/manual/accuracy.md).
   if (const std::string& method = scenario.plan.gradient_compression.method;
       method == "top_k" || method == "sign")
     warnings.push_back(warning_note(
@@ -131,7 +134,8 @@ StepFacts described_step(const Scenario& scenario) {
   facts.regime = workload_regime(scenario, scenario.plan);
   facts.stack_grade = stack_grade(scenario);
   facts.stack_sigma = stack_sigma(scenario);
-  // The skew of natural routing is a guess, and differs between checkpoints and data sets.
+  // Increase the prediction's uncertainty if MoE routing is not forced to be balanced. The load
+  // imbalance is then a guess, and varies between checkpoints and data sets.
   constexpr double kSigmaOfRouting = 0.2;
   if (is_natural_routing(scenario.training.expert_load.get()) && scenario.plan.experts.ranks > 1)
     facts.stack_sigma =

@@ -1,5 +1,5 @@
-// Computes the StepFacts, such as batch, parameters and FLOPs, of a scenario that has a model and a
-// plan instead of a capture.
+// Computes the StepFacts (batch size, parameter count, FLOPs and so on) of a scenario that is
+// described by a model and a plan, as opposed to captured from a training script.
 #pragma once
 
 #include "sim/scenario/scenario.h"

@@ -14,7 +14,8 @@ bool assumes_pixels(const Scenario& scenario) {
   return scenario.training.images->pixels == 0 && !image_size_of(scenario.model).is_fixed;
 }
 
-/// Returns "1 per sample, of 451,584 pixels (assumed; set --image-pixels) and 576 tokens".
+/// Describes the number and size of the images, such as "1 per sample, of 451,584 pixels (assumed;
+/// set --image-pixels) and 576 tokens, ...".
 std::string image_sizes_text(const Scenario& scenario) {
   const ImageSize size = image_size_of(scenario.model);
   return std::to_string(scenario.training.images->count) + " per sample, " +

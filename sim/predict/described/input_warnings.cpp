@@ -18,15 +18,18 @@
 namespace stepcast {
 namespace {
 
-/// The accepted range of a model's parameter count divided by the size in its name. Names are
-/// rounded: "7B" models have 6.7 to 8.5 billion parameters, and one "1B" model has 1.32.
+/// The accepted range of a model's parameter count divided by the size in its name. The range is
+/// wide because names are rounded: "7B" models have 6.7 to 8.5 billion parameters, and one "1B"
+/// model has 1.32 billion.
 constexpr double kFewestOfName = 0.8, kMaxRatioToName = 1.4;
-/// A bandwidth may exceed the hardware's limit by this factor, because users round it.
+/// A stated bandwidth may exceed the hardware's limit by this factor without a warning, because
+/// users round the value.
 constexpr double kRounding = 1.05;
 
 constexpr double kFastestClock = 2.6e9;  ///< in Hz; an upper bound for the clock of any GPU
-/// A bandwidth below this fraction of a GPU's total NVLink bandwidth probably has a wrong unit.
-/// Nodes that connect only some of the links still have at least a third.
+/// An intra-node bandwidth below this fraction of the GPU's total NVLink bandwidth gets a warning,
+/// because its unit is probably wrong. Even nodes that connect only some of the NVLinks reach at
+/// least a third of the total.
 constexpr double kLeastShareOfNvlinks = 0.2;
 
 /// Returns the parameter count in a model's name, such as 14e9 for "Qwen2.5 14B". Returns nothing
@@ -50,8 +53,8 @@ std::optional<double> parameters_in(std::string_view name) {
   return std::nullopt;
 }
 
-/// Returns the bandwidth at which one GPU can send over NVLink, or 0 unless the node has an
-/// NVSwitch or a mesh.
+/// Returns the bandwidth at which one GPU can send over NVLink. Returns 0 if the node has neither
+/// an NVSwitch nor an NVLink mesh.
 BytesPerSec nvlink_rate(const Node& node) {
   if (node.intra == IntraNode::kNvswitch) return node.intra_bandwidth;
   if (node.intra != IntraNode::kMesh) return {};
@@ -125,8 +128,9 @@ class TopologyWarnings {
            " per direction";
   }
 
-  /// Warns if a group of nodes does not start at a multiple of its node size. Tensor-parallel
-  /// groups consist of consecutive GPUs, regardless of node boundaries.
+  /// Warns if the index of a node group's first GPU is not a multiple of its GPUs per node.
+  /// Tensor-parallel groups consist of consecutive GPUs, so they would then straddle node
+  /// boundaries.
   void look_at_place(const NodeGroup& group, const std::string& path, std::int64_t gpus_before) {
     if (gpus_before % group.node.gpus != 0)
       add("misaligned_nodes", path,
@@ -156,8 +160,9 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& w
            .fields = {{"degree", std::to_string(groups.degree)}}});
 }
 
-/// Warns that a partial offload is modeled with DeepSpeed's 16-bit weights instead of PyTorch's
-/// fp32 weights. That change can save more time than the offload costs.
+/// Warns that optimizer or gradient offload switches the simulation from PyTorch's fp32 weights to
+/// DeepSpeed's 16-bit weights. The switch can save more time than offloading costs, which makes a
+/// comparison with no offload misleading.
 void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
   const Offload offload = scenario.plan.replicas.offload;
   if (!scenario.traits.fp32_weights || offload == Offload::kNone || offload == Offload::kWeights)
@@ -189,8 +194,8 @@ void look_at_compression(const Scenario& scenario, std::vector<Problem>& warning
        .fields = {{"replicas", std::to_string(ranks)}}});
 }
 
-/// Warns if head_dim is not a multiple of 8. Tensor cores load 16 bytes at a time. Heads as small
-/// as those of test models are not reported.
+/// Warns if head_dim is not a multiple of 8, because tensor cores load 16 bytes (eight 16-bit
+/// values) at a time. A head_dim below 64 is assumed to belong to a test model and gets no warning.
 void look_at_head_size(const Model& model, std::vector<Problem>& warnings) {
   constexpr std::int64_t kAlignment = 8, kSmallestRealHead = 64;
   if (model.head_dim % kAlignment == 0 || model.head_dim < kSmallestRealHead) return;
@@ -204,8 +209,8 @@ void look_at_head_size(const Model& model, std::vector<Problem>& warnings) {
        .fields = {{"head_dim", std::to_string(model.head_dim)}}});
 }
 
-/// Adds the plan fields that the stack's framework cannot run. The prediction still holds for
-/// software that can.
+/// Warns about each plan setting that the scenario's training framework does not support. These are
+/// only warnings, because the prediction is still valid for software that supports the setting.
 void look_at_framework(const Scenario& scenario, std::vector<Problem>& warnings) {
   for (Problem& problem : reasons_not_to_run(scenario.software.framework, scenario, scenario.plan))
     warnings.push_back({.path = std::move(problem.path),
@@ -231,7 +236,8 @@ std::vector<Problem> input_warnings(const Model& model) {
   };
   std::vector<Problem> all = model.warnings;
   if (suits_name(total)) return all;
-  // The size in a model's name may include the parameters of its vision tower.
+  // Do not warn if the name matches the parameter count including the vision tower, since some
+  // names count the tower.
   if (Problems ignored;
       model.vision && suits_name(count_parameters(with_vision_tower(model, ignored)).total))
     return all;

@@ -1,5 +1,5 @@
-// Warnings about input values that match no real product or are likely slips. They are not errors,
-// because unusual clusters exist. `stepcast check` and reports print them.
+// Warnings about input values that match no real hardware or model, or that look like typos. They
+// are not errors, because unusual clusters exist. `stepcast check` and reports print them.
 #pragma once
 
 #include <vector>
@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// These overloads return warnings about implausible values in a model, device or topology, each
-/// with the path of the value ("node.nic_bandwidth") and without a file.
+/// These overloads return warnings about implausible values in a model, device or topology. Each
+/// warning has the JSON path of the value, such as "node.nic_bandwidth", and an empty
+/// Problem::file.
 std::vector<Problem> input_warnings(const Model& model);
 std::vector<Problem> input_warnings(const Device& device);
 std::vector<Problem> input_warnings(const Topology& topology);

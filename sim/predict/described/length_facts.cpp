@@ -23,15 +23,15 @@ struct LengthFigures {
     real_tokens = step_tokens(scenario.model, training);
     padded_tokens = static_cast<double>(training.global_batch_size) * of_sample *
                     microbatch_mix(scenario.model, scenario.plan, training).mean_seq_len;
-    // The real tokens are an exact mean, but the padded ones are estimated from random samples, and
-    // may come out lower.
+    // `padded_tokens` is estimated from random samples whereas `real_tokens` is exact, so clamp the
+    // estimate to keep the amount of padding from being negative.
     padded_tokens = std::max(padded_tokens, real_tokens);
     largest_microbatch = scenario.plan.micro_batch_size * sequences_per_sample(training) *
                          lowered_shape(scenario.plan, training).seq_len;
   }
 
   double mean_length, too_long_share, trained_samples, real_tokens, padded_tokens;
-  std::int64_t largest_microbatch;  ///< tokens with padding
+  std::int64_t largest_microbatch;  ///< in tokens, including padding
 };
 
 std::string_view batching_of(const Scenario& scenario) {
@@ -50,7 +50,8 @@ std::string samples_text(const Scenario& scenario, const LengthFigures& figures)
   return text;
 }
 
-/// Describes the largest microbatch: "9,120 tokens, the most in 50,000 samples; it decides memory".
+/// Describes the largest microbatch, such as "9,120 tokens, expected once in 50,000 samples; it
+/// decides the memory".
 std::string largest_text(const Scenario& scenario, const LengthFigures& figures) {
   return with_thousands(static_cast<double>(figures.largest_microbatch)) +
          " tokens, expected once in " + with_thousands(scenario.training.lengths->samples) +

@@ -6,7 +6,7 @@
 
 namespace stepcast {
 
-/// Returns the regime of `scenario` under `plan`, without the figures that need a simulation.
+/// Returns the Regime of `scenario` under `plan`. Fields that require a simulation are left unset.
 Regime workload_regime(const Scenario& scenario, const Plan& plan);
 
 }  // namespace stepcast

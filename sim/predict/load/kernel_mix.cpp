@@ -10,9 +10,9 @@
 namespace stepcast {
 namespace {
 
-/// The stack's relative error (sigma) holds for a step of GEMMs, FlashAttention and vectorized
-/// kernels. These factors scale it for a step of other kernels, and for a launch-bound step
-/// (tools/manual/capture-timing.md).
+/// Multipliers of the stack's relative error (sigma), which applies to a step that consists of
+/// GEMMs, FlashAttention and vectorized kernels. kOtherKernelsSigma is for the time spent in other
+/// kernels, and kLaunchBoundSigma for a launch-bound step (tools/manual/capture-timing.md).
 constexpr double kOtherKernelsSigma = 2, kLaunchBoundSigma = 2.2;
 
 struct KernelMix {

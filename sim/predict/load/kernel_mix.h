@@ -7,11 +7,13 @@
 
 namespace stepcast {
 
-/// Returns the relative sigma of a step of `job`, all of whose kernels are timed by models.
+/// Returns the relative standard deviation of the predicted step time of `job`, assuming that all
+/// kernel times come from cost models rather than from measurements.
 double modeled_sigma(const Scenario& scenario, const Job& job);
 
-/// Sets the tensor-core load of `step`, its sigma, and the shares of its time that a profile of its
-/// operators has measured. With such a profile, the caller must replace the sigma.
+/// Sets the tensor-core load of `step`, the uncertainty of its prediction (facts.stack_sigma), and
+/// the fractions of its kernel time with and without profiled operator timings. The uncertainty
+/// assumes modeled kernel times, so the caller must overwrite it if operators were profiled.
 void add_kernel_mix(const Scenario& scenario, RecordedStep& step);
 
 }  // namespace stepcast

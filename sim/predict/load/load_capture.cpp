@@ -54,13 +54,15 @@ void require_same_gpus(const RankHeader& header, const JsonValue& root, const Sc
                      ", and " + reason + "; capture it again with --gpus " + count)});
 }
 
-/// Returns the step of `record`, and gives `scenario` the attention kernel that the record uses.
+/// Converts `record` to a RecordedStep. If the scenario's stack does not specify an attention
+/// implementation, also sets it to the implementation found in the record.
 RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scenario) {
   const CaptureSettings& capture = scenario.capture;
   if (scenario.stack.attention_implementation.empty())
     scenario.stack.attention_implementation = captured_attention(record);
-  // Do not correct a capture by the published runs: they measure the errors of workloads that are
-  // described by a model and a plan.
+  // Mark the regime as calibrated, so that the prediction is not corrected using published runs.
+  // Those corrections reflect the errors of workloads described by a model and a plan, and do not
+  // apply to captures.
   Regime regime = cluster_regime(scenario, "");
   regime.is_calibrated = true;
   const ProfiledCalls profiled =

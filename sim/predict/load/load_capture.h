@@ -1,4 +1,4 @@
-// Loads the record that the field `capture` of a scenario names.
+// Loads the recorded training step that a scenario's `capture` field refers to.
 #pragma once
 
 #include "sim/base/json_document.h"
@@ -13,13 +13,13 @@ bool can_capture_for(const Device& device);
 /// Reads the record in `file`. Throws what parse_record() throws.
 Record load_record(const std::string& file);
 
-/// Returns a captured scenario with the step of `record`, which must have as many ranks as the
-/// scenario has GPUs. Throws what captured_step() throws.
+/// Returns a copy of the captured `scenario` in which `record` replaces the recorded step. `record`
+/// must have as many ranks as the scenario has GPUs. Throws the same errors as captured_step().
 Scenario with_record(Scenario scenario, Record record);
 
-/// Gives `scenario`, which was read from `root`, its recorded step. Throws what parse_record() and
-/// captured_step() throw, and Error(kInfeasible) if the record cannot tell what the script does
-/// on the scenario's GPUs.
+/// Loads the scenario's capture file and sets `scenario.recorded`. `root` is the JSON that
+/// `scenario` was read from. Throws the errors of parse_record() and captured_step(), or
+/// Error(kInfeasible) if the capture does not apply to the scenario's GPU type or GPU count.
 void load_capture(const JsonValue& root, const Library& library, Scenario& scenario);
 
 }  // namespace stepcast

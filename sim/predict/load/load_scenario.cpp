@@ -16,8 +16,9 @@
 namespace stepcast {
 namespace {
 
-/// Adds the line of the field that `problem` names ("plan.tp"), or of the enclosing object if the
-/// file omits the field.
+/// Sets the file, line and column of `problem` to the location of its path, such as "plan.tp",
+/// within `around`. If the file omits that field, uses the location of the nearest enclosing
+/// object.
 void add_line(Problem& problem, JsonValue around) {
   std::string_view rest = problem.path;
   while (!rest.empty()) {
@@ -33,7 +34,8 @@ void add_line(Problem& problem, JsonValue around) {
   problem.column = place.column;
 }
 
-/// Returns the advice that follows the problems of the scenario's plan, if there is any.
+/// Returns a suggestion to append to the errors of an infeasible plan, usually the nearest feasible
+/// plan. Returns nullopt if there is nothing to suggest.
 std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
   const auto advice = [](std::string message, std::string_view code = problem_code::kNearestPlan) {
     return Problem{.path = "plan", .message = std::move(message), .code = code};
@@ -47,7 +49,8 @@ std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
                                 ? ""
                                 : "; with num_gpus = " + std::to_string(plan.world_size()));
   };
-  // Memory is found by lowering dozens of plans, which takes minutes for a mistyped num_layers.
+  // Skip the memory check for very deep models. It lowers dozens of plans, which would take minutes
+  // if a typo made num_layers huge.
   constexpr std::int64_t kMaxLoweredLayers = 1000;
   if (scenario.model.num_layers > kMaxLoweredLayers) {
     const std::optional<Plan> plan = nearest({});
@@ -80,7 +83,7 @@ void check_feasible(const Scenario& scenario, const JsonValue& root) {
   problems.raise_if_any(ErrorKind::kInfeasible);
 }
 
-/// Rejects the fields that describe the scenario's own cluster.
+/// Throws if the scenario sets any field that is valid only for its original cluster.
 void require_free_of_cluster(const JsonValue& scenario) {
   Problems problems;
   for (const FieldRow<Scenario>& row : scenario_fields())
@@ -91,8 +94,8 @@ void require_free_of_cluster(const JsonValue& scenario) {
   problems.raise_if_any();
 }
 
-/// Returns whether `changes` alter more than the assumptions about software and cluster, so that
-/// published figures no longer apply.
+/// Returns whether the overrides `changes` alter the workload or replace the topology, so that the
+/// scenario's published measurements no longer apply. Returns false if they also set `published`.
 bool is_another_run(std::span<const std::string> changes) {
   const auto touch = [&](std::string_view field) {
     return std::ranges::any_of(
@@ -115,7 +118,8 @@ auto read_changed(const std::string& name_or_path, const Library& library,
         parse_json(std::move(text), name_or_path.starts_with('{') ? "scenario" : name_or_path)
             .root());
   } catch (const Error& error) {
-    // The user never sees the changed text, so its line numbers would mislead.
+    // Clear the line and column numbers, because they refer to generated JSON that the user never
+    // sees.
     std::vector<Problem> problems = error.problems();
     for (Problem& problem : problems) problem.line = problem.column = 0;
     throw Error(error.kind(), std::move(problems));

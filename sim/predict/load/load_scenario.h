@@ -1,5 +1,6 @@
-// Loads scenarios that are ready to be predicted. sim/scenario/ reads the files. The functions here
-// add the steps that need lowering: the nearest plan that fits, and "recompute": "to_fit".
+// Loads scenarios that are ready to be predicted. sim/scenario/ parses the files, and the functions
+// here add the steps that need a memory estimate from lowered programs: suggesting the nearest
+// feasible plan, and resolving "recompute": "to_fit".
 #pragma once
 
 #include <cstdint>
@@ -11,13 +12,14 @@
 
 namespace stepcast {
 
-/// Loads a scenario, given as a shipped name or a path, and every file that it names. Throws one
-/// Error(kInput) with the problems of all files. If there are none, throws Error(kInfeasible) with
-/// every reason against the plan and the nearest plan that works, or Error(kUnsupported) if the
-/// network profile does not know the device's generation.
+/// Loads a scenario, given as a shipped name or a path, and every file that it refers to. Throws:
+/// - Error(kInput) with all problems found in the files.
+/// - Error(kInfeasible) if the files are valid but the plan is not. The error lists every violated
+///   rule and the nearest feasible plan.
+/// - Error(kUnsupported) if the network profile does not cover the GPU's generation.
 Scenario load_scenario(const std::string& name_or_path, const Library& library);
-/// Loads a scenario from JSON text. `file` names it in messages, and relative paths in the text
-/// start in the folder of `file`.
+/// Loads a scenario from JSON text. `file` is the file name shown in error messages, and relative
+/// paths in the text are resolved against its directory.
 Scenario parse_scenario(std::string text, const Library& library,
                         const std::string& file = "scenario");
 /// Loads a scenario from a parsed document. The caller checks that the GPUs of `placement` exist.
@@ -27,11 +29,11 @@ Scenario read_scenario(const JsonValue& root, const Library& library,
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 
-/// Returns whether the scenario has the field `capture`, without loading what it names.
+/// Returns whether the scenario has a `capture` field. Does not load the capture file.
 bool is_captured_scenario(const std::string& name_or_path, const Library& library);
 
-/// Loads a scenario whose plan may be missing or infeasible. A caller that sets a plan checks it
-/// with check_plan(). A nonzero `num_gpus` replaces the scenario's.
+/// Loads an "open" scenario, whose plan may be missing or infeasible. A caller that sets a plan
+/// must validate it with check_plan(). A nonzero `num_gpus` overrides the scenario's GPU count.
 OpenScenario load_open_scenario(const std::string& name_or_path, const Library& library,
                                 std::int64_t num_gpus = 0);
 /// Loads an open scenario (one whose plan may be missing or infeasible) from a parsed document. The
@@ -39,11 +41,12 @@ OpenScenario load_open_scenario(const std::string& name_or_path, const Library& 
 OpenScenario read_open_scenario(const JsonValue& root, const Library& library,
                                 std::int64_t num_gpus = 0,
                                 const std::optional<Placement>& placement = std::nullopt);
-/// Loads an open scenario on another topology, given as a shipped name or a path. Rejects a
-/// scenario that has profiles, a placement or prices, which hold only for its own cluster.
+/// Like load_open_scenario(), but replaces the scenario's topology with `topology`, a shipped name
+/// or a path. Throws if the scenario specifies profiles, a placement or prices, because they are
+/// valid only for its original cluster.
 OpenScenario load_open_scenario_on(const std::string& topology, const std::string& name_or_path,
                                    const Library& library, std::int64_t num_gpus = 0);
-/// Loads an open scenario with the overrides `changes`.
+/// Like load_open_scenario(), but first applies the overrides `changes`.
 OpenScenario load_changed_open_scenario(const std::string& name_or_path, const Library& library,
                                         std::span<const std::string> changes,
                                         std::int64_t num_gpus = 0);
@@ -52,8 +55,9 @@ OpenScenario load_changed_open_scenario(const std::string& name_or_path, const L
 Topology load_changed_topology(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 
-/// Loads a shared cluster, given as a shipped name or a path. Throws one Error with the problems of
-/// all files: those of load_scenario(), and kInput if jobs overlap or extend beyond the topology.
+/// Loads a cluster that several jobs share, given as a shipped name or a path. Throws a single
+/// Error with the problems of all files. In addition to the errors of load_scenario(), it throws
+/// kInput if jobs overlap or extend beyond the topology.
 SharedCluster load_shared_cluster(const std::string& name_or_path, const Library& library);
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
-// A comparison of training methods. Each method is a set of changes to two scenarios: a small one
-// that is trained, and one on the target cluster that is predicted. tools/manual/scenario.md
-// describes the file.
+// Loads a comparison of training methods. Each method is a set of overrides that is applied to two
+// scenarios: a small scenario that is actually trained, and a scenario on the target cluster whose
+// speed is predicted. tools/manual/scenario.md describes the file format.
 #pragma once
 
 #include <optional>

@@ -15,8 +15,8 @@ namespace {
 
 constexpr std::array<std::string_view, 2> kChanged = {"plan", "training"};
 
-/// A method's overrides, as JSON objects. `both` applies first, then `trained` or `asked` to the
-/// scenario of that name.
+/// A method's overrides, as JSON objects. `both` is applied first, to both scenarios. Then
+/// `trained` is applied to Method::trained, and `asked` to Method::asked.
 struct MethodChanges {
   std::string name;
   std::optional<double> learning_rate;
@@ -78,8 +78,8 @@ class MethodsReader {
     return changes;
   }
 
-  /// Appends the object of `fields` to `list` if it overrides any section. The scenario's reader
-  /// validates the contents later.
+  /// Appends the JSON object that `fields` reads to `list` if it has a "plan" or "training" member.
+  /// The members are validated later, when the merged scenario is parsed.
   static void add_changes(Fields& fields, std::vector<JsonValue>& list) {
     bool changes = false;
     for (const std::string_view key : kChanged) changes = fields.child(key).has_value() || changes;
@@ -109,7 +109,8 @@ class MethodsReader {
 
 namespace {
 
-/// Returns `name` if it is a path or a file, else the library's comparison with that name.
+/// Resolves `name` to a comparison file. A path or an existing file is returned unchanged, and any
+/// other name is looked up in the library's scenarios/methods folders.
 std::string methods_file(const std::string& name, const Library& library) {
   std::error_code failed;
   if (is_path(name) || std::filesystem::exists(name, failed)) return name;

@@ -1,5 +1,5 @@
-// Describes what a prediction's interval is based on besides measured runs, such as profiled
-// kernels.
+// Builds the report text about sources of a prediction's uncertainty interval other than measured
+// training runs, such as profiled kernels.
 #pragma once
 
 #include <string>
@@ -10,9 +10,10 @@
 namespace stepcast {
 
 struct EvidenceNotes {
-  std::string without_runs;  ///< what the interval rests on if no measured run applies
+  /// Describes the basis of the interval; shown if no measured run applies.
+  std::string without_runs;
   LabeledLines lines = {};
-  std::vector<Fact> facts = {};  ///< the figures of `lines`, for JSON
+  std::vector<Fact> facts = {};  ///< the numbers in `lines`, for JSON output
 };
 
 EvidenceNotes evidence_notes(const Report& report);

@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the member of `regime` that accumulates this kernel class. Fused attention and its
-/// batched GEMMs both count as attention.
+/// Returns the field of `regime` (attention, gemm or memory_bound) to which the kernel time `share`
+/// should be added. Fused attention kernels and the batched GEMMs of unfused attention both count
+/// as attention.
 double& kernel_share_in(Regime& regime, const Share& share) {
   if (share.name == "attention") return regime.attention;
   const auto row = std::ranges::find(all_kernel_rows(), share.name, &KernelInfo::report_class);
@@ -44,8 +45,9 @@ Regime simulated_regime(const Scenario& scenario, const Report& report) {
   return regime;
 }
 
-/// Returns the measured memory divided by the predicted memory. Prefers the stated peak to the
-/// reserved memory, which includes cached blocks that the allocator would release before it fails.
+/// Returns the measured memory divided by the predicted memory. Uses the measured peak if there is
+/// one, and otherwise the reserved memory. Reserved memory is less informative, because it includes
+/// cached blocks that the allocator would release before running out of memory.
 double memory_ratio_of(const Published& measured, const Report& report) {
   const bool is_peak =
       measured.memory_kind != MemoryKind::kUnstated && measured.memory_kind != MemoryKind::kStatic;

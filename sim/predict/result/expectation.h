@@ -8,21 +8,22 @@
 
 namespace stepcast {
 
-/// Sets the report's regime (the features by which similar runs are found) and its evidence (the
-/// correction that those runs imply). The simulated figures of `report` must be complete, except
-/// for the wait for the data loader.
+/// Sets `report.regime` (the features used to find similar measured runs) and `report.evidence`
+/// (the correction derived from those runs). `report` must already contain all simulation results,
+/// but not yet the wait for the data loader.
 void add_evidence(const Scenario& scenario, Report& report);
 /// Sets the expected step time and its intervals from the evidence and from the lower bounds
 /// Report::loader_time and Report::least_busy_time.
 void add_distribution(Report& report);
 
-/// Returns the predicted memory that corresponds to a measurement of `kind`: that of the measured
-/// rank if the scenario names one, and otherwise the maximum over the stages.
+/// Returns the predicted memory use to compare with a measurement of `kind`. If the scenario
+/// specifies which rank was measured, returns that rank's memory, and otherwise the maximum over
+/// all pipeline stages.
 Bytes comparable_memory(const Report& report, MemoryKind kind);
 
-/// Compares the measurements of `scenario` with `report`, which must have been made without the
-/// user's measured runs. A step that waits for its data loader says nothing about the rest, so its
-/// time is not compared.
+/// Returns the ratios of the measurements in `scenario` to the predictions in `report`. `report`
+/// must have been made without the user's measured runs. The time ratio is omitted if the data
+/// loader is the bottleneck, because the measured time then says nothing about the GPU work.
 Observation observation_of(std::string name, const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -107,9 +107,10 @@ double communication_share(const Simulation& simulation) {
   return network / simulation.step_time;
 }
 
-/// Returns the relative standard deviation of the step time. The errors within one profile are
-/// fully correlated, and different profiles are independent, so their terms add in quadrature. The
-/// stack's sigma assumes kernels that were measured on the device; other kernels add a term.
+/// Returns the relative standard deviation of the step time. Errors from the same calibration
+/// profile are treated as fully correlated. Errors from different profiles are independent, so
+/// their variances add. The stack's sigma covers only kernels that were measured on the device, so
+/// unmeasured kernels contribute a separate term.
 double step_sigma(const Scenario& scenario, const Simulation& simulation, const Report& report) {
   const double share = report.communication_share;
   const double compute = (1 - share) * report.facts->stack_sigma;
@@ -117,8 +118,8 @@ double step_sigma(const Scenario& scenario, const Simulation& simulation, const 
   const double kernels =
       mean_over_ranks(simulation, [](const RankReport& rank) { return rank.unmeasured_sigma; }) /
       simulation.step_time;
-  // The range over the ECMP seeds is from the 10th to the 90th percentile, each of which is 1.28
-  // standard deviations from the median.
+  // Convert the spread over ECMP seeds to a standard deviation. draws_from and draws_to are the
+  // 10th and 90th percentiles, which are 1.28 standard deviations from the median.
   const double routes =
       (simulation.draws_to - simulation.draws_from) / simulation.step_time / (2 * 1.28);
   double variance =
@@ -157,7 +158,8 @@ FlopsPerSec peak_of_job(const Scenario& scenario, const Report& report) {
   return peak;
 }
 
-/// Sets throughput, MFU and HFU. A figure stays 0 if the facts lack the count that it needs.
+/// Sets throughput, MFU and HFU. A metric stays 0 if the token count or FLOP count that it needs is
+/// unknown.
 void add_speed(FlopsPerSec peak, Flops executed, Report& report) {
   const StepFacts& facts = *report.facts;
   report.tokens_per_s = facts.tokens / report.step_time.value();
@@ -184,8 +186,8 @@ std::vector<DeviceUse> device_uses(const Scenario& scenario, const Job& job) {
   return devices;
 }
 
-/// Sets the mean compute time per GPU of each device type. The elapsed times of ranks that share a
-/// GPU overlap, so their work is summed instead.
+/// Sets the mean compute time per GPU for each device type. If ranks share a GPU, it sums their
+/// kernel work rather than their elapsed compute times, which overlap and would be counted twice.
 void add_compute_by_device(const Scenario& scenario, const Job& job, const Simulation& simulation,
                            Report& report) {
   const bool shared = scenario.topology.ranks_per_gpu > 1;
@@ -230,7 +232,8 @@ Report memory_report(const Scenario& scenario, const Job& job) {
 
 namespace {
 
-/// Makes the step as long as `step_time`, and adds the difference to the idle share `name`.
+/// Extends `report.step_time` to `step_time` if it is shorter, and records the added time as idle
+/// time with the label `name`.
 void wait_until(Seconds step_time, const std::string& name, Report& report) {
   if (step_time <= report.step_time) return;
   auto share = std::ranges::find(report.idle, name, &Share::name);
@@ -245,8 +248,8 @@ void wait_until(Seconds step_time, const std::string& name, Report& report) {
   report.step_time = step_time;
 }
 
-/// Warns if MoE dispatch and combine are exposed for much of the step, because some frameworks
-/// overlap them with another microbatch.
+/// Warns if exposed MoE dispatch and combine take at least 10 % of the step. The real run may then
+/// be faster, because some frameworks overlap them with another microbatch.
 void warn_of_waits_for_experts(Report& report) {
   constexpr double kWorthAWord = 0.1;
   const auto waits = std::ranges::find(report.idle, "experts", &Share::key);
@@ -260,7 +263,8 @@ void warn_of_waits_for_experts(Report& report) {
       {{"share", printed("%.2f", waits->time / report.step_time)}}));
 }
 
-/// Adds the simulated times and their breakdown to `report`, which has the memory figures.
+/// Returns `report`, which comes from memory_report(), with the simulated step time and its
+/// breakdown added.
 Report with_times(const Scenario& scenario, const Job& job, const Simulation& simulation,
                   Report report) {
   add_time(scenario, simulation, report);
@@ -271,7 +275,8 @@ Report with_times(const Scenario& scenario, const Job& job, const Simulation& si
   return report;
 }
 
-/// Adds the figures that derive from the step time: evidence, throughput, intervals and cost.
+/// Completes `report` with the results that depend on the step time: the correction from measured
+/// runs, throughput, uncertainty intervals and cost.
 Report finished(const Scenario& scenario, const Job& job, Flops executed, Report report) {
   if (!report.facts->overlaps_expert_dispatch) warn_of_waits_for_experts(report);
   collect_warnings(scenario, report);
@@ -287,8 +292,9 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   wait_until(report.loader_time, "waiting for the data loader", report);
   const FlopsPerSec peak = peak_of_job(scenario, report);
   add_speed(peak, executed, report);
-  // Measured kernels may exceed a CPU's nominal peak. A capture has no one peak, since it mixes
-  // dtypes, and its convolutions may save FLOPs by Winograd's algorithm.
+  // Bound the step time from below by FLOPs / peak. Cap this bound at the simulated time, because
+  // measured kernels can exceed a CPU's nominal peak. Captures get no bound: they mix dtypes with
+  // different peaks, and their convolutions may save FLOPs with Winograd's algorithm.
   const bool has_floor = peak > FlopsPerSec{} && !report.facts->is_captured;
   if (has_floor) report.least_busy_time = std::min(executed / peak, report.busy_time);
   add_distribution(report);

@@ -11,13 +11,13 @@
 namespace stepcast {
 namespace {
 
-/// A GPU draws this fraction of its power limit while kernels run. Large GEMMs reach the limit and
-/// memory-bound kernels 80 % of it (H200 and B200, long metered loops of published GEMM and
-/// attention tables).
+/// The fraction of its power limit that a GPU draws while kernels run. Large GEMMs reach the limit,
+/// and memory-bound kernels reach 80 % of it. The source is power measured on H200 and B200 over
+/// long kernel loops, from published GEMM and attention benchmark tables.
 constexpr double kBusyPower = 0.9;
 
-/// Returns the power of the hosts. A job that uses part of a node is charged that part of its
-/// power, as it is of its rent.
+/// Returns the total host power of the nodes that `ranks_left` ranks occupy. Like the rent, the
+/// power of a partly used node is prorated by the fraction of its GPUs in use.
 Watts host_power(const Topology& topology, std::int64_t ranks_left) {
   Watts power{};
   for (const NodeGroup& group : topology.groups_for(ranks_left)) {
@@ -52,8 +52,8 @@ Watts average_power(const Scenario& scenario, Seconds step_time,
   return (all_gpus + hosts + network) * scenario.topology.power_usage_effectiveness;
 }
 
-/// Returns the run under the scenario's rental terms, with the whole bill as its rent. Adds a
-/// warning to `report` if the terms do not allow this run.
+/// Returns the duration and cost of the run under the scenario's rental terms. WholeRun::rent is
+/// set to the total bill. Adds a warning to `report` if the terms do not allow this run.
 WholeRun rented_run(const Scenario& scenario, Report& report, RunStep step) {
   Offer offer = *scenario.rental_terms;
   offer.price = std::exchange(step.rent_per_gpu_hour, {});

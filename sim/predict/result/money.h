@@ -5,7 +5,7 @@
 
 namespace stepcast {
 
-/// Sets the figures of money and energy, which follow from the report's expected step time.
+/// Sets the power, energy and cost fields of `report`. Its expected step time must already be set.
 void add_money(const Scenario& scenario, Report& report);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// What a reader of a report has to know about the network: assumptions, faults and hidden limits.
+// Builds a report's notes about the network: modeling assumptions, configured faults, and
+// bottlenecks that link utilization does not reveal.
 #pragma once
 
 #include <string>
@@ -13,14 +14,15 @@ inline constexpr const char* kLosslessNote =
     "assumes a tuned, lossless fabric: congestion control, PFC and switch buffers are not "
     "simulated";
 
-/// Returns whether a topology's network is Ethernet, as far as its routing and profile tell.
+/// Returns whether the topology appears to use Ethernet, judging by its network profile and uplink
+/// efficiency. Ethernet is simulated as lossless, so reports then show kLosslessNote.
 bool assumes_lossless_ethernet(const Topology& topology);
 
-/// Returns whether network_notes() includes the note of the network profile, so that even a short
-/// answer shows it.
+/// Returns whether the job spans several nodes and its network profile marks the fabric as slow.
+/// network_notes() then includes the profile's note, so that even a short report shows it.
 bool warns_of_slow_fabric(const Scenario& scenario, const Report& report);
 
-/// Returns the notes for a report whose `num_nodes` and `hot_links` are set.
+/// Returns the network notes for `report`. Its `num_nodes` and `hot_links` must already be set.
 std::vector<Note> network_notes(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// The uncertainty of a step time that comes from switches of the framework that a scenario leaves
-// unset, such as the attention backend or torch.compile.
+// Estimates the step time uncertainty caused by framework options that a scenario leaves unset,
+// such as the attention backend or torch.compile.
 #pragma once
 
 #include <vector>

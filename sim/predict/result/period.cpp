@@ -20,7 +20,8 @@ class Mean {
     for (const StepReport& step : steps_) sum += step.report.*member * weight(step);
     return sum;
   }
-  /// Returns the weighted mean of the shares with the same name, largest first.
+  /// Averages the time breakdown `member` over the steps, weighted by how often each step occurs.
+  /// Entries are matched by name, and the result is sorted by descending time.
   std::vector<Share> of_shares(std::vector<Share> Report::*member) const {
     std::vector<Share> mean;
     for (const StepReport& step : steps_)
@@ -39,8 +40,8 @@ class Mean {
   double count_ = 0;
 };
 
-/// Returns the bytes that a rank sends in an op between sites. For an all-reduce this is the lower
-/// bound, 2 (n - 1) / n of its size for n sites.
+/// Returns the bytes that a rank sends to other sites in the op `what`. For an all-reduce over n
+/// sites, uses the lower bound of 2 (n - 1) / n times the tensor size.
 double sent(const What& what, double sites) {
   if (const auto* collective = std::get_if<Collective>(&what))
     return 2 * (sites - 1) / sites * static_cast<double>(collective->size.value());
@@ -53,7 +54,7 @@ double sent_between_sites(const Program& program, double sites, std::int64_t per
   double sum = 0;
   for (const Call& call : program.calls) {
     const Block& block = program.blocks[call.block];
-    if (block.last != 0) continue;  // The block runs only in the first steps of training.
+    if (block.last != 0) continue;  // Skip blocks that run only in the first steps of training.
     const std::int64_t times = period / block.period;
     for (const Op& op : block.ops)
       if (const auto channel = channel_of(op.what);

@@ -17,7 +17,7 @@ Seconds mean_over_ranks(const Simulation& simulation, Get get) {
   return Seconds(sum / ranks);
 }
 
-/// Returns the time that a rank spends in the kernels of `row`.
+/// Returns the time that `rank` spends in kernels of the kind `row.kind`.
 inline Seconds time_in(const RankReport& rank, const KernelInfo& row) {
   const auto kind = static_cast<std::size_t>(row.kind);
   return kind < rank.compute_by_kind.size() ? rank.compute_by_kind[kind] : Seconds(0);

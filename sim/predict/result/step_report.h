@@ -1,5 +1,6 @@
-// The finished result of a prediction: the simulated step, the distribution of the real step time,
-// corrected memory, money and energy. sim/report/ prints it and computes nothing.
+// Defines Report, the final result of a prediction: the simulated step, the probability
+// distribution of the real step time, memory use, cost and energy. sim/report/ only formats these
+// values.
 #pragma once
 
 #include <memory>
@@ -37,7 +38,7 @@ struct DeviceUse {
 inline constexpr double kSigmasOf90Percent = 1.645;
 
 /// The cost of synchronizing several sites (groups of replicas). If the steps differ periodically
-/// (program/step_kinds.h), the other figures of a Report are means over a period.
+/// (program/step_kinds.h), the other values in the Report are averages over one period.
 struct SitesReport {
   std::int64_t period = 1;  ///< the number of steps after which the pattern repeats
   Seconds usual_step;       ///< the time of the most frequent kind of step
@@ -48,25 +49,30 @@ struct SitesReport {
   std::int64_t count = 1;  ///< the number of sites
 };
 
-/// A switch of the framework that the scenario leaves unset.
+/// A framework option, such as the attention backend, that the scenario leaves unset.
 struct OpenSwitch {
-  std::string key;            ///< as in a stack file
-  double relative_sigma = 0;  ///< its contribution to Report::input_sigma, in quadrature
+  std::string key;  ///< the option's key in a stack file
+  /// The relative uncertainty of the step time due to this option. It is added to
+  /// Report::input_sigma in quadrature.
+  double relative_sigma = 0;
 };
 
 struct Report {
   std::shared_ptr<const StepFacts> facts;
-  /// The simulated step. Breakdowns, throughput and utilization agree with it.
+  /// The simulated step time, before the correction from measured runs. The time breakdowns,
+  /// throughput and utilization below are based on this value.
   Seconds step_time;
-  /// The median of the real step time, given the measured runs and the lower bounds below.
-  /// Durations, cost and energy derive from it.
+  /// The median of the predicted real step time: `busy_time` corrected using measured runs, but at
+  /// least `loader_time` and `least_busy_time`. Run duration, cost and energy are based on this
+  /// value.
   Seconds expected_step_time;
   Seconds step_time_low, step_time_high;  ///< 90 % interval
   Seconds step_time_p25, step_time_p75;   ///< 50 % interval
   double relative_sigma = 0;              ///< standard deviation of ln(real step time)
-  /// The simulated step without its wait for the data loader. The evidence corrects this time.
+  /// The simulated step time without the wait for the data loader. The correction in `evidence`
+  /// applies to this time.
   Seconds busy_time;
-  Seconds loader_time;  ///< No step is shorter than the time to load its batch.
+  Seconds loader_time;  ///< the time to load one batch, which is a lower bound on the step time
   /// A lower bound on the corrected step time, such as the step's FLOPs divided by the GPUs' peak.
   Seconds least_busy_time;
   /// The relative uncertainty from the inputs alone: profiles, unset framework options and ECMP
@@ -74,8 +80,9 @@ struct Report {
   double input_sigma = 0;
   Regime regime;
   Evidence evidence;
-  double cpu_load = 0;  ///< the share of the step in which a rank's CPU launches work
-  /// The fraction of a captured step in kernels that are timed only by their memory traffic.
+  double cpu_load = 0;  ///< the fraction of the step that a rank's CPU spends launching work
+  /// For a captured step, the fraction of its time spent in kernels whose duration is estimated
+  /// only from their memory traffic.
   double bytes_only_share = 0;
   double communication_share = 0;  ///< the fraction of the step that is exposed communication
   Grade grade = Grade::kAssumed;
@@ -87,13 +94,14 @@ struct Report {
   /// All warnings about the result: Scenario::input_warnings, `limits` and StepFacts::doubts.
   std::vector<std::string> warnings;
   std::vector<std::string> limits;  ///< the warnings about what the prediction does not cover
-  std::string warning;              ///< `limits` as one text
+  std::string warning;              ///< the entries of `limits`, joined by "; "
   std::int64_t num_nodes = 1;
   double tokens_per_s = 0;
-  double model_flops_utilization = 0;     ///< MFU: model FLOPs / (step time x peak FLOP/s)
-  double hardware_flops_utilization = 0;  ///< hfu: GEMM and attention flops as executed
-  FlopsPerSec achieved_per_gpu;           ///< model FLOP/s per GPU
-  std::vector<Share> compute;             ///< kernel time by class, largest first
+  double model_flops_utilization = 0;  ///< MFU: model FLOPs / (step time x peak FLOP/s)
+  /// HFU: like MFU, but counts the GEMM and attention FLOPs that are actually executed.
+  double hardware_flops_utilization = 0;
+  FlopsPerSec achieved_per_gpu;  ///< model FLOP/s per GPU
+  std::vector<Share> compute;    ///< kernel time by class, largest first
   /// Idle time by cause: exposed communication of each process group, the pipeline bubble, and
   /// waits for the CPU and for the last rank.
   std::vector<Share> idle;
@@ -109,20 +117,21 @@ struct Report {
   Joules energy_per_step;
   Watts average_power;           ///< the whole job's power at the wall
   Dollars rent_per_step;         ///< the price of the step's GPU hours
-  Dollars network_per_step;      ///< the job's part of switches, cables and optics
+  Dollars network_per_step;      ///< the job's share of the cost of switches, cables and optics
   Dollars electricity_per_step;  ///< the cost of electricity if the cluster were owned
   double steps_per_trillion_tokens = 0;
   std::optional<WholeRun> run = {};       ///< set if the scenario gives the length of the run
   std::optional<SitesReport> sites = {};  ///< set if the plan has several sites
   std::optional<ServersReport> servers = {};
   std::int64_t idle_gpus = 0;  ///< unused GPUs on the job's nodes; cost and energy include them
-  std::vector<OpenSwitch> open_switches = {};  ///< the most uncertain one first
-  /// The share of the model FLOPs that remains without the scores that a causal mask hides.
+  std::vector<OpenSwitch> open_switches = {};  ///< unset framework options, most uncertain first
+  /// The model FLOPs without the attention scores that a causal mask hides, divided by the model
+  /// FLOPs with full attention.
   double causal_flops_share = 1;
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
   std::string network_profile_note = {};  ///< NetworkProfile::note; empty for a job on one GPU
-  /// These are `warnings`, `limits` and `network_notes` with their codes.
+  /// The same messages as `warnings`, `limits` and `network_notes`, with machine-readable codes.
   std::vector<Note> coded_warnings = {}, coded_limits = {}, coded_network_notes = {};
 
   /// Appends to `warnings` and `coded_warnings`.
@@ -131,25 +140,28 @@ struct Report {
     coded_warnings.push_back(note);
   }
 
-  /// Returns a percentile of the real step time: the one with the standard score (z-score) `score`.
-  /// All reported intervals and probabilities come from this distribution.
+  /// Returns the percentile of the predicted real step time that corresponds to the z-score
+  /// `score`. All reported intervals and probabilities come from this distribution.
   Seconds step_time_at(double score) const;
-  /// Returns the expected time of a variant of this step, such as one with a faster network, whose
-  /// simulation takes `busy` without its wait for the data loader.
+  /// Applies this report's correction and lower bounds to a variant of the step, such as the same
+  /// step on a faster network, and returns its expected time. `busy` is the variant's simulated
+  /// time without the wait for the data loader.
   Seconds expected_time_of(Seconds busy) const;
   bool is_limited_by_loader() const { return loader_time >= expected_step_time; }
   /// Returns the factor that turns a simulated throughput or utilization into the expected one.
   double expected_speed() const { return step_time / expected_step_time; }
-  /// Return the MFU and the FLOP rate as Megatron-LM logs them, with causal attention halved.
+  /// These return the MFU and the FLOP/s per GPU as Megatron-LM logs them, counting only half of
+  /// the FLOPs of causal attention.
   double causal_mfu() const { return model_flops_utilization * causal_flops_share; }
   FlopsPerSec causal_rate_per_gpu() const { return achieved_per_gpu * causal_flops_share; }
-  /// Return the MFU and the throughput of the expected step, which all texts and pages show.
+  /// These return the MFU and the throughput at `expected_step_time`. Text and HTML reports show
+  /// these values.
   double expected_mfu() const { return expected_speed() * causal_mfu(); }
   double expected_tokens_per_s() const { return expected_speed() * tokens_per_s; }
 };
 
-/// Returns a report with only the memory figures, which need no simulation: memory, fullest_stage,
-/// memory_capacity, fit, and devices without their times.
+/// Returns a report with only the memory results, which need no simulation. Sets `memory`,
+/// `fullest_stage`, `memory_capacity`, `fit`, and `devices` except for their compute times.
 Report memory_report(const Scenario& scenario, const Job& job);
 
 /// Returns the energy at the wall of all GPUs, hosts and the network in one step. `devices` gives
@@ -157,15 +169,17 @@ Report memory_report(const Scenario& scenario, const Job& job);
 Joules energy_of_step(const Scenario& scenario, Seconds step_time,
                       const std::vector<DeviceUse>& devices);
 
-/// Returns the report of a scenario whose steps and microbatches are all alike.
+/// Builds the report from a single simulation. All steps and all microbatches of the scenario must
+/// be identical.
 Report make_report(const Scenario& scenario, const Job& job, const Simulation& simulation);
 
-/// Returns the report of the mean step of `mix`. `memory` is memory_report() of `job`.
+/// Builds a report that averages the simulated steps in `mix`. `memory` must be the result of
+/// memory_report(scenario, job).
 Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix,
                    const Report& memory);
 
-/// Scales the report's distribution so that its median is at least `least`, and updates all that
-/// follows from it.
+/// If `report.expected_step_time` is below `least`, scales the step time distribution up so that
+/// its median equals `least`, and recomputes the intervals, cost and energy.
 void raise_expectation(const Scenario& scenario, Seconds least, Report& report);
 
 }  // namespace stepcast

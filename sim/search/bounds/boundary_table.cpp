@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-/// Whether the compute stream waits for one of these events.
+/// Returns whether any op on the compute stream waits for one of `events`.
 bool is_awaited(const Program& program, const std::vector<EventId>& events) {
   for (const Block& block : program.blocks)
     for (const Op& op : block.ops)
@@ -25,7 +25,8 @@ const BoundaryMessages& BoundaryTable::of(const Plan& plan) {
   const auto [at, is_new] = entries_.try_emplace(plan_key(plan, kStageMessages));
   BoundaryMessages& messages = at->second;
   if (!is_new) return messages;
-  // Message sizes depend on neither the pipeline's depth nor the replicas, so two stages suffice.
+  // Message sizes depend on neither the number of pipeline stages nor the data-parallel size, so
+  // use two stages and one replica.
   Plan small = plan;
   small.pp = 2;
   small.dp = small.virtual_stages = 1;
@@ -36,7 +37,9 @@ const BoundaryMessages& BoundaryTable::of(const Plan& plan) {
   small.zero_stage = 0;
   small.overlap_grad_reduce = false;
   small.replicas = {};
-  small.experts = {};  // Token dispatch stays within a stage, and changes no message.
+  // Disable expert parallelism. Token dispatch stays within a stage, so it does not affect the
+  // messages between stages.
+  small.experts = {};
   Training training = scenario_.training;
   training.global_batch_size = small.micro_batch_size;
   Traits traits = scenario_.traits;

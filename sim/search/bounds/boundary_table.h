@@ -1,5 +1,6 @@
-// Sizes of the messages between pipeline stages. They are read from the program of a small
-// pipeline, so that no lowering rule is duplicated here.
+// Computes and caches the sizes of the messages between pipeline stages. The sizes are read from
+// the program generated for a small two-stage pipeline, which avoids duplicating the program
+// generator's rules here.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,7 @@ class BoundaryTable {
   explicit BoundaryTable(const Scenario& scenario) : scenario_(scenario) {}
 
   /// Returns the sizes of the activation and gradient messages between the plan's pipeline stages.
-  /// The reference stays valid.
+  /// The reference is valid for the lifetime of this table.
   const BoundaryMessages& of(const Plan& plan);
 
  private:

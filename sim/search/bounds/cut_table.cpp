@@ -49,8 +49,8 @@ const ModelCut& CutTable::of(const Plan& plan) {
       ++part.layers[kind];
     }
     cut.longest = std::max(cut.longest, static_cast<double>(chunk.num_layers));
-    // Find the virtual stage of this stage that is nearest to an embedding. DualPipe has two copies
-    // of the model, so positions are compared within a copy.
+    // Record this stage's earliest virtual stage in forward order. DualPipe has two copies of the
+    // model, so compare the positions within a copy.
     std::uint32_t& first = cut.first_part[place.stage];
     const std::uint32_t of_copy = count / schedule.copies;
     if (first == count || number % of_copy < first % of_copy) first = number;

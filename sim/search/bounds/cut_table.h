@@ -1,4 +1,4 @@
-// The layers that each virtual pipeline stage of a plan holds.
+// Computes and caches which layers each virtual pipeline stage holds under a parallelism plan.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +13,21 @@ namespace stepcast {
 
 /// The partition of the model into virtual pipeline stages.
 struct ModelCut {
-  /// A virtual pipeline stage, with the number of layers of each configuration (such as dense or
-  /// MoE) that it holds. Layers that stay in 16 bits in an FP8 or FP4 run are not counted, since
-  /// they may be faster or slower than the others.
+  /// A virtual pipeline stage, with its number of layers of each kind (such as dense or MoE).
+  /// Layers that stay in 16 bits in an FP8 or FP4 run are not counted: they may be faster or slower
+  /// than the low-precision layers, so counting them could invalidate a lower bound.
   struct Part {
     std::uint32_t stage = 0, chunk = 0;
     bool embedding = false, head = false;
-    std::size_t first_layer = 0, last_layer = 0;  ///< module kinds of its first and last layer
-    std::vector<double> layers;                   ///< number of layers, by module kind
+    /// The kinds of the first and last layer, as indices into `layers`.
+    std::size_t first_layer = 0, last_layer = 0;
+    std::vector<double> layers;  ///< number of layers, by module kind
   };
 
   std::vector<Part> parts;
-  std::vector<std::uint32_t> first_part;  ///< by stage: index of its first entry in `parts`
-  double longest = 0;                     ///< the most layers in a virtual stage
+  /// For each pipeline stage, the index in `parts` of its earliest virtual stage in forward order.
+  std::vector<std::uint32_t> first_part;
+  double longest = 0;  ///< the largest layer count of any virtual stage
 };
 
 class CutTable {
@@ -33,7 +35,8 @@ class CutTable {
   /// Creates an empty cache of partitions. Keeps a reference to `scenario`.
   explicit CutTable(const Scenario& scenario);
 
-  /// Returns the partition of the model under `plan`. The reference stays valid.
+  /// Returns the partition of the model under `plan`. The reference is valid for the lifetime of
+  /// this table.
   const ModelCut& of(const Plan& plan);
 
  private:

@@ -10,8 +10,8 @@
 namespace stepcast {
 
 struct IdleCosts {
-  /// The GPU seconds and CPU launch seconds of each op, indexed by op sequence (block) and then by
-  /// op. An entry is zero if the op runs no kernel or takes no CPU time, respectively.
+  /// kernels[b][i] is the GPU time in seconds of op i in program block b, or 0 if the op runs no
+  /// kernel. issue[b][i] is the CPU time to launch that op, which may also be 0.
   std::vector<std::vector<double>> kernels, issue;
 };
 

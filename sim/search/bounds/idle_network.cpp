@@ -20,8 +20,8 @@ bool IdleNetwork::set_grid(const Plan& plan) {
       grids_.try_emplace(plan_key(plan, kRankGroups, {plan.experts.node_gpus}));
   if (std::exchange(grid_, &at->second) == &at->second) return false;
   plan_ = plan;
-  // Number the communicators as PassTable's small programs do. Those lack the process group that
-  // joins DualPipe's two copies of a stage.
+  // Use the 1F1B schedule so that the communicator numbers match those of the programs in
+  // PassTable. DualPipe would add a process group that connects its two copies of a stage.
   plan_.schedule = "one_f_one_b";
   if (is_new) grid_->rows = groups_of(scenario_.model, plan_, {});
   return true;
@@ -37,7 +37,8 @@ bool IdleNetwork::joins_replicas(Channel channel) const {
   return false;
 }
 
-/// If all nodes are identical, groups within one node share a cache entry by their local ranks.
+/// If all nodes are identical, a group within one node is cached by its node-local ranks, so that
+/// equivalent groups on different nodes share one entry.
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);

@@ -1,7 +1,9 @@
-// Times of a plan's collectives and pipeline messages on a network without other traffic.
+// Computes the times of a plan's collectives and pipeline messages on a network without other
+// traffic.
 //
-// They are lower bounds, because other flows can only take bandwidth away. If routes depend on an
-// ECMP hash, one seed's time does not bound another's, so transfers between nodes count as 0.
+// These times are lower bounds, because other flows can only take bandwidth away. With ECMP
+// routing, the time under one hash seed is not a bound for other seeds, so transfers between nodes
+// are given a time of 0.
 #pragma once
 
 #include <map>
@@ -23,23 +25,24 @@ class IdleNetwork {
   /// Creates the scenario's network without any traffic. Keeps references to both arguments.
   IdleNetwork(const Scenario& scenario, const std::vector<CostModel>& models);
 
-  /// Selects the rank grid for later queries, by tp, cp, pp, dp and shard_group. Returns whether
-  /// the grid changed.
+  /// Selects the rank layout of `plan` (its tp, cp, pp, dp and shard_group) for subsequent queries.
+  /// Returns whether the layout differs from the previously selected layout.
   bool set_grid(const Plan& plan);
-  /// Returns whether the communicator spans several data-parallel replicas, so that the bounds
-  /// assume that its collectives overlap with compute. The MoE communicators that kernels wait for
-  /// are excluded: token dispatch without EP overlap, and expert tensor parallelism.
+  /// Returns whether the communicator `channel` spans several data-parallel replicas. The lower
+  /// bounds assume that such collectives overlap with compute. Returns false for MoE communicators
+  /// that block compute: token dispatch without EP overlap, and expert tensor parallelism.
   bool joins_replicas(Channel channel) const;
-  /// Returns a lower bound on the seconds of one collective: its time without contention on the
-  /// fastest process group that contains the first rank of a pipeline stage. Collectives on
-  /// gradients and parameters use the first stage's group. Returns 0 if there is no bound, which is
-  /// the case for groups of one rank, and between nodes with ECMP routing.
+  /// Returns a lower bound on the time of one collective, in seconds. The collective is timed
+  /// without contention on the process group of each pipeline stage's first rank, and the minimum
+  /// is returned. Collectives on gradients and parameters are timed only on the first stage.
+  /// Returns 0 for groups of one rank, and for groups that span nodes with ECMP routing.
   double seconds(const ChannelTransfer& transfer);
   std::vector<double> seconds(const std::vector<ChannelTransfer>& transfers);
   /// Returns the seconds of a message between the first ranks of two stages, or 0 if unknown.
   double message(std::int64_t from_stage, std::int64_t to_stage, Bytes size) const;
-  /// Returns the seconds until a stage's simultaneous messages to the next and the previous stage
-  /// have both arrived: the time that a shared link needs for the bytes of both.
+  /// Returns a lower bound on the seconds that `stage` needs to send messages to the next and the
+  /// previous stage simultaneously. The bound is the time that a link shared by both routes needs
+  /// to carry both messages.
   double both_messages(std::int64_t stage, Bytes to_next, Bytes to_previous) const;
 
  private:
@@ -55,8 +58,9 @@ class IdleNetwork {
     std::map<std::pair<Channel, bool>, std::vector<Group*>> groups;  ///< the results of groups_on()
   };
 
-  /// Returns the cached process group of `ranks`. With `exchanges`, it can also time all-to-alls
-  /// and ring shifts, whose link loads are expensive to compute.
+  /// Returns the cached process group of `ranks`. Set `exchanges` if the group will be used to time
+  /// all-to-alls or ring shifts. Their link loads are expensive to compute, and are omitted
+  /// otherwise.
   Group& group_of(std::vector<std::uint32_t> ranks, bool exchanges);
   const std::vector<Group*>& groups_on(Channel channel, bool exchanges);
   PairGeometry way(std::int64_t from_stage, std::int64_t to_stage) const;

@@ -55,14 +55,15 @@ class IdlePipeline {
   /// virtual stage, and index 1 for the backward pass, which sends to the previous one.
   struct Part {
     std::uint32_t stage = 0;
-    std::array<double, 2> sends{};  ///< seconds of the message
+    std::array<double, 2> sends{};  ///< seconds to send the pass's output
     std::array<std::uint32_t, 2> arrives_at{kNoPart, kNoPart};
     std::array<bool, 2> receives{};
   };
   struct Stage {
-    std::vector<std::uint32_t> parts;  ///< indices in parts_, by chunk
+    std::vector<std::uint32_t> parts;  ///< index in parts_ of each of this stage's virtual stages
     std::vector<Action> actions;
-    /// Positions in `actions`: the next pass to run, and the first whose output is not sent yet.
+    /// Indices into `actions`: `next` is the next pass to run, and `first_of_round` is the first
+    /// pass whose output has not been sent yet.
     std::size_t next = 0, first_of_round = 0;
     double free = 0;  ///< the time at which the latest pass ends
     double sent = 0;  ///< the time at which all blocking sends have completed
@@ -79,7 +80,8 @@ class IdlePipeline {
     return arrivals_[pass][std::size_t{part} * at_.microbatches + microbatch];
   }
 
-  /// Runs the stage's passes until one lacks its input. Returns whether any pass ran.
+  /// Runs the stage's passes in order, and stops at the first pass whose input has not been sent
+  /// yet. Returns whether any pass ran.
   bool advance(Stage& stage) {
     const std::size_t before = stage.next;
     for (; stage.next < stage.actions.size(); ++stage.next) {
@@ -87,8 +89,9 @@ class IdlePipeline {
       const std::uint32_t number = stage.parts[action.chunk];
       const auto pass = static_cast<std::size_t>(action.pass);
       if (action.pass == Pass::kWeights) {
-        // A weight-gradient pass needs no message. If the schedule joins it with the passes before
-        // it, their messages are still pending, and are sent after it.
+        // A weight-gradient pass neither receives nor produces a message. Call send() anyway,
+        // because the schedule may have deferred the sends of the preceding passes until after this
+        // pass.
         run(stage, number, pass);
         send(stage);
         continue;

@@ -25,11 +25,11 @@ namespace stepcast {
 struct PipelineTimes {
   /// Time of each pass, indexed by virtual stage and Pass.
   std::vector<std::array<double, kNumPasses>> passes;
-  /// Message times from each stage to the next (from the last to the first), and to the previous
-  /// one.
+  /// to_next[s] and to_previous[s] are the times of a message from stage s to the next and to the
+  /// previous stage. The last stage's next stage is the first stage.
   std::vector<double> to_next, to_previous;
-  /// For each stage, this is the time to send one message to the next stage and one to the previous
-  /// stage at once. They may share links.
+  /// to_both[s] is the time for stage s to send to the next and the previous stage simultaneously.
+  /// It accounts for links that the two messages share.
   std::vector<double> to_both;
   /// Whether passes after a message exchange wait until the send has completed.
   bool awaits_sends = false;
@@ -41,7 +41,8 @@ struct PipelineTimes {
   bool host_waits = false;
 };
 
-/// Times at which a stage finishes its last pass, and at which its CPU has launched that pass.
+/// `passes` is the time at which a pipeline stage finishes its last pass, and `cpu` is the time at
+/// which its CPU finishes launching that pass.
 struct StageEnd {
   double passes = 0, cpu = 0;
 };

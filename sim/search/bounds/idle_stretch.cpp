@@ -9,7 +9,7 @@ namespace {
 
 constexpr double kLongAgo = -std::numeric_limits<double>::infinity();
 
-/// Returns the index of an equal element, which is appended if there is none.
+/// Returns the index of `element` in `elements`, after appending it if it is missing.
 template <typename T>
 std::uint32_t index_in(std::vector<T>& elements, const T& element) {
   const auto found = std::ranges::find(elements, element);
@@ -30,7 +30,8 @@ IdleStretch::IdleStretch(const Block& block, std::size_t begin, std::size_t end,
     ops_.back().end_number = static_cast<std::uint32_t>(numbers_.size());
   }
   if (is_last || end == block.ops.size()) return;
-  // A no-op with the dependencies of the next stretch's first op marks when that op can start.
+  // Append a no-op with the dependencies of op `end`, so that the timed interval lasts until that
+  // op can start.
   Op start = block.ops[end];
   start.what = HostWait{};
   start.signals = kNone;
@@ -48,7 +49,7 @@ void IdleStretch::add(const Op& op, std::vector<ChannelTransfer>& transfers) {
       op.stream == Stream::kCompute && !std::holds_alternative<Collective>(op.what);
   if (is_kernel && op.waits_for.empty() && !ops_.empty() && ops_.back().stream == compute &&
       ops_.back().transfer == kNone && ops_.back().signal == kNone) {
-    // No op waits for anything between the two kernels, so they become one.
+    // Merge this kernel into the previous op, because no event is recorded or awaited between them.
     if (op.signals != kNone) ops_.back().signal = place_of(op.signals);
     return;
   }

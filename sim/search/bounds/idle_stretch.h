@@ -32,11 +32,13 @@ struct ChannelTransfer {
 class IdleStretch {
  public:
   IdleStretch() = default;
-  /// Builds the dependency graph of the ops [`begin`, `end`) of `block`, the first of which is a
-  /// kernel. The timed interval ends at the start of op `end` if it exists, else at the end of the
-  /// last kernel. `numbers` gives each op its index for set_kernel_times(). New collectives are
-  /// appended to `transfers`, whose indices identify them. With `is_last`, the block is taken to
-  /// end at `end`.
+  /// Builds the dependency graph of the ops [`begin`, `end`) of `block`. Op `begin` must be a
+  /// kernel. The timed interval ends when op `end` can start. If `is_last` is true or op `end` does
+  /// not exist, it ends with the last kernel instead.
+  ///
+  /// numbers[i] is the index of op i in the array passed to set_kernel_times(). Collectives that
+  /// are not yet in `transfers` are appended to it, and the `transfer_seconds` arguments below use
+  /// the same indices.
   IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
               std::span<const std::uint32_t> numbers, std::vector<ChannelTransfer>& transfers);
 
@@ -59,7 +61,9 @@ class IdleStretch {
     std::uint32_t transfer = kNone;
     std::uint32_t signal = kNone;  ///< index in events_ of the event that the op records
     std::uint32_t first_wait = 0, end_wait = 0;
-    std::uint32_t end_number = 0;  ///< the end of this op's range of merged kernels in numbers_
+    /// Consecutive kernels are merged into one IdleOp. Their entries in numbers_ run from the
+    /// previous op's end_number up to this index.
+    std::uint32_t end_number = 0;
   };
   struct Ends {
     double compute = 0, all = 0;

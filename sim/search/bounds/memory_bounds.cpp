@@ -34,19 +34,22 @@ double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole
   const auto stages = static_cast<double>(plan.pp);
   std::int64_t optimizer = whole.optimizer / (plan.zero_stage == 1 ? plan.sharers() * plan.tp : 1);
   if (plan.replicas.offload != Offload::kNone) optimizer = 0;
-  // `whole` was lowered for whole.dp replicas. At best, the state shrinks in proportion to dp.
+  // The sizes in `whole` are for whole.dp replicas. With ZeRO-2 or ZeRO-3, scale them to plan.dp
+  // assuming perfect sharding, so that the result remains a lower bound.
   const double shards =
       plan.zero_stage > 1 ? static_cast<double>(plan.dp) / static_cast<double>(whole.dp) : 1;
   return share_of(plan, static_cast<double>(whole.weights + optimizer) / stages / shards,
                   keeps_less ? 0 : static_cast<double>(whole.kept) / stages);
 }
 
-/// More microbatches never lower the peak, so replaying a shortened schedule gives a lower bound.
-/// GPipe is replayed in full, because all its microbatches are in flight at once.
+/// Replays the schedule of `stage` to find the peak number of microbatches in flight. A long
+/// schedule is shortened, which still gives a lower bound because more microbatches never lower the
+/// peak. GPipe is replayed in full, because all its microbatches are in flight at once.
 const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uint32_t stage,
                                                       std::int64_t count) {
   const Schedule& schedule = find_schedule(plan);
-  // This many microbatches per stage take a schedule past its warm-up. The margin is a choice.
+  // The number of microbatches to replay per pipeline stage. It is enough to get past a schedule's
+  // warm-up phase, with an arbitrary margin.
   constexpr std::int64_t kReplayedPerStage = 4;
   const std::int64_t replayed = plan.pp * kReplayedPerStage;
   if (!schedule.forward_passes_first && count > replayed) {
@@ -96,13 +99,15 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
   double fullest = 0;
   const std::size_t head = passes.kinds.size() - 1;
   const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
-  // With uneven stages, the peak is often on the first stage that has a chunk with the most layers.
+  // Also check the stage that holds the first virtual stage with the most layers, because the
+  // memory peak is often there when stages are uneven.
   const std::uint32_t longer =
       std::ranges::max_element(cut.parts, {}, [](const ModelCut::Part& part) {
         return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
       })->stage;
   for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
-    // UpdateTable's last stage has the LM head, which a V-shaped schedule puts on the first stage.
+    // Use UpdateTable's entry for the last stage only if this stage holds the LM head, because that
+    // entry includes the head. A V-shaped schedule puts the head on the first stage instead.
     const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
     const InFlight& most = in_flight(plan, stage, count);
     double layers = 0, moving = 0;
@@ -113,8 +118,9 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
         kept += part.layers[kind] * static_cast<double>(passes.kinds[kind].kept);
         layers += part.layers[kind];
       }
-      // A chunk without the head sends its last layer's output to the next stage. Omitting the
-      // embedding's output compensates for having counted that tensor.
+      // Count the embedding's output only if this virtual stage also has the head. Otherwise the
+      // sum above is already one tensor too large: it includes the last layer's output, which is
+      // sent to the next stage.
       if (part.embedding && part.head) kept += static_cast<double>(passes.kinds.front().kept);
       if (part.head) kept += static_cast<double>(passes.kinds[head].kept);
       moving += most.of_chunk[part.chunk] * kept;
@@ -136,7 +142,8 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
 }
 
 /// Converts resident and transient (`moving`) bytes to a fraction of GPU memory. To remain a lower
-/// bound, it takes the most favorable kind of GPU and correction by measured runs.
+/// bound, it takes the minimum over the scenario's GPU types, and applies the smallest correction
+/// factor that measured runs could give.
 double MemoryBounds::share_of(const Plan& plan, double resident, double moving) const {
   double least = std::numeric_limits<double>::infinity(), transient_share = 1;
   for (std::uint32_t device = 0; device <= scenario_.further_devices.size(); ++device) {

@@ -30,20 +30,20 @@ class MemoryBounds {
   /// Keeps references to both arguments.
   MemoryBounds(const Scenario& scenario, UpdateTable& updates);
 
-  /// Returns the bound from the weights and optimizer state of the middle stage. Nothing is
-  /// lowered.
+  /// Returns a cheap lower bound that counts only the weights and optimizer state of the middle
+  /// pipeline stage. It does not generate any program.
   double of_weights(const Plan& plan, const ModelCut& cut) const;
-  /// Returns the largest bound, with activations, of the first stage, the last stage and the stage
-  /// with the longest chunk. If `has_update` is set, it includes all buffers that persist across
-  /// steps.
+  /// Returns a lower bound that includes activations. It is the maximum over three pipeline stages:
+  /// the first, the last, and the stage that holds the virtual stage with the most layers. If
+  /// `has_update` is true, the bound also includes all buffers that persist across steps.
   double of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
-  /// Returns the bound for a composed model: its mean memory per stage with one microbatch in
-  /// flight. At least one stage needs as much as the mean.
+  /// Returns a lower bound for a model composed of several components. The bound is the mean memory
+  /// per pipeline stage with one microbatch in flight, since at least one stage needs that much.
   double of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
  private:
-  /// A pipeline stage at its memory peak: the microbatches in flight in each virtual stage, and the
-  /// virtual stage whose backward pass runs next.
+  /// The state of a pipeline stage at its memory peak. of_chunk[c] is the number of microbatches in
+  /// flight in virtual stage c, and `next` is the virtual stage whose backward pass runs next.
   struct InFlight {
     std::vector<double> of_chunk;
     std::uint32_t next = 0;
@@ -55,7 +55,9 @@ class MemoryBounds {
 
   const Scenario& scenario_;
   UpdateTable& updates_;
-  const bool saves_more_;  ///< The training software may need less transient memory than is modeled
+  /// True if the training software may save memory in ways that are not modeled. The bounds then
+  /// count no transient memory.
+  const bool saves_more_;
   const ResidentFloor floor_;
   std::map<std::tuple<std::string, std::int64_t, std::int64_t, std::uint32_t, std::int64_t>,
            InFlight>

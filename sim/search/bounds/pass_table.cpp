@@ -16,11 +16,13 @@
 namespace stepcast {
 namespace {
 
-/// The small model has the fewest layers in which one layer is followed by another.
+/// The number of layers in the reduced model from which the bounds are read. Two is the minimum
+/// that shows how a layer runs when another layer follows it.
 constexpr std::int64_t kLayers = 2;
 
-/// Returns the position in `block` of the first kernel of each of the small model's four modules,
-/// in execution order, and then the block's size. A module without kernels also gets the size.
+/// Returns five indices into `block`: the first kernel of each module (embedding, two layers and
+/// head) in execution order, followed by block.ops.size(). The index of a module without kernels is
+/// also block.ops.size().
 std::vector<std::size_t> starts_of_parts(const Block& block, bool is_forward) {
   const auto kernel_of = [&](std::int64_t layer, std::size_t from) {
     for (; from < block.ops.size(); ++from)
@@ -37,9 +39,10 @@ std::vector<std::size_t> starts_of_parts(const Block& block, bool is_forward) {
   return starts;
 }
 
-/// Returns the position of the first copy to the host after the last kernel of a backward pass, or
-/// the end of the block. A layer's gradients are offloaded after the kernels of the next module, so
-/// if the embedding is frozen, the copies of both layers follow the last kernel.
+/// Returns the index of the first GPU-to-host copy after the last kernel of a backward pass, or the
+/// block's size if there is none. The caller ends the last layer's ops there, so that one layer is
+/// not charged for two layers' copies. Gradients are offloaded after the next module's kernels, so
+/// with a frozen embedding the copies of both layers follow the last kernel.
 std::size_t start_of_last_offload(const Block& block) {
   std::size_t start = block.ops.size();
   for (std::size_t op = start; op-- > 0 && !std::holds_alternative<Compute>(block.ops[op].what);)
@@ -50,7 +53,8 @@ std::size_t start_of_last_offload(const Block& block) {
 /// Splits the passes of a two-layer program into those of the embedding, a layer and the head.
 class Reader {
  public:
-  /// Adds the distinct ops of `program`, and the transfers that read() finds, to `small`.
+  /// Appends the distinct ops of `program` to small.distinct. Later calls of read() add the
+  /// collectives that they find to small.passes.transfers.
   Reader(const Program& program, bool shares_weights, bool has_adapters, SmallPasses& small)
       : program_(program),
         shares_weights_(shares_weights),
@@ -75,10 +79,11 @@ class Reader {
       starts[kLayers + 1] = std::min(starts[kLayers + 1], start_of_last_offload(block));
     PartPasses& first = is_forward ? embedding : head;
     PartPasses& last = is_forward ? head : embedding;
-    // One of the two layers represents all. Usually it is the first to run, since another layer
-    // follows it. A backward pass uses the second to run (layer 0) in two cases: with sharded
-    // gradients, whose reduction overlaps with the next module, and with adapters, where layer 0 is
-    // the cheapest because it computes no input gradient.
+    // Choose which of the two layers represents every layer of the model. Normally this is the
+    // layer that runs first, because another layer follows it. A backward pass uses the layer that
+    // runs second (layer 0) in two cases. With sharded gradients, a layer's gradient reduction
+    // overlaps with the next module. With adapters, layer 0 is the cheapest layer because it
+    // computes no input gradient.
     const bool is_second = !is_forward && (shares_weights_ || has_adapters_);
     PartPasses* const parts[] = {&first, is_second ? nullptr : &layer, is_second ? &layer : nullptr,
                                  &last};
@@ -86,8 +91,9 @@ class Reader {
       if (!parts[i] || starts[i] >= starts[i + 1]) continue;
       PassStretches& stretches = parts[i]->passes[static_cast<std::size_t>(pass)];
       stretches.last = stretch(id, starts[i], starts[i + 1], true);
-      // Here the embedding follows the layer. It has dependencies that a following layer would not
-      // have, so the wait for them must not be charged to every layer.
+      // For layer 0 with sharded gradients, reuse the `last` variant, which excludes the wait for
+      // the next module. That module is the embedding, which has dependencies that a layer would
+      // not have, so the wait must not be charged to every layer.
       stretches.followed = is_second && shares_weights_ && parts[i] == &layer
                                ? stretches.last
                                : stretch(id, starts[i], starts[i + 1], false);
@@ -97,23 +103,26 @@ class Reader {
       if (pass == Pass::kBackward && !shares_weights_)
         parts[i]->extra = memory_of(block, starts[i], starts[i + 1]).height;
     }
-    // With adapters, the first layer saves other activations than the rest.
+    // With adapters, the first layer saves different activations than later layers. Take the
+    // smaller size, so that it is a lower bound for every layer.
     if (is_forward && has_adapters_)
       layer.kept = std::min(layer.kept, kept_by(block, starts[2], starts[3]));
   }
 
  private:
   struct Memory {
-    std::int64_t left = 0, height = 0;  ///< net bytes allocated at the end, and at the peak
+    /// Net bytes allocated by a range of ops: `left` at its end, and `height` at its peak.
+    std::int64_t left = 0, height = 0;
   };
 
   IdleStretch stretch(BlockId id, std::size_t begin, std::size_t end, bool is_last) {
     return {program_.blocks[id], begin, end, is_last, numbers_[id], transfers_};
   }
 
-  /// Returns the bytes that the forward pass of a part leaves allocated.
+  /// Returns the bytes that a module's forward pass, the ops [begin, end), leaves allocated.
   std::int64_t kept_by(const Block& block, std::size_t begin, std::size_t end) const {
-    // The buffers of a part's first kernel are allocated before it, and belong to that part.
+    // Move both boundaries back over the preceding Alloc ops, because the allocations just before a
+    // module's first kernel belong to that module.
     for (std::size_t* edge : {&begin, &end})
       while (*edge > 0 && *edge < block.ops.size() &&
              std::holds_alternative<Alloc>(block.ops[*edge - 1].what))
@@ -135,8 +144,8 @@ class Reader {
     return memory;
   }
 
-  /// Returns the transient bytes of a buffer. With ZeRO-2 or ZeRO-3 only activations count, because
-  /// weights are prefetched while another module runs.
+  /// Returns the size of a buffer if it is transient, or else 0. With ZeRO-2 or ZeRO-3, only
+  /// activations are counted, because a weight buffer may be a prefetch for another module.
   std::int64_t size_of(BufferId id) const {
     const Buffer& buffer = program_.buffers[id];
     const bool counts = !shares_weights_ || buffer.category == BufferCategory::kActivations;
@@ -144,31 +153,36 @@ class Reader {
   }
 
   const Program& program_;
-  // Each op's position in SmallPasses::distinct, by block.
+  // numbers_[b][i] is the index in SmallPasses::distinct of op i of block b.
   std::vector<std::vector<std::uint32_t>> numbers_;
   bool shares_weights_, has_adapters_;
   std::vector<ChannelTransfer>& transfers_;
 };
 
-/// Returns the dp of the small program: the fewest replicas with which a layer has the same ops as
-/// under `plan`. ZeRO-2 and ZeRO-3 instead take the most replicas that the cluster allows, whose
-/// shards are the smallest, so that the result bounds the plans of every pipeline depth.
+/// Returns the data-parallel size for the two-layer program: the fewest replicas with which a layer
+/// has the same ops as under `plan`. For ZeRO-2 and ZeRO-3, it returns the most replicas that the
+/// cluster allows. That gives the smallest shards, so one program provides a lower bound for every
+/// pipeline depth.
 std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
-  // Weights that one rank holds alone need no collectives, even with ZeRO-3.
+  // Keep the plan's dp if the dense or expert weights are sharded over just one rank. They then
+  // need no collectives, even with ZeRO-3, and a larger dp would add collectives.
   const ExpertGrid grid(plan);
   if (plan.sharers() == 1 || (plan.zero_stage > 1 && grid.sharers == 1)) return plan.dp;
   if (scenario.traits.fsdp2 && plan.zero_stage == 3)
-    return plan.dp;  // FSDP2's padding grows with dp, so a larger dp gives no lower bound.
+    // Keep the plan's dp: FSDP2's padding grows with dp, so a larger dp would not give a lower
+    // bound.
+    return plan.dp;
   if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
   if (plan.replicas.shard_group > 0) return plan.dp;
-  // One set of experts spans `copy` replicas. With two sets, their gradients are reduced too.
+  // One complete set of experts spans `copy` replicas. Use up to two sets, so that the program
+  // includes the reduction of expert gradients.
   const std::int64_t ranks = grid.ranks * grid.tensor_ranks;
   const std::int64_t copy = ranks / std::gcd(ranks, plan.tp * plan.cp);
   return std::min(plan.dp, 2 * copy);
 }
 
-/// The plan for the small model: one stage, and no more replicas and microbatches than make a
-/// difference.
+/// Reduces `plan` for the two-layer model: one pipeline stage, the data-parallel size from
+/// small_dp(), and no overlap of gradient reductions, parameter all-gathers or token dispatch.
 Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward) {
   Plan small = plan;
   small.pp = small.virtual_stages = 1;
@@ -176,7 +190,8 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
   small.schedule = splits_backward ? "zb_h1" : "one_f_one_b";
   small.overlap_grad_reduce = false;
   if (plan.zero_stage < 2) {
-    // Shard groups add communicators, which renumbers the others.
+    // Keep shard_group (HSDP). It adds communicators, so dropping it would number the communicators
+    // differently than in the real plan.
     small.replicas = {.shard_group = plan.replicas.shard_group};
     small.zero_stage = plan.replicas.shard_group > 0 ? 1 : 0;
   }
@@ -184,15 +199,17 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
     small.replicas.defer_grad_sync = plan.replicas.defer_grad_sync.value_or(true);
     small.replicas.reshard_after_backward = plan.replicas.reshard_after_backward.value_or(false);
   }
-  // The overlap would add a variant of the forward pass.
+  // Disable all-gather overlap, which would add a second variant of the forward pass.
   small.replicas.overlap_param_gather = false;
-  small.experts.overlap = false;  // IdleNetwork::joins_replicas() accounts for EP overlap.
+  // Disable EP overlap, because IdleNetwork::joins_replicas() already accounts for it.
+  small.experts.overlap = false;
   small.dp = small_dp(scenario, plan);
   return small;
 }
 
-/// Returns whether the bounds leave out the casts of autocast. The plan then has none, or it has a
-/// pipeline, whose residual stream is smaller than that of the small program.
+/// Returns whether the bounds must omit the dtype casts of torch.autocast. Plans with ZeRO-1 or
+/// offloading have no such casts. In plans with a pipeline, the residual stream is smaller than in
+/// the single-stage program with autocast, so that program would not be a lower bound.
 bool ignores_autocast(const Plan& plan) {
   return plan.zero_stage < 2 && ((plan.zero_stage == 1 && plan.sharers() > 1) ||
                                  plan.replicas.offload != Offload::kNone || plan.pp > 1);
@@ -201,8 +218,8 @@ bool ignores_autocast(const Plan& plan) {
 /// Subtracts the largest possible padding from the data-parallel collectives. The small program
 /// pads its weights for `copies` ranks, and the real plan may have fewer ranks and less padding.
 void allow_for_padding(std::vector<ChannelTransfer>& transfers, std::int64_t copies) {
-  // Each of up to three runs of weights (weight_placement.h) is padded by less than one element per
-  // rank, and an element has at most 4 bytes.
+  // Weights are laid out in up to three contiguous ranges (weight_placement.h). Each range is
+  // padded by less than one element per rank, and an element has at most 4 bytes.
   constexpr std::int64_t kRuns = 3, kElement = 4;
   for (ChannelTransfer& transfer : transfers)
     if (transfer.channel == Channel::kData)
@@ -210,7 +227,8 @@ void allow_for_padding(std::vector<ChannelTransfer>& transfers, std::int64_t cop
           std::max(transfer.what.size - Bytes(kRuns * kElement * copies), Bytes(0));
 }
 
-/// The block of each pass, in the order of Pass; kNone where the schedule has none.
+/// Returns the program block that implements each pass, indexed by Pass. An entry is kNone if the
+/// schedule has no such pass.
 std::array<BlockId, kNumPasses> blocks_of(const Program& program, const Plan& plan) {
   std::array<BlockId, kNumPasses> blocks;
   blocks.fill(kNone);
@@ -218,7 +236,8 @@ std::array<BlockId, kNumPasses> blocks_of(const Program& program, const Plan& pl
       find_schedule(plan.schedule).actions({.microbatches = program.num_microbatches});
   for (std::size_t i = 0; i < actions.size(); ++i) {
     BlockId& block = blocks[static_cast<std::size_t>(actions[i].pass)];
-    // The first forward pass and the last backward pass of a step may do more than the others.
+    // Use the last forward pass and the first backward pass, because a step's first forward pass
+    // and last backward pass may do extra work.
     if (block == kNone || actions[i].pass == Pass::kForward) block = program.calls[i].block;
   }
   return blocks;
@@ -248,7 +267,9 @@ void add_memory(const Program& program, const Block& forward, bool counts_gradie
   };
   using enum BufferCategory;
   for (const Buffer& buffer : program.buffers) {
-    if (!buffer.resident) continue;  // LAMB's directions, for example, exist only in the update.
+    // Skip temporary buffers, such as LAMB's update directions, which exist only during the
+    // optimizer step.
+    if (!buffer.resident) continue;
     whole.weights += size_in(buffer, kParameters);
     if (counts_gradients) whole.weights += size_in(buffer, kGradients);
     whole.optimizer += size_in(buffer, kOptimizerState);
@@ -271,7 +292,8 @@ PassTable::Key PassTable::key_of(const Plan& plan) const {
   const Traits& traits = scenario_.traits;
   const auto number = [](auto value) { return static_cast<std::int64_t>(value); };
   const bool shards = plan.zero_stage > 1;
-  // Settings that do not change the small program are 0, so that more plans share an entry.
+  // Settings that do not affect the two-layer program are set to 0 in the key, so that more plans
+  // share a cache entry.
   const std::int64_t zero_stage = shards ? plan.zero_stage : 0;
   const std::int64_t replicas = plan.dp > 1 ? small_dp(scenario_, plan) : 0;
   const std::int64_t offload =
@@ -297,9 +319,12 @@ Program PassTable::small_program(const Model& model, const Plan& small, const Pl
   Traits traits = scenario_.traits;
   traits.stage_balance = StageBalance::kBalanced;
   traits.fp32_weights &= !ignores_autocast(plan);
-  // CutTable leaves out the layers that stay in 16 bits.
+  // Keep no layers in 16 bits. CutTable does not count such layers, so only the low-precision
+  // layers need to be timed.
   if (is_layer_stack(model)) training.formats.full_precision_layers = 0;
-  traits.set_grads_to_none = false;  // UpdateTable counts the gradients that are resident.
+  // Make the gradients resident, so that they are not counted in the transient memory of the
+  // passes. UpdateTable accounts for resident gradients.
+  traits.set_grads_to_none = false;
   return lower_stage(model, small, training, traits, 0);
 }
 
@@ -308,7 +333,8 @@ const WholeModel& PassTable::whole_model(const Plan& plan) {
   WholeModel& whole = at->second;
   if (!is_new) return whole;
   whole.kernels.resize(static_cast<std::size_t>(scenario_.model.num_layers) + 2);
-  // The microbatches of a multi-task model differ from each other, so its bound stays 0.
+  // Return a bound of 0 for a multi-task model, because no single microbatch represents all of its
+  // tasks.
   if (!tasks_of(scenario_.model).empty()) return whole;
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
   const Program program = small_program(scenario_.model, small, plan);
@@ -375,7 +401,9 @@ ModelPasses PassTable::timed(const SmallPasses& small) {
 }
 
 const ModelPasses& PassTable::of(const Plan& plan) {
-  constexpr std::size_t kMaxShared = 2000;  // An entry has about 40 kB, so the cache has 80 MB.
+  // The maximum number of shared cache entries. At about 40 kB per entry, this limits the cache to
+  // 80 MB.
+  constexpr std::size_t kMaxShared = 2000;
   const auto [at, is_new] = entries_.try_emplace(key_of(plan));
   if (!is_new) return at->second;
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);

@@ -1,7 +1,8 @@
-// Lower bounds on the time and memory of each pass of a model's modules. They are read from small
-// programs: a plan with two layers and one stage has the same embedding, layers and head as any
-// plan that shards tensors identically. So no parallelism rule is duplicated here, and new
-// techniques need no change.
+// Lower bounds on the time and memory of each module's forward and backward passes. They are read
+// from "small programs", which are generated for a two-layer copy of the model on one pipeline
+// stage. The embedding, layers and head in such a program are the same as under any plan that
+// shards tensors identically. This file therefore duplicates no parallelism rule, and needs no
+// change when a technique is added.
 #pragma once
 
 #include <array>
@@ -21,8 +22,8 @@
 
 namespace stepcast {
 
-/// The ops of one forward or backward pass of a module, in two variants: `followed` by another
-/// module of its virtual stage, and as the `last` module.
+/// The ops of one forward or backward pass of a module. `followed` applies if another module of the
+/// same virtual stage runs next, and `last` applies if the module ends the virtual stage's pass.
 struct PassStretches {
   IdleStretch followed, last;
 };
@@ -49,10 +50,12 @@ struct ModelPasses {
   std::vector<ChannelTransfer> transfers;
 };
 
-/// The data from a plan's small programs that does not depend on the GPU.
+/// The GPU-independent data extracted from a plan's two-layer programs, which can be reused across
+/// GPU types.
 struct SmallPasses {
-  ModelPasses passes;  ///< Kernel and launch times are not set yet.
-  Program distinct;    ///< Its only block lists the distinct ops, so that each is timed once.
+  ModelPasses passes;  ///< the passes, with kernel and launch times not yet set
+  /// A program with one block that holds each distinct op once, so that no op is timed twice.
+  Program distinct;
   std::int64_t lowered_ops = 0;
 };
 /// A cache of SmallPasses. The key is PassTable's key and the text of the reduced plan.
@@ -63,10 +66,11 @@ using UntimedPasses = std::map<std::pair<PlanKey, std::string>, SmallPasses>;
 struct WholeModel {
   /// Kernel seconds, indexed by module (the embedding, each layer, the head) and by Pass.
   std::vector<std::array<double, kNumPasses>> kernels;
-  /// Bytes of parameters and gradients, of optimizer state, and of activations saved for the
-  /// backward pass.
+  /// Sizes in bytes: `weights` of the parameters and gradients, `optimizer` of the optimizer state,
+  /// and `kept` of the activations saved for the backward pass.
   std::int64_t weights = 0, optimizer = 0, kept = 0;
-  std::int64_t dp = 1;  ///< The replicas for which it was lowered; a plan may have more.
+  /// The data-parallel size for which these values were computed. The plan's dp may be larger.
+  std::int64_t dp = 1;
 };
 
 /// Returns a copy of `model` that has only two layers, both with the configuration `kind`.
@@ -78,14 +82,16 @@ std::int64_t count_block_ops(const Program& program);
 
 class PassTable {
  public:
-  /// Creates an empty cache of per-module pass costs. Keeps references to its arguments.
-  /// `shared` may be null. It changes no result, not even lowered_ops().
+  /// Creates an empty cache of per-module pass costs. Keeps references to its arguments. `shared`
+  /// is an optional cache of GPU-independent data that several tables can share. It only saves
+  /// time: all results, including lowered_ops(), are the same without it.
   PassTable(const Scenario& scenario, const std::vector<CostModel>& models,
             UntimedPasses* shared = nullptr)
       : scenario_(scenario), models_(models), shared_(shared) {}
 
   /// Returns the time and memory of each module's forward and backward passes under `plan`. The
-  /// reference stays valid. Throws the errors of lowering and of the cost model.
+  /// reference is valid for the lifetime of this table. Throws Error if a program cannot be
+  /// generated or timed.
   const ModelPasses& of(const Plan& plan);
   /// Returns the kernel times and memory of the entire model on one stage under `plan`. The
   /// optimizer state is counted unsharded unless zero_stage is 2 or 3.

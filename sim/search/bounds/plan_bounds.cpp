@@ -12,11 +12,12 @@
 namespace stepcast {
 namespace {
 
-/// Removes the passes of a teacher and of DPO's reference model. In the small programs, their
-/// layers would be taken for the trained model's.
+/// Removes the forward passes of a distillation teacher and of DPO's reference model. PassTable
+/// would otherwise mistake their layers for those of the trained model.
 Scenario without_teacher(Scenario scenario) {
   Training& training = scenario.training;
-  if (training.teacher) scenario.traits.eager_loss = false;  // The KL loss has no eager form.
+  // The distillation (KL) loss ignores eager_loss, so disable it for the loss that replaces it too.
+  if (training.teacher) scenario.traits.eager_loss = false;
   training.teacher = nullptr;
   if (!runs_dpo_reference(training)) return scenario;
   Objective objective = *training.objective;
@@ -83,8 +84,9 @@ PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
           std::max(weights.memory_share, memory_.of(plan, passes_.of(plan), cut, has_update))};
 }
 
-/// Partial recomputation takes at least the time of none, and at least the memory of full
-/// recomputation. The estimates interpolate between the two by the fraction of recomputed layers.
+/// Returns the bounds for a plan that recomputes only some layers. The time bound is that of no
+/// recomputation, and the memory bound is that of full recomputation. likely_delay and
+/// likely_growth interpolate between these two cases by the fraction of recomputed layers.
 PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   const Recompute mode = plan.recompute;
   const auto layers = static_cast<double>(plan.recompute_detail.layers);
@@ -98,9 +100,11 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   if (mode == Recompute::kEvery) share = 1 / layers;
   bound.likely_delay += std::max(full.step_time - bound.step_time, Seconds(0)) * share;
   bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
-  // On a stage of one layer, recomputation needs more memory than it saves.
+  // Take the minimum, because on a stage with one layer, full recomputation needs more memory than
+  // no recomputation.
   bound.memory_share = std::min(bound.memory_share, full.memory_share);
-  // "uniform N" saves one input per N layers, so it needs at least 1 / N of that memory.
+  // Uniform recomputation in groups of N layers saves one input per group instead of one per layer,
+  // so divide the bound by N.
   if (mode == Recompute::kUniform) bound.memory_share /= layers;
   return bound;
 }
@@ -121,8 +125,10 @@ std::optional<Plan> PlanBounds::with_layers_recomputed(Plan plan, double memory_
   return plan;
 }
 
-/// The whole model gives only kernel times and resident memory. A vision-language model also needs
-/// all the memory of its text model, and likely waits as long for communication and the host.
+/// Returns the bounds for a model composed of several components. They come from WholeModel, which
+/// has kernel times and memory sizes but no communication or CPU times. For a vision-language
+/// model, the text model's memory bound applies too, and its communication and CPU waits are used
+/// as the estimated delay.
 PlanBound PlanBounds::of_composed_model(const Plan& plan, bool has_update) {
   Plan uniform = plan;
   if (differs_by_layer(plan.recompute)) uniform.recompute = Recompute::kNone;

@@ -1,5 +1,6 @@
-// Lower bounds on a plan's step time and memory, computed without lowering it. time_bounds.h and
-// memory_bounds.h derive them, and sim/search/README.md lists where they are weak.
+// Lower bounds on a plan's step time and memory, computed without generating its full program.
+// time_bounds.h and memory_bounds.h give the derivations, and sim/search/README.md lists the cases
+// in which the bounds are loose.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +17,9 @@
 namespace stepcast {
 
 struct PlanBound : TimeBound {
-  double memory_share = 0;  ///< a lower bound on the peak, as a fraction of GPU memory
-  /// An estimate of how far a simulation exceeds `memory_share`, because of partial recomputation.
+  double memory_share = 0;  ///< lower bound on peak memory, as a fraction of GPU capacity
+  /// The amount by which the simulated memory is expected to exceed `memory_share`. It is nonzero
+  /// only if some but not all layers are recomputed.
   double likely_growth = 0;
 
   double likely_memory_share() const { return memory_share + likely_growth; }
@@ -26,8 +28,8 @@ struct PlanBound : TimeBound {
 
 class PlanBounds {
  public:
-  /// Prepares lower bounds for the plans of `scenario`, whose own plan is ignored. `shared` may be
-  /// null.
+  /// Prepares lower bounds for candidate plans of `scenario`; scenario.plan is ignored. `shared` is
+  /// an optional cache that searches on different clusters can share.
   explicit PlanBounds(const Scenario& scenario, SharedPasses* shared = nullptr);
   PlanBounds(const PlanBounds&) = delete;
 
@@ -61,15 +63,16 @@ class PlanBounds {
   const Scenario scenario_;
   const std::vector<CostModel> models_;
   CutTable cuts_;
-  /// If microbatches differ in length, `scenario_` lowers the largest one, which bounds memory.
-  /// Times are then bounded for this scenario, whose microbatches are smaller than the mean one.
+  /// Set only if microbatches differ in sequence length. Memory bounds then use `scenario_`, whose
+  /// programs are built for the largest microbatch. Time bounds use this copy, whose microbatches
+  /// are shorter than the mean.
   const std::optional<Scenario> shorter_;
   PassTable passes_;
   std::optional<PassTable> shorter_passes_;
   UpdateTable updates_;
   TimeBounds times_;
   MemoryBounds memory_;
-  /// The bounds of a vision-language model without its tower, or null for other models.
+  /// For a vision-language model, the bounds of its text model alone. Null for other models.
   std::unique_ptr<PlanBounds> text_;
 };
 

@@ -31,7 +31,8 @@ ResidentFloor::ResidentFloor(const Scenario& scenario) : kinds_(1) {
   const NumberFormats& formats = training.formats;
   const bool is_mixed = size_of(training.precision) < 4;
   constexpr double kFp32Bytes = 4, kHalfBytes = 2, kFp4Bytes = 0.5;
-  // Weights that are gathered in low precision count as FP4, the smallest such format.
+  // If weights are all-gathered in low precision, assume FP4. It is the smallest such format, so
+  // the result remains a lower bound.
   const double mixed_weight = formats.low_precision_gather ? kFp4Bytes : kHalfBytes;
   weight_ = is_mixed ? mixed_weight : kFp32Bytes;
   if (!traits.set_grads_to_none) gradient_ = traits.fp32_gradients ? kFp32Bytes : kHalfBytes;
@@ -39,7 +40,8 @@ ResidentFloor::ResidentFloor(const Scenario& scenario) : kinds_(1) {
       static_cast<double>(find_optimizer(training.optimizer)
                               .state_bytes_per_parameter(is_mixed ? formats.master_bytes() : 0,
                                                          formats.has_half_moments()));
-  // Where the weights are stored in fp32, they are their own master copy.
+  // Weights stored in fp32 also serve as the master weights. Subtract weight_ from the optimizer
+  // state to avoid counting the weights twice.
   if (is_mixed && formats.master_weights && (traits.fp32_weights || traits.fsdp2))
     optimizer_ = std::max(optimizer_ - weight_, 0.0);
 }

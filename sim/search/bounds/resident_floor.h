@@ -1,8 +1,8 @@
-// A closed-form lower bound on the weights, gradients and optimizer state of a pipeline stage. It
-// rejects most plans before anything is lowered.
+// A closed-form lower bound on the memory for the weights, gradients and optimizer state of a
+// pipeline stage. It lets the search reject most plans without generating a program.
 //
-// With w, g and o bytes of weight, gradient and optimizer state, a parameter that is sharded over d
-// ranks takes, on each [Rajbhandari et al. 2020, ZeRO]:
+// Let a parameter have w bytes of weight, g bytes of gradient and o bytes of optimizer state. When
+// it is sharded over d ranks, each rank stores [Rajbhandari et al. 2020, ZeRO]:
 //
 //   ZeRO-1: w + g + o / d      ZeRO-2: w + (g + o) / d      ZeRO-3: (w + g + o) / d
 //

@@ -1,5 +1,6 @@
-// Lets the searches of one model on several clusters share the small programs of their bounds.
-// Programs do not depend on the GPU, only their times do.
+// A cache that lets searches for one model on several clusters share the two-layer programs from
+// which lower bounds are read (pass_table.h). The programs do not depend on the GPU type; only
+// their times do.
 #pragma once
 
 #include <map>
@@ -21,7 +22,8 @@ class SharedPasses {
 
  private:
   std::optional<Scenario> first_;
-  /// The key begins with the settings in which a scenario differs from `first_`.
+  /// One cache per scenario variant. The key is the list of settings in which the scenario differs
+  /// from `first_`, and the `is_shorter` flag.
   std::map<std::pair<std::vector<std::string>, bool>, UntimedPasses> passes_;
 };
 

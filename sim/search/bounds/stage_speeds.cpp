@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the speeds by one figure of the datasheet. A stage counts as running on every group of
-/// nodes between its first and its last rank.
+/// Returns each pipeline stage's relative speed according to `figure`, a function that returns a
+/// device property such as peak FLOP/s. A stage gets the speed of the slowest node group between
+/// its first and its last rank.
 template <typename Figure>
 std::vector<double> speeds_by(const Topology& topology, const RankGrid& grid, Figure figure) {
   const std::int64_t stages = grid.size(Axis::kPipeline);

@@ -10,7 +10,8 @@ namespace stepcast {
 
 /// The speed of each stage's slowest GPU, as a fraction of the job's fastest GPU.
 struct StageSpeeds {
-  /// Relative peak FLOP/s and memory bandwidth. A layer's relative speed is between the two.
+  /// Each stage's relative peak FLOP/s and relative memory bandwidth. The actual relative speed of
+  /// a layer lies between these two values.
   std::vector<double> by_flops, by_bandwidth;
   std::vector<double> likely;  ///< the geometric mean of by_flops and by_bandwidth
 };

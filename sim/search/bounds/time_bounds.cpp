@@ -13,11 +13,13 @@
 namespace stepcast {
 namespace {
 
-/// Tracing this many passes takes as long as lowering one op.
+/// Converts replayed pipeline passes to the unit of work(): replaying this many passes takes as
+/// long as generating one program op.
 constexpr std::int64_t kPassesPerOp = 8;
 
-/// The fractions of overlapped communication that estimates expect to be exposed. They are tuning
-/// choices that steer which plans are examined first, and enter no bound or prediction.
+/// The fractions of overlapped data-parallel and token-dispatch communication that likely_delay
+/// assumes to be exposed. These tuning constants only affect the order in which plans are examined,
+/// not any bound or prediction.
 constexpr double kExposedData = 0.1, kExposedDispatch = 0.5;
 
 double least_per_microbatch(const std::vector<CostModel>& models) {
@@ -49,9 +51,12 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
   const double count =
       static_cast<double>(microbatches(plan, scenario_.training)) / schedule.copies;
   const bool waits = schedule.copies == 1 && !(plan.stages && plan.stages->post_validation);
-  // `idle` is a stage's wait for the pipeline to fill and drain, or -1 until the stage is reached.
+  // busy[s] is the kernel time of stage s, and idle[s] is its wait for the pipeline to fill and
+  // drain. idle[s] is -1 until the loop reaches the stage.
   std::vector<double> busy(stages), idle(stages, -1);
-  double way = 0;  ///< F + B of the modules so far; only F if backward passes are split
+  /// One microbatch's forward plus backward time through the modules visited so far. The backward
+  /// time is omitted if the schedule splits backward passes.
+  double way = 0;
   std::uint32_t number = 0;
   for (const Chunk& chunk :
        placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies)) {
@@ -75,8 +80,9 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
   return bound;
 }
 
-/// Times each module's passes on the current rank grid. Data-parallel collectives may overlap with
-/// other modules' kernels, so they count as 0 in the pass times, and enter bound (3) instead.
+/// Times each module's passes under the current rank layout. Data-parallel collectives may overlap
+/// with other modules' kernels, so they count as 0 in the pass times. They are summed in
+/// Times::data instead, for inequality (3) in time_bounds.h.
 const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
   const auto [at, is_new] = times_.try_emplace(&passes);
   OfPasses& result = at->second;
@@ -96,7 +102,8 @@ const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
                              kind.passes[pass].last.busy(Stream::kCompute, awaited));
       times.data += kind.passes[pass].followed.busy(Stream::kData, transfers);
     }
-    // Streams after the fixed ones belong to expert- and context-parallel groups.
+    // Find the token-dispatch time on the streams numbered after kRecvNext, which belong to expert-
+    // and context-parallel groups.
     for (int stream = static_cast<int>(Stream::kRecvNext) + 1; stream < streams; ++stream) {
       double busy = 0;
       for (const PassStretches& pass : kind.passes)
@@ -141,7 +148,8 @@ TimeBounds::PartTimes TimeBounds::times_of(const ModelCut::Part& part, const OfP
   for (std::size_t kind = 1; kind < head; ++kind)
     if (part.layers[kind] > 0) add(kind, part.layers[kind]);
   if (part.head) add(head, 1);
-  // A virtual stage without layers holds only the embedding or the head.
+  // Find the modules that end the forward and the backward pass. In a virtual stage that holds only
+  // the embedding or the head, first_layer and last_layer are 0, which selects the embedding.
   const Times& ends_forward = kinds[part.head ? head : part.last_layer];
   const Times& ends_backward = kinds[part.embedding ? 0 : part.first_layer];
   for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
@@ -157,14 +165,15 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   auto count = static_cast<double>(microbatches(plan, scenario_.training));
   const OfPasses& times = times_of(passes);
   const auto stages = static_cast<std::size_t>(plan.pp);
-  // One stage's f, b, w, d, e and h (without per_microbatch_), as time_bounds.h defines them.
+  // One pipeline stage's seconds per microbatch (f, b, w, d, e and h in time_bounds.h), and its
+  // layer count. The CPU time `issue` excludes the fixed overhead per_microbatch_.
   struct Stage {
     double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
   double busy = 0, dispatch = 0;
   std::vector<Stage> work(stages);
-  // F and B: element n is the sum over the virtual stages from the embedding up to, but excluding,
-  // virtual stage n.
+  // Prefix sums of the forward and backward times (F and B in time_bounds.h). Element n covers the
+  // virtual stages from the embedding up to, but excluding, virtual stage n.
   std::vector<double> forward_before(cut.parts.size() + 1), backward_behind(cut.parts.size() + 1);
   for (std::size_t number = 0; number < cut.parts.size(); ++number) {
     const ModelCut::Part& part = cut.parts[number];
@@ -197,13 +206,15 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   const bool steps_overlap = plan.stages && plan.stages->post_validation;
   const UpdateTime update =
       has_update ? time_of_update(plan, false, work.front().layers) : UpdateTime{};
-  // `pipeline` is the maximum of bounds (1) and (2), `data` of (3) and (4), and `host` of (5).
+  // Evaluate the inequalities in time_bounds.h: `pipeline` is the maximum of (1) and (2), `data` is
+  // the maximum of (3) and (4), and `host` is (5).
   double pipeline = 0, host = 0, data = count * work.front().data;
   for (std::size_t s = 0; s < stages; ++s) {
     const std::uint32_t first = cut.first_part[s];
     const double backward_until = count * (work[s].forward + work[s].backward);
     const double until_last_backward = forward_before[first] + backward_until;
-    // If steps overlap, only the stage's own passes count: F, B and U may be hidden.
+    // If consecutive steps overlap, count only the stage's own passes. The pipeline fill, the drain
+    // and the optimizer step may then be hidden.
     if (steps_overlap)
       pipeline = std::max(pipeline, backward_until + count * work[s].weights);
     else
@@ -211,7 +222,8 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
                            until_last_backward + count * work[s].weights});
     const double fill_time = steps_overlap ? 0 : forward_before[first];
     data = std::max(data, fill_time + count * work[s].dispatch);
-    // If steps overlap, a later stage's CPU may launch ahead of the step, so it gives no bound.
+    // If consecutive steps overlap, use only the first stage's CPU time. The CPU of a later stage
+    // may start launching before the step begins, so its time is not a lower bound.
     const double update_issue = s == 0 ? update.issue : 0;
     if (s == 0 || !steps_overlap)
       host = std::max(host, count * (work[s].issue + per_microbatch_) + update_issue);
@@ -227,7 +239,8 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   bound.likely_delay = exposed(kExposedData, count * work.front().data);
   if (plan.experts.overlap)
     bound.likely_delay += exposed(kExposedDispatch, count * dispatch / static_cast<double>(stages));
-  // The bound times every stage on the fastest GPU, but the slowest stage sets the pace.
+  // With mixed GPU types, the bound assumes that every stage runs on the fastest GPU. Add the
+  // estimated slowdown of the slowest stage to likely_delay.
   const std::vector<double> speeds = stage_speeds(scenario_.topology, plan).likely;
   double on_fastest = 0, on_own = 0;
   for (std::size_t s = 0; s < speeds.size(); ++s) {
@@ -239,9 +252,10 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   return bound;
 }
 
-/// Appends the CPU times of a virtual stage's passes to `times`. Only the last module's trailing
-/// CPU time comes after the pass's last launch. Taking the largest trailing time of any module
-/// makes that launch no later than it really is.
+/// Appends the CPU times of a virtual stage's passes to `times`, split into the time before and
+/// after each pass's last kernel launch. For the time after, it uses the maximum over the modules
+/// instead of the last module's value. This can only move the launch earlier, so the result remains
+/// a lower bound.
 void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
                            PipelineTimes& times) const {
   const std::size_t head = of.kinds.size() - 1;
@@ -263,13 +277,15 @@ void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
 }
 
 Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
-  // If steps overlap, the time from an empty pipeline to its end may exceed the step time.
+  // Skip the replay if there is no pipeline, or if consecutive steps overlap (post_validation). The
+  // replay starts with an empty pipeline, so it could exceed the time of an overlapped step.
   if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return Seconds(0);
   const Schedule& schedule = find_schedule(plan);
-  // A V-shaped schedule with split backward passes (zb_v) can be faster than this replay.
+  // Skip a V-shaped schedule with split backward passes (zb_v). It can run faster than this replay,
+  // so the replay would not be a lower bound.
   if (schedule.splits_backward && cut.parts.back().stage == 0) return Seconds(0);
-  // Omit recomputation if only some layers have it, or if backward passes are split: it may then
-  // run before the gradient arrives.
+  // To keep a lower bound, omit recomputation in two cases: if only some layers are recomputed, and
+  // if backward passes are split, which lets recomputation run before the gradient arrives.
   Plan followed = plan;
   if (schedule.splits_backward || differs_by_layer(plan.recompute)) {
     followed.recompute = Recompute::kNone;
@@ -282,8 +298,9 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
   const Traits& traits = scenario_.traits;
   const auto count = static_cast<std::uint32_t>(microbatches(plan, scenario_.training));
   const StagePosition position = position_of(plan, traits, schedule, 0, count);
-  // Microbatch groups make lowering overlap the messages, but only with virtual stages. Assuming
-  // overlap without virtual stages too can only lower the bound.
+  // Assume that messages overlap with compute whenever the schedule uses microbatch groups. The
+  // real program does so only if it also has virtual stages, but assuming more overlap can only
+  // lower the bound.
   const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || position.group > 0,
                                            scenario_.model, plan, scenario_.training, traits);
   times.awaits_sends = messages.awaited && !overlaps;
@@ -309,7 +326,8 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
     step = std::max({step, end.passes + update.kernels, end.cpu + update.issue});
   };
   add_update(ends.front(), time_of_update(plan, false, first_layers));
-  // UpdateTable's last stage has the LM head, which a V-shaped schedule puts on the first stage.
+  // Add the last stage's optimizer step only if that stage holds the LM head, because UpdateTable's
+  // entry includes the head. A V-shaped schedule puts the head on the first stage instead.
   if (cut.parts.back().stage + 1 == plan.pp)
     add_update(ends.back(), time_of_update(plan, true, last_layers));
   walked_ += count * std::ssize(cut.parts) / kPassesPerOp;

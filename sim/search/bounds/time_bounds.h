@@ -57,9 +57,10 @@ constexpr std::string_view name_of(BoundLine line) {
 struct TimeBound {
   Seconds step_time;
   BoundLine line{};
-  Seconds compute{};  ///< mean kernel time over the ranks; a lower bound too
-  /// An estimate of how far a simulation exceeds `step_time`, because of partial recomputation and
-  /// of communication that the bound counts as hidden.
+  Seconds compute{};  ///< lower bound on the mean kernel time per rank
+  /// The amount by which the simulated step time is expected to exceed `step_time`. It covers
+  /// partial recomputation, communication that the bound assumes to be fully overlapped, and stages
+  /// on slower GPUs.
   Seconds likely_delay{};
 };
 
@@ -69,18 +70,20 @@ class TimeBounds {
   TimeBounds(const Scenario& scenario, const std::vector<CostModel>& models, PassTable& passes,
              UpdateTable& updates);
 
-  /// Returns the closed-form bound. If `has_update` is set, it includes the optimizer step.
+  /// Returns the closed-form lower bound on the step time: the maximum of inequalities (1) to (5)
+  /// at the top of this file. If `has_update` is true, the bound includes the optimizer step.
   TimeBound of(const Plan& plan, const ModelCut& cut, bool has_update);
   /// Returns a tighter bound that replays the schedule's passes and messages (idle_pipeline.h), or
   /// 0 if the replay is not valid for the plan. The last call of of() must have had the same
   /// parallel degrees.
   Seconds traced_step(const Plan& plan, const ModelCut& cut);
-  /// Returns the bound for a composed model from kernel times alone: (1) without U, or (2) if the
-  /// schedule splits backward passes.
+  /// Returns a lower bound for a model composed of several components, from kernel times alone. It
+  /// uses inequality (1) at the top of this file without the optimizer step, or inequality (2) if
+  /// the schedule splits backward passes.
   TimeBound of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
-  /// Returns the search effort spent in traced_step() so far. One unit is the cost of lowering one
-  /// op.
+  /// Returns the work done by traced_step() so far, expressed as the number of program ops that
+  /// could be generated in the same time.
   std::int64_t work() const { return walked_; }
 
  private:
@@ -89,10 +92,11 @@ class TimeBounds {
     /// The seconds of a module's forward, backward and weight-gradient pass, indexed by Pass.
     /// `followed` applies if another module follows in its virtual stage, and `last` if none does.
     std::array<double, kNumPasses> followed{}, last{};
-    /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
+    /// Seconds per microbatch: `data` in data-parallel collectives, and `busy` on the compute
+    /// stream.
     double data = 0, busy = 0;
     double dispatch = 0;  ///< seconds per microbatch of the busiest stream that dispatches tokens
-    double all_dispatch = 0;  ///< the same time, summed over all dispatch streams
+    double all_dispatch = 0;  ///< seconds per microbatch, summed over all token-dispatch streams
   };
   struct OfPasses {
     std::vector<Times> kinds;
@@ -101,7 +105,8 @@ class TimeBounds {
   /// Seconds of the forward, backward and weight-gradient pass of a virtual stage.
   using PartTimes = std::array<double, kNumPasses>;
 
-  /// GPU and CPU seconds of the optimizer step, from the last backward pass to the end of the step.
+  /// The GPU time (`kernels`) and CPU launch time (`issue`) of the optimizer step, in seconds. They
+  /// cover all ops after the last backward pass.
   struct UpdateTime {
     double kernels = 0, issue = 0;
   };

@@ -49,14 +49,15 @@ std::int64_t resident_bytes(const Program& program) {
   return sum;
 }
 
-/// Extrapolates a size to `layers` layers from those with one and two. The result is clamped at 0,
-/// because a size can shrink with the layers, as the padding of Muon's batches of matrices does.
+/// Extrapolates a size linearly to `layers` layers, from its values with one layer (`one`) and two
+/// layers (`two`). The result is clamped at 0, because some sizes shrink as layers are added, such
+/// as the padding of Muon's matrix batches.
 std::int64_t grown(std::int64_t one, std::int64_t two, std::int64_t layers) {
   return std::max<std::int64_t>(one + (two - one) * (layers - 1), 0);
 }
 
-/// Returns the optimizer step resized for `layers` layers. If the two programs have different
-/// numbers of ops, it returns that of one layer, which is a weaker bound.
+/// Extrapolates the optimizer-step programs for one and two layers to `layers` layers. If the two
+/// programs have different numbers of ops, returns `one` unchanged, which gives a looser bound.
 Program with_layers(const Program& one, const Program& two, std::int64_t layers) {
   Program result = one;
   std::vector<Op>& ops = result.blocks.front().ops;

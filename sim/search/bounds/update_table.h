@@ -33,9 +33,10 @@ class UpdateTable {
   UpdateTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Returns the cost of the optimizer step of the first or the last pipeline stage if that stage
-  /// has `layers` layers. There is one entry per layer configuration (such as dense or MoE), and
-  /// their minimum is a lower bound. The reference stays valid.
+  /// Returns the optimizer-step cost of the first or the last pipeline stage, assuming that the
+  /// stage has `layers` layers. There is one entry per kind of layer (such as dense or MoE), and
+  /// the minimum over the entries is a lower bound. The reference is valid for the lifetime of this
+  /// table.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
   /// Returns the total number of ops in the programs that this cache has generated, a measure of
   /// its work.

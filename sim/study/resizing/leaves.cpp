@@ -1,4 +1,5 @@
-// Adapts the sizes of a fabric to its switches, speeds and oversubscription.
+// Resizes a fabric's leaf switches, uplinks and pods after a sweep has changed its switch model,
+// link speeds or oversubscription.
 #include <algorithm>
 
 #include "sim/base/numerics/arithmetic.h"
@@ -28,14 +29,16 @@ struct SizedFabric {
                              (fabric.oversubscription * static_cast<double>(fabric.planes)));
   }
 
-  /// Rounds the leaves of a pod down, so that it has equally many on each rail.
+  /// Rounds `leaves`, the number of leaf switches in a pod, down to a multiple of the number of
+  /// rails, with at least one leaf per rail.
   std::int64_t in_whole_rails(double leaves) const {
     const auto count = static_cast<std::int64_t>(leaves + 1e-6);
     const std::int64_t rails = leaf_map().rails();
     return std::max(count / rails, std::int64_t{1}) * rails;
   }
 
-  /// Returns the leaves of a pod whose spines are full, with one cable from each leaf.
+  /// Returns the maximum number of leaf switches in a pod. It is limited by the ports of a spine
+  /// switch, which needs one cable from each leaf.
   std::int64_t max_pod_size() const {
     const auto ports = static_cast<double>(ports_at(switches.spine, uplinks().speed));
     return in_whole_rails(ports / (1 + 1 / fabric.spine_oversubscription));
@@ -46,21 +49,22 @@ SizedFabric sized_fabric(const Topology& topology) {
   return {topology.fabric, nics_of(topology), switches_of(topology, topology.fabric)};
 }
 
-/// Returns the switches that the fabric would get if its leaves were yet to be sized.
+/// Returns the switch models that would be chosen for the fabric if it did not specify a leaf size.
 FabricSwitches switches_for_any_leaf(const Topology& topology) {
   FabricSpec fabric = topology.fabric;
   fabric.nodes_per_leaf = fabric.nics_per_leaf = 0;
   return switches_of(topology, fabric);
 }
 
-/// Returns whether both switches have ports that carry `speed`.
+/// Returns whether both the leaf and the spine switch support links of `speed`.
 bool connects_at(const FabricSwitches& switches, BytesPerSec speed) {
   return ports_at(switches.leaf, speed) > 0 && ports_at(switches.spine, speed) > 0;
 }
 
-/// Derives the uplink speed from a stated number of uplinks, since the speed stays valid when the
-/// leaf is resized. Returns false, without a change, if the fabric does not define its uplinks by
-/// number or the user has fixed that number.
+/// Converts the configured number of uplinks per leaf into a bandwidth per uplink, in both `before`
+/// and `after`, because the bandwidth stays valid when the leaf is resized. Returns false and
+/// changes nothing if the uplinks are not specified by their number alone, or if the user has set
+/// or varied that number.
 bool size_uplinks_by_speed(const NetworkEdit& edit, SizedFabric& before, SizedFabric& after) {
   const auto counts_uplinks = [](const FabricSpec& fabric) {
     return fabric.uplinks > 0 && fabric.uplink_bandwidth == BytesPerSec{};
@@ -81,11 +85,12 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
                  std::int64_t nodes) {
   if (edit.is_given("fabric.nodes_per_leaf") || edit.is_given("fabric.nics_per_leaf")) return;
   const std::int64_t max_before = before.max_leaf_size(), most = after.max_leaf_size();
-  // If the original leaf already exceeded its switch's ports, leave it: the parts list warns about
-  // it.
+  // Do not resize a leaf that already needed more ports than its switch has in the original
+  // topology. The parts list warns about such a leaf.
   if (before.leaf_size() > max_before || most == 0) return;
-  // Grow a full leaf only if that saves leaves, since larger ones need more uplinks. Do not grow it
-  // if there are faults, whose leaf indices might no longer exist.
+  // A leaf that used all its ports grows only if fewer leaves are then needed, because a larger
+  // leaf needs more uplinks. It does not grow if the fabric has faults, because a fault could then
+  // name a leaf index that no longer exists.
   const std::int64_t per_node = after.leaf_map().nics_per_rail(), on_rail = nodes * per_node;
   const bool grows = before.leaf_size() == max_before && before.fabric.faults.empty() &&
                      divided_up(on_rail, most) < divided_up(on_rail, after.leaf_size());
@@ -102,8 +107,9 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
   after.fabric.nics_per_leaf = size;
 }
 
-/// Sets the leaves per pod. A pod that used all spine ports grows to do so again, if that saves
-/// pods. Any other pod keeps its number of NICs, as far as its spines allow.
+/// Sets the number of leaves per pod. A pod that used all spine ports before the edit grows to the
+/// new port limit if that reduces the number of pods. A pod that had spare ports keeps its number
+/// of NICs, up to the port limit.
 void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric& after,
                 std::int64_t nodes) {
   const bool has_groups = after.fabric.kind == FabricKind::kDragonflyPlus;
@@ -164,8 +170,8 @@ void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics) {
   const bool has_routers = fabric.kind == FabricKind::kDragonfly;
   const char* const in_nodes = has_routers ? "fabric.nodes_per_router" : "fabric.nodes_per_leaf";
   if (edit.is_varied(in_nodes)) return;
-  // Clear the size in nodes. A size in NICs replaces one from a file, but not one from another
-  // override.
+  // Clear nodes_per_leaf (or nodes_per_router) explicitly. Overriding the size in NICs discards
+  // that field if it comes from a file, but not if an earlier override has set it.
   if ((has_routers ? fabric.nodes_per_router : fabric.nodes_per_leaf) > 0)
     edit.set(in_nodes, "null");
   edit.set(has_routers ? "fabric.nics_per_router" : "fabric.nics_per_leaf", nics);
@@ -175,8 +181,9 @@ void follow_leaves(NetworkEdit& edit, std::int64_t nodes) {
   const Topology topology = edit.current();
   if (!has_leaves_and_spines(edit.base().fabric) || !has_leaves_and_spines(topology.fabric)) return;
   SizedFabric before = sized_fabric(edit.base()), after = sized_fabric(topology);
-  // With the default switch, shrink the leaves to fit a smaller catalog switch, instead of falling
-  // back to a generic one.
+  // If the original topology uses the catalog's default switch, choose the new switch without
+  // regard to the leaf size. The leaves then shrink to fit a smaller catalog switch, instead of
+  // falling back to a generic switch.
   if (before.switches.is_usual) after.switches = switches_for_any_leaf(topology);
   const bool counts_uplinks = size_uplinks_by_speed(edit, before, after);
   resize_leaf(edit, before, after, nodes);

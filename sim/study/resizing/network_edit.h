@@ -15,16 +15,17 @@ namespace stepcast {
 
 struct VariedNetwork {
   std::vector<std::string> changes;
-  std::vector<Note> notes = {};  ///< see FabricCandidate::notes
+  /// Notes that tell the user how the topology was adapted; see FabricCandidate::notes.
+  std::vector<Note> notes = {};
 };
 
 /// A topology with a growing list of overrides. The methods take paths inside the topology, such as
 /// "fabric.rails".
 class NetworkEdit {
  public:
-  /// `topology` is a name, a path or JSON text. `varied` has the overrides that define the variant,
-  /// and `sets` those of the user that `topology` already includes. `library` must outlive the
-  /// object. Throws the errors of load_topology().
+  /// `topology` is a name, a path or JSON text. `varied` holds the sweep's overrides, which define
+  /// the variant. `sets` holds the user's fixed overrides, which are already applied to `topology`.
+  /// `library` must outlive the object. Throws the errors of load_topology().
   NetworkEdit(std::string topology, const Library& library, std::vector<std::string> varied,
               std::vector<std::string> sets);
 
@@ -33,12 +34,15 @@ class NetworkEdit {
   Topology current();
 
   bool is_varied(std::string_view path) const;
-  bool is_given(std::string_view path) const;  ///< whether the user varies or sets it
+  /// Returns whether the sweep varies the field or the user has set it to a fixed value.
+  bool is_given(std::string_view path) const;
 
-  /// Overrides a field, and returns true. Returns false instead if the field is varied.
+  /// Overrides a field and returns true. If the sweep varies the field, leaves it unchanged and
+  /// returns false.
   bool set(std::string_view path, const std::string& value);
   bool set(std::string_view path, std::int64_t value) { return set(path, std::to_string(value)); }
-  /// Removes a field, and returns true. Returns false instead if the user gives it.
+  /// Removes a field and returns true. If the user has set or varied the field, leaves it unchanged
+  /// and returns false.
   bool remove(std::string_view path) { return !is_given(path) && set(path, "null"); }
 
   void note(std::string_view code, std::string clause, MessageFields fields = {}) {

@@ -1,4 +1,5 @@
-// Adapts a topology to another NVLink domain, and the price of its server to another node.
+// Changes the NVLink domain size of a topology, and adjusts the server price after the node's GPUs
+// or NICs have changed.
 #include <algorithm>
 #include <charconv>
 #include <cmath>
@@ -35,26 +36,27 @@ std::int64_t read_nvlink_domain(const Topology& topology, const std::string& val
   return gpus;
 }
 
-/// Keeps the rails and the NICs of each leaf when a node has `nics` NICs instead of `old_nics`.
+/// Adds the overrides that preserve the number of rails (where possible) and the number of NICs per
+/// leaf when the number of NICs per node changes from `old_nics` to `nics`.
 void keep_fabric(NetworkEdit& edit, const FabricSpec& fabric, std::int64_t old_nics,
                  std::int64_t nics) {
   const LeafMap leaves(fabric, old_nics);
   if (fabric.kind == FabricKind::kRailOptimized || fabric.kind == FabricKind::kRailOnly ||
       fabric.rails > 0) {
-    // Each rail needs equally many NICs of a node.
+    // A node's NICs are spread evenly over the rails, so the number of rails must divide `nics`.
     const std::int64_t rails = std::gcd(leaves.rails(), nics);
     if (rails != LeafMap(fabric, nics).rails()) edit.set("fabric.rails", rails);
   }
   if (has_leaves_and_spines(fabric) || fabric.kind == FabricKind::kDragonfly)
     set_nics_per_leaf(edit, leaves.nics_per_leaf());
-  // The overrides of the node and its leaves would drop the stated spines.
+  // Overriding the node or the leaf size discards the configured number of spines, so set it again.
   if (fabric.spines > 0) edit.set("fabric.spines", fabric.spines);
   if (fabric.kind == FabricKind::kFullMesh)
     edit.set("fabric.nodes_per_pod", divided_up(leaves.nics_per_leaf(), nics));
 }
 
-/// Returns how much more the NICs of `topology` cost than those of `share` nodes of `base`, or
-/// nothing if the catalog lacks one of them.
+/// Returns the price of the NICs in one node of `topology` minus the price of the NICs in `share`
+/// nodes of `base`. Returns nullopt if either NIC model is missing from the catalog.
 std::optional<Dollars> extra_nic_price(const Topology& base, const Topology& topology,
                                        double share) {
   const NetworkPart* const before = find_nic(base.hardware, base.node.nic_bandwidth);

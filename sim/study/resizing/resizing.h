@@ -13,14 +13,14 @@ namespace stepcast {
 
 /// The settings of a network variant that are not plain overrides of topology fields.
 struct NetworkVariant {
-  const NetworkKind* kind = nullptr;  ///< null: the topology's own
-  std::string nvlink_domain = {};     ///< GPUs per node, as typed; empty: unchanged
+  const NetworkKind* kind = nullptr;  ///< the network technology; null keeps the topology's
+  std::string nvlink_domain = {};     ///< GPUs per node, as command-line text; empty: unchanged
   std::int64_t num_gpus = 0;          ///< the job's GPUs; 0: all GPUs of the topology
 };
 
-/// Applies `variant`, and adapts the switches, quotes, leaves and server price. Throws
-/// Error(kUsage) for a domain that the node cannot be scaled to, and the errors of
-/// network_changes() and NetworkEdit::current().
+/// Applies `variant`, and adapts the switches, user-specified prices, leaf sizes and server price
+/// to it. Throws Error(kUsage) if the node cannot be scaled to the requested NVLink domain size.
+/// Also throws the errors of network_changes() and NetworkEdit::current().
 VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant);
 
 }  // namespace stepcast

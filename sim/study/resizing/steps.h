@@ -1,15 +1,16 @@
-// The steps of resize_network(), in its order. Each compares the edited topology with its base, and
-// requires that both have NICs.
+// The steps of resize_network(), in the order in which it calls them. Each step compares the edited
+// topology with the original (NetworkEdit::base()), and requires that both have NICs.
 #pragma once
 
 #include "sim/study/resizing/resizing.h"
 
 namespace stepcast {
 
-/// Returns the speed of the edited topology's NICs over that of the base's.
+/// Returns the NIC bandwidth of the edited topology divided by that of the original topology.
 double nic_speed_ratio(NetworkEdit& edit);
 
-/// Removes a switch, and its quote, that belongs to another kind of network than `kind`.
+/// Removes the topology's switch model and its configured price if the switch is built for a
+/// network technology other than `kind`. The catalog's default switch then applies.
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind);
 
 /// Adapts the switch, and the prices quoted for all switches or cables, to the new NIC speed and
@@ -24,15 +25,16 @@ void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64
 /// switch has changed.
 void note_kept_quote(NetworkEdit& edit);
 
-/// Scales the stated bandwidths between switches with that of the NICs.
+/// Scales the configured bandwidths of switch-to-switch links by the same factor as the NIC
+/// bandwidth.
 void follow_link_speeds(NetworkEdit& edit);
 
 /// Gives each leaf or router `nics` NICs, unless the sweep varies that size itself.
 void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics);
 
-/// Resizes the leaves, and with them their uplinks, the pods and the spines. A leaf that was full
-/// stays full if the first `nodes` nodes then need fewer leaves. One that no longer fits shrinks,
-/// and any other keeps its size.
+/// Adjusts the number of NICs per leaf switch, and resizes the uplinks, pods and spines to match. A
+/// leaf that used all its ports grows to the new port limit if the first `nodes` nodes then need
+/// fewer leaves. A leaf that exceeds the new limit shrinks. Any other leaf keeps its size.
 void follow_leaves(NetworkEdit& edit, std::int64_t nodes);
 
 /// Regroups the GPUs into NVSwitch nodes of `value` GPUs each, keeping the NICs and their network.

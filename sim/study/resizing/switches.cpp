@@ -1,4 +1,5 @@
-// Adapts `network_hardware` to another kind of network, or to another speed of its ports.
+// Adapts a topology's `network_hardware` (switch models, prices and power) after a sweep has
+// changed the network technology or the port speed.
 #include <algorithm>
 #include <cmath>
 
@@ -39,13 +40,15 @@ bool use_usual_switch(NetworkEdit& edit, const NetworkHardware& hardware) {
   return is_changed;
 }
 
-/// Removes a `port_bandwidth` that only repeats the speed of the base's NIC ports.
+/// Removes `port_bandwidth` if it equals the NIC port speed of the original topology, so that the
+/// switch ports follow the new NIC speed.
 void drop_repeated_port_speed(NetworkEdit& edit) {
   if (edit.base().hardware.port_bandwidth == nic_port_speed(edit.base()))
     edit.remove(hardware_path("port_bandwidth"));
 }
 
-/// Removes the named switches that have no ports of the NICs' speed.
+/// Replaces each explicitly named switch model with the default if the model does not support the
+/// NICs' port speed.
 void drop_switches_without_ports(NetworkEdit& edit) {
   const Topology topology = edit.current();
   const NetworkHardware& hardware = topology.hardware;
@@ -67,7 +70,7 @@ void drop_switches_without_ports(NetworkEdit& edit) {
     note(hardware.spine_switch);
 }
 
-/// Gives a switch that is not in the catalog `factor` times its ports.
+/// Multiplies the port count of a generic (non-catalog) switch by `factor`.
 void split_ports(NetworkEdit& edit, const NetworkHardware& hardware, double factor) {
   const std::int64_t radix = hardware.switch_ports > 0 ? hardware.switch_ports : kDefaultRadix;
   const auto ports = static_cast<std::int64_t>(static_cast<double>(radix) * factor + 1e-6);
@@ -81,8 +84,8 @@ void split_ports(NetworkEdit& edit, const NetworkHardware& hardware, double fact
             {{"ports", std::to_string(ports)}});
 }
 
-/// Scales the figures that the topology quotes per switch by `of_switch`, and those per cable and
-/// transceiver by `of_cable`.
+/// Scales the prices and power values that the topology specifies. Values per switch are multiplied
+/// by `of_switch`, and values per cable or transceiver by `of_cable`.
 void scale_quotes(NetworkEdit& edit, const NetworkHardware& hardware, double of_switch,
                   double of_cable) {
   bool is_scaled = false;
@@ -111,8 +114,9 @@ void scale_quotes(NetworkEdit& edit, const NetworkHardware& hardware, double of_
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
   const Topology& base = edit.base();
   const NetworkHardware hardware = edit.current().hardware;
-  // The catalog has no switches for EFA and TCP, which are priced with those of another kind of
-  // network.
+  // EFA and TCP networks have no catalog switches, and borrow those of another network technology
+  // for pricing. Comparing switch types would thus miss a change to or from EFA or TCP, so detect
+  // that change separately.
   const bool changes_family =
       has_catalog_switches(base.network_profile) != has_catalog_switches(std::string(kind.profile));
   const auto is_foreign = [&](const std::string& name) {
@@ -166,7 +170,8 @@ void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64
     edit.set("fabric.queue_pairs", kind.queue_pairs);
     edit.note("rail_with_spines", "a rail needs leaves and spines, with ECMP between them");
   } else if (switches.is_usual) {
-    // Without hashed routing, the usual switch would be that of adaptive Ethernet.
+    // Name the ECMP switch explicitly. The topology does not specify hashed routing, so it would
+    // otherwise default to an Ethernet switch with adaptive routing.
     edit.set(hardware_path("switch"), switches.leaf.name);
   }
 }

@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// A copper cable or a transceiver that a link needs.
+/// The requirements that a link's copper cable or transceiver must meet.
 struct LinkNeed {
   Medium medium = Medium::kMultimode;
   double length_m = 0;
@@ -32,8 +32,8 @@ const NetworkPart& nearest_link_part(const NetworkHardware& hardware, const Link
     const double distance = std::max(part->bandwidth / need.bandwidth,  //
                                      need.bandwidth / part->bandwidth);
     const double shortfall = std::max(0.0, need.length_m - part->reach_m);
-    // For copper, match the bandwidth first: the longer reach of a slower cable does not hold at
-    // this speed.
+    // For copper, rank by bandwidth before reach. Otherwise a slower cable could win with a reach
+    // that is not achievable at the required speed.
     return std::tuple(need.medium == Medium::kCopper ? distance : 0, shortfall, distance,
                       part->ports < need.links, part->ports);
   });
@@ -69,9 +69,9 @@ NetworkPart cable_of(const NetworkHardware& hardware, const LinkNeed& need) {
                                      " cable of the catalog; give your parts other names");
 }
 
-/// Returns the first medium, starting at `first`, that covers the link's length. It prefers a
-/// medium for which the catalog has a part for `link`, or for a cage of `links_per_cage` such
-/// links.
+/// Returns the first medium that covers the link's length, trying copper, multimode and single-mode
+/// fiber in this order from `first` on. Prefers a medium for which the catalog has an exact match:
+/// a copper cable for one link, or a transceiver for `links_per_cage` links.
 Medium medium_that_reaches(const NetworkHardware& hardware, const LinkNeed& link,
                            std::int64_t links_per_cage, Medium first) {
   for (const bool needs_part : {true, false})

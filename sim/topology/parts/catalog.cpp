@@ -125,8 +125,8 @@ NetworkPart read_part(const JsonValue& value, Problems& problems) {
   return part;
 }
 
-/// Returns the end of a message about a name that no part of `type` has, or of any type if it is
-/// not given.
+/// Returns the error text for an unknown part name, which suggests the most similar name in the
+/// catalog. If `type` is given, only parts of that type are considered.
 std::string no_such_part(const std::string& name, const NetworkHardware& hardware,
                          std::optional<PartType> type) {
   std::vector<std::string> names;
@@ -236,8 +236,8 @@ std::vector<const NetworkPart*> parts_of_type(const NetworkHardware& hardware, P
   for (const NetworkPart& part : shipped_parts())
     if (const NetworkPart* const used = find_part(hardware, part.name); used->type == type)
       shipped.push_back(used);
-  // Append only the user's new parts. A shipped part with a quoted price keeps its position, so
-  // that a quote does not change which part is chosen.
+  // Put the user's new parts before the built-in parts. A built-in part whose price the user has
+  // overridden keeps its position, so that changing a price does not change which part is chosen.
   for (const NetworkPart& part : hardware.parts)
     if (part.type == type && std::ranges::count(shipped, &part) == 0) parts.push_back(&part);
   parts.insert(parts.end(), shipped.begin(), shipped.end());

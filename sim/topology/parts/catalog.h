@@ -1,4 +1,5 @@
-// The catalog of parts: the shipped ones, and those that a topology adds or gives a price.
+// The catalog of network hardware (switches, transceivers, cables, NICs and servers). It combines
+// the built-in parts with the parts and prices that a topology specifies.
 #pragma once
 
 #include <span>
@@ -13,8 +14,8 @@ namespace stepcast {
 
 std::span<const NetworkPart> shipped_parts();
 
-/// Returns the parts of one type, the topology's before the shipped ones. The pointers live as long
-/// as `hardware`.
+/// Returns all parts of `type`: first the topology's custom parts, then the built-in parts. The
+/// pointers are valid as long as `hardware` is.
 std::vector<const NetworkPart*> parts_of_type(const NetworkHardware& hardware, PartType type);
 
 /// Returns the part with this name, or null.
@@ -29,8 +30,9 @@ void set_quote(NetworkPart& part, Dollars price);
 /// Reads a topology's `network_hardware`.
 NetworkHardware read_hardware(const JsonValue& value, Problems& problems);
 
-/// Reads the optional field `key`, which names a part of `type`. Returns null if it is absent or
-/// names no such part; the latter is reported.
+/// Reads the optional field `key` as the name of a catalog part of `type`, and returns that part.
+/// Returns null if the field is absent. If there is no such part, records an error in `fields` and
+/// returns null.
 const NetworkPart* read_part_name(Fields& fields, std::string_view key,
                                   const NetworkHardware& hardware, PartType type);
 

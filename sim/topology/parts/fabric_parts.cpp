@@ -48,7 +48,8 @@ class FabricParts {
             .copies = fabric_.planes * copies};
   }
 
-  /// Calls `visit(port, links)` for each NIC, with its cables in one plane.
+  /// Calls `visit(port, links)` for each NIC, where `links` is the NIC's number of cables per
+  /// plane.
   template <typename Visit>
   void for_each_nic(Visit visit) const {
     std::int64_t node = 0;
@@ -86,7 +87,7 @@ class FabricParts {
       links[static_cast<std::size_t>(port.nic % leaf_map_.rails())] += of_nic;
     });
     const std::int64_t radix = ports_at(switches_.leaf, switches_.port);
-    // The number of switches, by their number of links.
+    // Maps a link count to the number of switches with that many links.
     std::map<std::int64_t, std::int64_t> switches_with;
     for (std::size_t rail = 0; rail < links.size();) {
       std::int64_t sum = links[rail++];
@@ -97,9 +98,10 @@ class FabricParts {
       counter_.add_logical_switch(place(1, copies), switches_.spine, {{nic_tier_, sum}}, false);
   }
 
-  /// Adds `leaves` leaves that each have `uplinks`, of which there may be none.
+  /// Adds `leaves` leaf switches, each with the uplink cables `uplinks`. `uplinks.count` may be
+  /// zero.
   void add_leaves(std::int64_t leaves, CableBundle uplinks, std::size_t up_tier) {
-    // The number of leaves, by their number of links to NICs.
+    // Maps a count of NIC links to the number of leaf switches with that many links.
     std::map<std::int64_t, std::int64_t, std::greater<>> leaves_with;
     for (const std::int64_t links : nic_links_by_leaf(leaves)) ++leaves_with[links];
     bool is_fullest = true;
@@ -117,7 +119,8 @@ class FabricParts {
     }
   }
 
-  /// Returns the uplinks of a leaf, and their tier.
+  /// Returns the uplink cables of one leaf switch, and the index of their tier in
+  /// PartsList::cables.
   std::pair<CableBundle, std::size_t> uplink_tier() {
     const CableBundle uplinks = leaf_uplinks(fabric_, site_.nics, switches_);
     warn_of_speed("uplink_bandwidth", fabric_.uplink_bandwidth, uplinks.speed);
@@ -174,7 +177,8 @@ class FabricParts {
                                     ? divided_up(fabric_.spines * leaves, fabric_.leaves_per_pod)
                                     : fabric_.spines;
     if (stated > 0) {
-      // Two leaves have a spine in common only if each is connected to more than half of them.
+      // Limit the number of spines so that every leaf connects to more than half of them. This
+      // guarantees that any two leaves share a spine.
       const std::int64_t most = std::min(2 * uplinks.count - 1, ends.links);
       const bool fits = counter_.fits(switches_.spine, stated, {ends});
       if (fits && stated <= most) return counter_.add_switches(place(2, networks), stated, {ends});
@@ -199,8 +203,9 @@ class FabricParts {
     }
   };
 
-  /// Adds the spines of `pods` identical pods. `size_key` is the field that sets the pod's leaves;
-  /// it is empty for a pod that is not full.
+  /// Adds the spines of `pods` identical pods. `size_key` names the JSON field for the number of
+  /// leaves per pod, for the warning about too few ports. It is empty for a partly filled pod,
+  /// which suppresses that warning.
   void add_pod_spines(const Pod& pod, std::int64_t pods, const std::string& size_key) {
     const std::int64_t most = pod.leaf_uplinks.count;
     if (fabric_.spines > 0) {
@@ -268,11 +273,13 @@ class FabricParts {
     add_pod_spines({per_group, uplinks, tier, global, global_tier()}, groups, "leaves_per_group");
   }
 
-  /// Returns the global cables of router `router` of each of `groups` groups.
+  /// Returns the number of cables from router `router` of a group to other groups, in a dragonfly
+  /// of `groups` groups.
   std::int64_t global_links(std::int64_t router, std::int64_t groups) const {
     const std::int64_t routers = fabric_.routers_per_group, bundle = global_bundle().count;
     const auto share = [&](std::int64_t all) { return (all + routers - 1 - router) / routers; };
-    // With minimal routing, a whole bundle ends at one router.
+    // With minimal routing, all cables to another group attach to the same router, so distribute
+    // whole bundles over the routers instead of single cables.
     return fabric_.routing == FabricRouting::kMinimal ? share(groups - 1) * bundle
                                                       : share((groups - 1) * bundle);
   }
@@ -335,12 +342,13 @@ class FabricParts {
                                   false);
   }
 
-  /// A switch of an explicit graph.
+  /// A switch in a fabric that the topology describes as an explicit graph of switches and links.
   struct GraphSwitch {
     std::int64_t nic_links = 0, other_links = 0;
-    /// The fewest links to any one neighbor.
+    /// The smallest number of parallel cables between this switch and any neighboring switch or
+    /// NIC.
     std::int64_t least_links = std::numeric_limits<std::int64_t>::max();
-    int level = 0;  ///< 0 if not reached
+    int level = 0;  ///< the number of hops to the nearest NIC; 0 if no NIC is reachable
     std::vector<std::size_t> neighbors;
   };
 

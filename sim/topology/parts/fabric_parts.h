@@ -1,4 +1,4 @@
-// Counts the parts of each shape of fabric.
+// Counts the switches, cables and transceivers needed to build a fabric of any supported kind.
 #pragma once
 
 #include "sim/topology/parts/parts_counter.h"
@@ -13,7 +13,7 @@ struct FabricSite {
   std::vector<NodeGroup> groups;
   NodeNics nics;  ///< the number and speed of NICs per node that the fabric is sized for
   FabricSwitches switches;
-  bool has_gateway = false;  ///< whether it leads on to other data centers
+  bool has_gateway = false;  ///< whether the fabric is connected to other data centers
 
   std::int64_t num_nodes() const;
 };

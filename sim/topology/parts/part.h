@@ -1,5 +1,5 @@
-// A part that a vendor sells, and the user's choices among such parts. The shipped ones are in
-// topologies/parts/parts.json.
+// Types that describe purchasable network hardware ("parts"), and the user's selection of parts and
+// prices. The built-in parts are in topologies/parts/parts.json.
 #pragma once
 
 #include <array>
@@ -21,7 +21,8 @@ enum class PriceOrigin : std::uint8_t {
   kQuoted,  ///< from the user
 };
 
-/// One way to divide the capacity of a switch into ports. A switch can mix its modes.
+/// One port configuration of a switch, such as 64 ports of 400 Gb/s. A switch can use ports of
+/// several modes at the same time.
 struct PortMode {
   BytesPerSec speed;
   std::int64_t count = 0;
@@ -34,13 +35,15 @@ struct NetworkPart {
   std::string description{};
 
   std::string network{};  ///< a switch's technology, such as "infiniband" (NetworkKind::switches)
-  std::vector<PortMode> modes{};         ///< a switch's port modes, the slowest first
-  std::int64_t cages = 0;                ///< a switch's connectors, each for one transceiver
+  std::vector<PortMode> modes{};  ///< a switch's port modes, the slowest first
+  /// A switch's number of connectors (cages), each of which holds one transceiver.
+  std::int64_t cages = 0;
   std::vector<BytesPerSec> usual_for{};  ///< the NIC speeds for which a switch is the default
 
-  /// The sum over the ports of a transceiver, a copper cable or a NIC; 0 for fiber.
+  /// The total bandwidth over all ports of a transceiver, a copper cable or a NIC; 0 for a fiber
+  /// cable.
   BytesPerSec bandwidth{};
-  std::int64_t ports = 1;  ///< the most links that end at one transceiver
+  std::int64_t ports = 1;  ///< the maximum number of links that one transceiver carries
   Medium medium = Medium::kMultimode;
   double reach_m = 0;  ///< the maximum link length of a transceiver or a copper cable, in meters
 
@@ -52,7 +55,8 @@ struct NetworkPart {
   bool operator==(const NetworkPart&) const = default;
 };
 
-/// The links of a fabric that share a medium and a length.
+/// A class of links, by position in the fabric. The cable medium and length are configured per
+/// class.
 enum class CableRun : std::uint8_t {
   kNic,     ///< from NICs to their switches
   kLeaf,    ///< from leaves to spines, or between the routers of a dragonfly's group
@@ -63,14 +67,16 @@ inline constexpr std::size_t kCableRuns = 4;
 
 struct CableChoice {
   std::optional<Medium> medium{};
-  double length_m = 0;  ///< 0 if it is not stated
+  double length_m = 0;  ///< the cable length in meters; 0 if not specified
   bool operator==(const CableChoice&) const = default;
 };
 
 /// A topology's `network_hardware`: the parts that are bought, and the user's prices.
 struct NetworkHardware {
-  std::string leaf_switch{};   ///< a part's name; empty for the usual one
-  std::string spine_switch{};  ///< for the levels above the leaves; empty for the leaves' part
+  std::string leaf_switch{};  ///< the catalog name of the leaf switch; empty for the default
+  /// The catalog name of the switch for all levels above the leaves. If empty, the leaf switch
+  /// model is used.
+  std::string spine_switch{};
   /// The radix of a switch that is not in the catalog; 0 if it is not stated.
   std::int64_t switch_ports = 0;
   /// The speed of the links to NICs; 0 means the port speed of the fastest NIC.
@@ -78,30 +84,34 @@ struct NetworkHardware {
   bool copper_to_nics = false;  ///< makes copper the default for NICs and inside dragonfly groups
   bool twin_port_nics = false;  ///< two NICs of a server share one transceiver, as in a DGX H100
   std::array<CableChoice, kCableRuns> cables{};  ///< indexed by CableRun
-  /// The user's own parts, and shipped parts with the user's prices. They hide shipped ones.
+  /// The user's custom parts, and copies of built-in parts with the user's prices. Each overrides
+  /// the built-in part of the same name.
   std::vector<NetworkPart> parts{};
   /// The switches that the network designer may choose; empty for all.
   std::vector<std::string> switches_on_offer{};
 
-  // These figures hold for every switch, every cable and each end of every optical cable.
+  // The following prices and power values apply uniformly to every switch, every cable, and each
+  // end of every optical cable.
   DollarsPerHour price_per_switch_hour{}, price_per_cable_hour{}, price_per_transceiver_hour{};
   std::optional<Dollars> switch_price{}, cable_price{}, transceiver_price{};
   Watts switch_power{};  ///< the power of one switch, without its transceivers
   Watts transceiver_power{};
 
-  /// Returns whether jobs pay for the network in addition to their rent.
+  /// Returns whether the user has specified hourly prices or power for the network. Jobs are then
+  /// charged for the network in addition to the GPU rent.
   bool has_costs() const {
     return price_per_switch_hour + price_per_cable_hour + price_per_transceiver_hour >
                DollarsPerHour{} ||
            switch_power + transceiver_power > Watts{};
   }
-  /// Returns whether the switch is described by its figures, and not taken from the catalog.
+  /// Returns whether the user specifies a custom switch by its port count, price or power, instead
+  /// of using a catalog switch.
   bool describes_switch() const {
     return leaf_switch.empty() && (switch_ports > 0 || switch_price || switch_power > Watts{} ||
                                    price_per_switch_hour > DollarsPerHour{});
   }
-  /// Returns whether the user states a price or power per cable end, which rules out twin-port
-  /// transceivers.
+  /// Returns whether the user specifies a transceiver price or power. These values apply per cable
+  /// end, so each end is then counted as one transceiver, and twin-port transceivers are not used.
   bool counts_cable_ends() const {
     return transceiver_price || transceiver_power > Watts{} ||
            price_per_transceiver_hour > DollarsPerHour{};

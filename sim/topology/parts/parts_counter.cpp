@@ -151,7 +151,8 @@ void PartsCounter::add_one_switch(std::size_t switches, std::int64_t copies,
   tier.count += copies;
   tier.fullest = std::max(tier.fullest, load_of_one(tier.part, ends));
   STEPCAST_CHECK(tier.fullest <= kFullSwitch, "a switch of the parts list exceeds its radix");
-  // A twin-port transceiver can serve links of two tiers that have the same speed and medium.
+  // Track the unused transceiver ports by speed and medium, because links of two different tiers
+  // can share a twin-port transceiver.
   std::map<std::pair<BytesPerSec, Medium>, std::int64_t> free_ports;
   for (const TierEnds& of_tier : ends) {
     const CableTier& cables = list_.cables[of_tier.tier];
@@ -186,7 +187,8 @@ void PartsCounter::add_top(SwitchPlace place, Children children, bool is_inner) 
   const BytesPerSec speed = list_.cables[children.ends.tier].speed;
   const std::int64_t radix = ports_at(*place.part, speed), per_pod = radix / 2;
   while (children.count > radix) {
-    // Each pod of children gets switches that have as many uplinks as downlinks.
+    // One level of switches cannot connect all children. Group the children into pods, and give
+    // each pod switches with as many uplinks as downlinks.
     const std::string above = clos_level_name(place.level + 1);
     const std::size_t up =
         is_inner ? children.ends.tier

@@ -15,12 +15,12 @@ struct TierEnds {
   std::int64_t links = 0;
 };
 
-/// The level, name and part of the switches that are to be added.
+/// The position in the network and the model of a group of switches to add to the parts list.
 struct SwitchPlace {
   int level = 1;
   std::string name;
   const NetworkPart* part = nullptr;
-  std::int64_t copies = 1;  ///< identical sets, such as planes or pods
+  std::int64_t copies = 1;  ///< the number of times to add the group, such as once per plane or pod
   bool is_dragonfly = false;
 };
 
@@ -31,11 +31,12 @@ class PartsCounter {
  public:
   explicit PartsCounter(const NetworkHardware& hardware) : hardware_(hardware) {}
 
-  /// Begins a fabric. The switches must live until the next call.
+  /// Starts counting a new fabric. `switches` must stay alive until the next call of
+  /// begin_fabric().
   void begin_fabric(const FabricSwitches& switches) { switches_ = &switches; }
 
-  /// Returns the index of the tier with this name and speed, which is added if it is new.
-  /// `is_near` is as in choose_cable().
+  /// Returns the index of the cable tier with this name and speed, adding the tier if it does not
+  /// exist. `is_near` marks short links, which default to copper (see choose_cable()).
   std::size_t cable_tier(CableRun run, const std::string& name, BytesPerSec speed,
                          bool is_simulated, bool is_near = false);
 
@@ -51,10 +52,10 @@ class PartsCounter {
   void add_switches(const SwitchPlace& place, std::int64_t count,
                     const std::vector<TierEnds>& ends);
 
-  /// Returns the fewest spines that have enough ports for `ends`, if every switch below connects to
-  /// each spine with at least one of its `uplinks` cables. The number is rounded up to a divisor of
-  /// `uplinks`, so that all spines carry the same traffic, unless that would double it. Returns
-  /// more than `uplinks` if there is no such number.
+  /// Returns the smallest number of spines that have enough ports for `ends`. The number is rounded
+  /// up to a divisor of `uplinks`, the uplink count of each switch below, so that all spines carry
+  /// equal traffic. It is not rounded if that would at least double it. A result above `uplinks`
+  /// means that a switch below cannot connect to every spine.
   std::int64_t spines_for(const NetworkPart& part, const std::vector<TierEnds>& ends,
                           std::int64_t uplinks) const;
 
@@ -62,19 +63,22 @@ class PartsCounter {
   struct Children {
     std::int64_t count = 0;
     std::int64_t uplinks = 0;  ///< the uplinks of each child; the last pod may have fewer
-    TierEnds ends;             ///< all of their uplinks
+    TierEnds ends;             ///< the uplinks of all children together
     bool are_leaves = true;
     std::int64_t rails = 1;  ///< the number of rails, among which the leaves are divided equally
   };
-  /// Joins the children without blocking, by one level of switches if each has a port for every
-  /// child, and else by several. Each rail then has separate pods, so that its traffic stays
-  /// below the core, as in NVIDIA's DGX SuperPOD. `place` names the lowest level. With `is_inner`,
-  /// all switches keep its level and name.
+  /// Adds the switches that connect `children` in a non-blocking network. One level suffices if a
+  /// switch has a port for every child. Otherwise several levels are added, with separate pods for
+  /// each rail, so that traffic within a rail avoids the core, as in NVIDIA's DGX SuperPOD.
+  ///
+  /// `place` describes the lowest level to add. If `is_inner` is set, the higher levels are also
+  /// listed under the level and name of `place`.
   void add_top(SwitchPlace place, Children children, bool is_inner = false);
 
-  /// Adds one non-blocking switch with `ends`. If one part lacks the ports, it is a folded Clos
-  /// network, whose upper levels count as `place`'s level if `is_inner`. Returns the number of
-  /// physical switches in one copy.
+  /// Adds one logical non-blocking switch with the cable ends `ends`. If a single physical switch
+  /// has too few ports, builds a folded Clos network, with the model `upper` in its upper levels.
+  /// If `is_inner` is set, those levels are listed under the level of `place`. Returns the number
+  /// of physical switches per logical switch.
   std::int64_t add_logical_switch(const SwitchPlace& place, const NetworkPart& upper,
                                   const std::vector<TierEnds>& ends, bool is_inner);
 
@@ -85,8 +89,8 @@ class PartsCounter {
 
  private:
   std::size_t switch_tier(const SwitchPlace& place);
-  /// Adds cable ends with their transceivers. These fit the cages of the switch `cages`, or have a
-  /// single port if it is null.
+  /// Adds cable ends and their transceivers. The transceiver model is chosen to fit the connectors
+  /// of the switch model `cages`. If `cages` is null, single-port transceivers are used.
   void add_ends(TierEnds added, std::optional<std::size_t> switches, const NetworkPart* cages,
                 std::int64_t transceivers);
   void add_one_switch(std::size_t switches, std::int64_t copies, const std::vector<TierEnds>& ends);

@@ -11,22 +11,24 @@
 
 namespace stepcast {
 
-/// The switches of one part on one level, in all planes.
+/// All switches of one model on one level of the network, counted over all planes.
 struct SwitchTier {
   int level = 1;     ///< 1 for the switches that NICs are plugged into
   std::string name;  ///< the tier's label, such as "leaf", "spine", "core", "router", "inside leaf"
   NetworkPart part;
   std::int64_t count = 0;
-  std::int64_t links = 0;     ///< the cables that end at these switches
+  std::int64_t links = 0;     ///< the number of cables that end at these switches
   double fullest = 0;         ///< the port utilization of the most loaded switch, at most 1
-  bool is_dragonfly = false;  ///< The switches on level 1 are then called routers.
+  bool is_dragonfly = false;  ///< if set, level-1 switches are called routers instead of leaves
 };
 
-/// The ends that the cables of a tier have at the NICs or at one tier of switches.
+/// The cable ends and transceivers on one side of a CableTier: either at the NICs, or at one tier
+/// of switches.
 struct CableEnds {
-  std::optional<std::size_t> switches;  ///< an index into PartsList::switches; nothing for NICs
+  /// The tier of switches at this end, as an index into PartsList::switches; nullopt for NICs.
+  std::optional<std::size_t> switches;
   std::int64_t links = 0;
-  std::optional<NetworkPart> transceiver{};  ///< nothing for copper
+  std::optional<NetworkPart> transceiver{};  ///< the transceiver model; nullopt for copper cables
   std::int64_t transceivers = 0;
 };
 
@@ -36,9 +38,10 @@ struct CableTier {
   std::string name;   ///< the tier's label, such as "NIC to leaf"
   BytesPerSec speed;  ///< the bandwidth of one cable
   NetworkPart cable;
-  double length_m = 0;  ///< 0 if it is not stated
-  /// Whether the simulated graph has these links. The others are inside a non-blocking switch of
-  /// the graph that takes several physical ones, and never limit a transfer.
+  double length_m = 0;  ///< the cable length in meters; 0 if not specified
+  /// Whether these cables are links of the simulated network. It is false for cables inside a
+  /// logical non-blocking switch that is built from several physical switches, because they never
+  /// limit a transfer.
   bool is_simulated = true;
   std::int64_t count = 0;
   std::vector<CableEnds> ends{};
@@ -59,8 +62,8 @@ struct PartsList {
   std::vector<CableTier> cables;
   /// The switches, cables and optics as lines of a quote, from the NICs upwards.
   std::vector<PartsLine> lines;
-  /// The servers, if their price is known, and their NICs, which that price includes. They are no
-  /// part of the network's price and power.
+  /// The line items for the servers (if their price is known) and their NICs. The server price
+  /// includes the NICs. price() and power() do not count these lines.
   std::vector<PartsLine> node_lines;
   /// Each warning names a part of the topology that cannot be built as described, its substitute in
   /// the list, and a setting that would fit.
@@ -69,16 +72,18 @@ struct PartsList {
   std::vector<std::string>
       notes;  ///< remarks on a network that can be built, but may not be what the user meant
 
-  std::int64_t count(PartType type) const;  ///< Returns the number of such parts in `lines`.
+  /// Returns the total number of parts of `type` in `lines`.
+  std::int64_t count(PartType type) const;
   Dollars price() const;
   Watts power() const;  ///< Returns the power that the parts draw, without facility overhead.
   /// Returns the number of switches on each level, from level 1 on.
   std::vector<std::int64_t> switches_by_level() const;
 };
 
-/// Lists what connects the first `num_gpus` GPUs, in whole nodes, as if the network were built for
-/// them alone. One node needs no network, and WAN links are not listed. A level that would join
-/// only one leaf or one pod is omitted. The time is linear in the number of NICs.
+/// Lists the switches, cables and optics that connect the nodes of the first `num_gpus` GPUs, as if
+/// the network were built for those nodes alone. A single node needs no network, and WAN links are
+/// not listed. A switch level that would connect only one leaf or one pod is omitted. The running
+/// time is linear in the number of NICs.
 PartsList list_parts(const Topology& topology, std::int64_t num_gpus);
 
 }  // namespace stepcast

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the ports of `speed` that the cables take up, or 0 if the switch cannot connect them.
+/// Returns how many ports of `speed` the cables in `shortage` would occupy on the switch `part`, or
+/// 0 if a cable is too fast for that switch.
 std::int64_t ports_needed(const PortShortage& shortage, const NetworkPart& part,
                           BytesPerSec speed) {
   double load = 0;
@@ -22,7 +23,8 @@ std::int64_t ports_needed(const PortShortage& shortage, const NetworkPart& part,
       std::ceil(load * static_cast<double>(ports_at(part, speed)) * (1 - 1e-9)));
 }
 
-/// Returns the cheapest switch for the same network that has the ports, or null.
+/// Returns the cheapest catalog switch of the same network technology that has enough ports, or
+/// null if there is none.
 const NetworkPart* larger_switch(const PortShortage& shortage, const NetworkHardware& hardware,
                                  BytesPerSec speed) {
   const NetworkPart* cheapest = nullptr;

@@ -1,5 +1,6 @@
-// The warnings about switches that lack ports. Each says what a switch needs, what the parts list
-// has instead, and what would fit.
+// Formats the warning for a switch with too few ports. The warning gives the number of ports
+// needed, the number of switches that the parts list uses instead, and settings that would avoid
+// the shortage.
 #pragma once
 
 #include <string>
@@ -13,15 +14,20 @@ struct PortShortage {
   std::string what;  ///< the switch that lacks ports, as the message names it: "a leaf"
   const NetworkPart* part = nullptr;
   bool is_spine = false;
-  /// The cables that end at the switch, each with the words that follow its count: "to NICs".
+  /// The groups of cables that end at the switch, each with its label for the message, such as "to
+  /// NICs".
   std::vector<std::pair<CableBundle, std::string>> cables;
-  std::int64_t switches = 0;  ///< the number of physical switches that replace it in the parts list
-  std::string smaller;  ///< a setting of the fabric with which one switch suffices; may be empty
+  /// The number of physical switches that the parts list uses to build this one logical switch.
+  std::int64_t switches = 0;
+  /// A suggested setting with which one switch would suffice, such as "fabric.nodes_per_leaf = 32".
+  /// It may be empty.
+  std::string smaller;
 };
 
 std::string shortage_text(const PortShortage& shortage, const NetworkHardware& hardware);
 
-/// Returns the largest leaf that fits, as a setting: "fabric.nodes_per_leaf = 32".
+/// Returns the setting for the largest leaf size that fits on one switch, such as
+/// "fabric.nodes_per_leaf = 32". Returns "" if no size fits.
 std::string fitting_leaf_text(const FabricSite& site);
 
 }  // namespace stepcast

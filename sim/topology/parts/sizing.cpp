@@ -13,7 +13,8 @@ namespace {
 
 constexpr double kRoundoff = 1e-9;
 constexpr double kMaxCablesOfBundle = 1e6;
-/// A switch that is not in the catalog joins its ports into links of up to this speed.
+/// The highest link speed (800 Gb/s) that a generic, non-catalog switch can reach by combining
+/// ports.
 constexpr BytesPerSec kFastestJoinedPort{100e9};
 
 bool is_same_speed(BytesPerSec a, BytesPerSec b) { return std::abs(a / b - 1) < kRoundoff; }
@@ -42,8 +43,8 @@ const NetworkPart& nearest_usual_switch(const NetworkHardware& hardware, std::st
         nearest = part, least = distance;
     }
   if (nearest != nullptr) return *nearest;
-  // The topology's own parts replace all default switches of this network, so search the shipped
-  // ones.
+  // The topology's custom parts have overridden every default switch for this network technology,
+  // so search the built-in catalog alone.
   static const NetworkHardware kShippedOnly;
   STEPCAST_CHECK(&hardware != &kShippedOnly, "the catalog has no usual switch for a network");
   return nearest_usual_switch(kShippedOnly, network, speed);

@@ -1,11 +1,11 @@
-// The switches that a fabric is built from, and how much fits on one of them.
+// Selects the switch models of a fabric, and computes how many NICs and uplinks fit on a switch.
 #pragma once
 
 #include "sim/topology/topology.h"
 
 namespace stepcast {
 
-/// The radix of a switch that is not in the catalog, unless the topology states it.
+/// The default port count of a generic (non-catalog) switch.
 inline constexpr std::int64_t kDefaultRadix = 64;
 
 /// A number of parallel cables.
@@ -18,8 +18,8 @@ struct CableBundle {
 /// more than a million.
 CableBundle bundle_for(BytesPerSec bandwidth, BytesPerSec speed);
 
-/// Returns the links of `speed` that a switch has ports for. A link takes a port of the slowest
-/// mode that carries it. Returns 0 if the link is faster than all modes.
+/// Returns the number of links of `speed` that the switch `part` can connect. Each link uses the
+/// slowest port mode that is fast enough. Returns 0 if no mode is fast enough.
 std::int64_t ports_at(const NetworkPart& part, BytesPerSec speed);
 
 /// The NICs that a fabric is sized for: the largest count in any node, and the highest bandwidth.
@@ -30,16 +30,18 @@ struct NodeNics {
 NodeNics nics_of(const Topology& topology);
 
 struct FabricSwitches {
-  NetworkPart leaf, spine;  ///< `spine` serves all levels above the leaves
+  NetworkPart leaf, spine;  ///< the switch models; `spine` is used on all levels above the leaves
   BytesPerSec port;         ///< the speed of a cable to a NIC
   bool is_usual = false;    ///< whether `leaf` is the catalog's default for the NICs
 };
 
-/// Returns the switches of one of the topology's fabrics: the parts that the topology names, the
-/// switch that it describes by figures, or the catalog's default for the network and the NIC speed.
-/// A default with fewer than kDefaultRadix ports is used only if it suits the fabric at any cluster
-/// size. A switch that is not in the catalog has one port per cage, and the price per capacity of
-/// the nearest catalog switch.
+/// Returns the switch models of one of the topology's fabrics. In order of precedence, these are
+/// the catalog switches that the topology names, a generic switch with the configured port count,
+/// price or power, or the catalog's default for the network technology and NIC speed.
+///
+/// A default with fewer than kDefaultRadix ports is replaced by a generic switch if it could run
+/// out of ports at some cluster size. A generic switch has one port per connector, and its price is
+/// scaled by total bandwidth from the nearest catalog switch.
 FabricSwitches switches_of(const Topology& topology, const FabricSpec& fabric);
 
 /// Returns the cables from one NIC to its leaf, in one plane.
@@ -54,9 +56,9 @@ CableBundle switch_cables(BytesPerSec bandwidth, BytesPerSec wanted, const Netwo
 /// Returns the uplinks of one leaf of a fabric with leaves and spines.
 CableBundle leaf_uplinks(const FabricSpec& fabric, NodeNics nics, const FabricSwitches& switches);
 
-/// Returns the most NICs that a leaf has ports for besides its uplinks, or 0 if there is no port
-/// for one. The number is a multiple or a divisor of the NICs that a node has on a rail. The
-/// fabric's own leaf size is ignored.
+/// Returns the maximum number of NICs that a leaf switch can connect in addition to its uplinks, or
+/// 0 if not even one fits. The result is a multiple or a divisor of a node's number of NICs per
+/// rail. The leaf size configured in `fabric` is ignored.
 std::int64_t max_nics_per_leaf(const FabricSpec& fabric, NodeNics nics,
                                const FabricSwitches& switches);
 

@@ -1,9 +1,12 @@
-// A folded Clos network of two or three levels: NICs on leaves (LeafMap), leaves on spines, and
-// with three levels pods of leaves, each with its spines, under core switches. A fat tree has one
-// rail [Al-Fares, Loukissas and Vahdat 2008]. In a rail-only fabric, each rail has separate spines.
-// A leaf has `uplinks` uplinks, each to another spine. They are simulated as one link to one switch
-// (leaf_spine.h). With seeded ECMP hashing, each uplink is a separate link, each spine has
-// `uplinks` uplinks too, and a pair of NICs hashes to one of them at each level (ecmp.h).
+// A folded Clos network of two or three levels. NICs connect to leaf switches (LeafMap), and leaves
+// connect to spines. With three levels, leaves and spines form pods, which core switches connect. A
+// fat tree has one rail [Al-Fares, Loukissas and Vahdat 2008]. In a rail-only fabric, each rail has
+// separate spines.
+//
+// Each of a leaf's `uplinks` uplinks leads to a different spine. Normally they are simulated as one
+// aggregate link to one switch (leaf_spine.h). With seeded ECMP hashing, each uplink is a separate
+// link, each spine also has `uplinks` uplinks, and the hash of a NIC pair selects one uplink at
+// each level (ecmp.h).
 #include "sim/topology/shapes/ecmp.h"
 #include "sim/topology/shapes/leaf_spine.h"
 
@@ -20,8 +23,10 @@ bool supports_seeds(const FabricSpec& fabric) {
          fabric.faults.empty() && fabric.spine_link_ratio == 1;
 }
 
-// Link 2 (leaf * uplinks + i) leads from a leaf to its spine i, the next one back. Then, with three
-// levels, 2 ((pod * uplinks + i) * uplinks + j) leads from spine i of a pod to core (i, j).
+// The links and routes of a Clos network. Link 2 * (leaf * uplinks + i) leads from a leaf to its
+// spine i. With three levels, the spine links are numbered after all leaf links: the link at offset
+// 2 * ((pod * uplinks + i) * uplinks + j) leads from spine i of a pod to core switch (i, j). The
+// reverse of link n is link n + 1.
 class ClosWiring final : public SwitchWiring {
  public:
   ClosWiring(const FabricSpec& fabric, const Ports& ports)
@@ -140,8 +145,8 @@ class ClosWiring final : public SwitchWiring {
   FabricSpec fabric_;
   std::int64_t nics_;
   LeafMap leaf_map_;
-  std::int64_t leaves_per_pod_;  ///< 0: two levels
-  std::int64_t uplinks_;         ///< links from a switch to the level above
+  std::int64_t leaves_per_pod_;  ///< 0 in a two-level network, which has no pods
+  std::int64_t uplinks_;         ///< the number of simulated uplinks per switch
   std::int64_t leaves_;
   std::uint64_t draw_;
   std::int64_t pods_ = 0;

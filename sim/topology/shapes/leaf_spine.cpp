@@ -26,9 +26,10 @@ double exact_uplinks(const FabricSpec& fabric, std::int64_t nics) {
              : static_cast<double>(LeafMap(fabric, nics).nics_per_leaf()) / fabric.oversubscription;
 }
 
-/// Returns the factor by which the total capacity changes if `exact` cables are rounded to `count`
-/// cables of the same speed. Without it, fewer cables would be faster ones, with fewer ECMP
-/// collisions. Below one cable and above kMaxUplinks, the total capacity is kept instead.
+/// Returns the factor by which the total capacity changes when the fractional cable count `exact`
+/// is rounded to `count`. Applying this factor keeps the speed per cable constant; otherwise
+/// rounding down would make each cable faster and understate ECMP collisions. Returns 1, which
+/// preserves the total capacity, if `exact` is below 1 or above kMaxUplinks.
 double rounding_of(double exact, std::int64_t count) {
   return exact < 1 || exact > kMaxUplinks ? 1 : static_cast<double>(count) / exact;
 }

@@ -1,6 +1,6 @@
-// The leaves of a fabric: which NICs they serve, and their uplinks. All uplinks of a switch, in all
-// planes, are one link. Its capacity is the sum of the working cables, and with hashed routing it
-// lists them.
+// Maps NICs to leaf switches, and builds the switches' uplinks. All uplinks of a switch, in all
+// planes, are simulated as one link whose capacity is the sum of the working cables. With ECMP
+// (hashed) routing, that link also records its individual cables.
 #pragma once
 
 #include "sim/topology/shapes/fabric_shape.h"
@@ -11,17 +11,19 @@ namespace stepcast {
 /// of their nodes. Leaf i of rail r has the number i * rails() + r.
 class LeafMap {
  public:
-  /// A node has at most `nics` NICs.
+  /// `nics` is the maximum number of NICs per node.
   LeafMap(const FabricSpec& fabric, std::int64_t nics);
 
   std::int64_t rails() const { return rails_; }
-  std::int64_t nics_per_rail() const { return per_rail_; }  ///< within one node
+  /// Returns the number of NICs that one node has on each rail.
+  std::int64_t nics_per_rail() const { return per_rail_; }
   std::int64_t nics_per_leaf() const { return per_leaf_; }
   std::int64_t count_leaves(std::int64_t nodes) const {
     return ((nodes * per_rail_ - 1) / per_leaf_ + 1) * rails_;
   }
   std::int64_t leaf_of(NicPort port) const {
-    // Every route lookup runs these divisions, which are several times as fast with 32 bits.
+    // Use 32-bit operands: every route lookup runs these divisions, and 64-bit division is several
+    // times slower.
     const auto node = static_cast<std::uint32_t>(port.node);
     const auto nic = static_cast<std::uint32_t>(port.nic);
     if (per_rail_ == 1) return std::int64_t{node / per_leaf_} * rails_ + nic;
@@ -36,24 +38,27 @@ class LeafMap {
 
 /// Returns whether the fabric has leaves with uplinks to spines.
 bool has_leaves_and_spines(const FabricSpec& fabric);
-/// Returns whether its leaves or routers have uplinks that can fail one by one.
+/// Returns whether the fabric's leaves or routers have uplinks that can fail individually.
 bool has_uplinks(const FabricSpec& fabric);
 
-/// Reads the size of a leaf from `nodes_key` or `nics_key`. If neither is given, the size stays 0,
-/// and read_fabric() chooses the largest that fits the switch.
+/// Reads the number of nodes (`nodes_key`) or NICs (`nics_key`) per leaf switch. If neither is
+/// given, both outputs are 0, and read_fabric() later chooses the largest size that fits the
+/// switch.
 void read_leaf_size(Fields& fields, std::string_view nodes_key, std::string_view nics_key,
                     std::int64_t& nodes, std::int64_t& nics);
-/// Reads the fields of leaves and their uplinks, without those of routing.
+/// Reads the leaf size, the oversubscription, the uplinks and the number of spines.
 void read_leaves(Fields& fields, FabricSpec& fabric);
-/// Reads the fields of read_leaves(), and the others that all Clos fabrics share.
+/// Reads the fields that all Clos fabrics share: the fields of read_leaves(), the routing settings
+/// and the number of planes.
 void read_leaf_spine(Fields& fields, FabricSpec& fabric);
 void read_rails(Fields& fields, FabricSpec& fabric);
 inline constexpr NumberRange kOversubscription{.min = 0.01, .max = 1000};
 inline constexpr std::int64_t kMaxUplinks = 4096;
 
-/// Returns the pod whose spines a leaf is connected to. The rails of a rail-only fabric are pods.
+/// Returns the index of the pod that contains `leaf`. In a rail-only fabric, each rail counts as
+/// one pod.
 std::int64_t pod_of_leaf(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf);
-/// Returns the uplinks of one leaf in one plane, where a node has `nics` NICs.
+/// Returns the number of uplinks of one leaf in one plane. `nics` is the number of NICs per node.
 std::int64_t uplinks_per_leaf(const FabricSpec& fabric, std::int64_t nics);
 
 /// Returns the speed of each uplink of a leaf in one plane, as a fraction of the nominal speed.

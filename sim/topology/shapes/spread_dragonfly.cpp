@@ -1,10 +1,14 @@
 // A dragonfly with per-packet adaptive routing, as in Slingshot and Aries. Each group is modeled as
-// a hub that connects its routers with the sum of their local links, and each pair of groups is
-// joined by one bundle of cables. Traffic to another group takes whichever gives the most
-// throughput: the direct bundle alone, also detours through groups without nodes of the job, or
-// detours through all groups (UGAL; Kim, Dally, Scott and Abts 2008, section 4). Valiant routing
-// uses only detours. A flow spreads over at most kMaxWays routes. In a dragonfly+ [Shpiner et al.
-// 2017] the routers are leaves, and the hub is the group's spines.
+// a central hub, to which each router connects with the total bandwidth of its local links. One
+// bundle of cables joins each pair of groups. In a dragonfly+ [Shpiner et al. 2017], the routers
+// are leaves and the hub represents the group's spines.
+//
+// Traffic between groups uses the option with the highest throughput (UGAL; Kim, Dally, Scott and
+// Abts 2008, section 4):
+// - the direct bundle only;
+// - the direct bundle and detours through groups that hold no nodes of the job;
+// - the direct bundle and detours through all groups.
+// Valiant routing uses only detours. A flow is spread over at most kMaxWays routes.
 #include <algorithm>
 
 #include "sim/topology/shapes/leaf_spine.h"
@@ -14,9 +18,10 @@ namespace {
 
 constexpr std::int64_t kMaxWays = 32;
 
-// Link 2 (g * routers + r) leads from router r of group g to its hub, and the next link leads back.
-// The bundles from every group to every other follow. A flow is split into `parts_` equal parts,
-// and its path lists a bundle once for each part that crosses it.
+// The links and routes of an adaptive dragonfly. Link 2 * (g * routers + r) leads from router r of
+// group g to the group's hub, and the next link is its reverse. The cable bundles between groups
+// are numbered after these links. A flow is split into `parts_` equal subflows, and its path lists
+// a bundle once for each subflow that crosses the bundle.
 class SpreadDragonflyWiring final : public SwitchWiring {
  public:
   SpreadDragonflyWiring(const FabricSpec& fabric, const Ports& ports)
@@ -116,9 +121,9 @@ class SpreadDragonflyWiring final : public SwitchWiring {
     return static_cast<LinkId>(first + (to > from ? to - 1 : to));
   }
 
-  /// Appends the links between two groups: one part of the flow takes each detour, and the
-  /// remaining parts take the direct bundle. `turn` rotates the order of the intermediate groups,
-  /// so that flows which cannot use all of them use different ones.
+  /// Appends the links from group `from` to group `to`. Each detour carries one of the `parts_`
+  /// subflows, and the direct bundle carries the rest. `turn` selects the first intermediate group
+  /// to try, which spreads the load when there are more groups than subflows.
   void cross(std::int64_t from, std::int64_t to, std::int64_t turn, LinkId base,
              std::vector<LinkId>& path) const {
     if (from == to) return;

@@ -13,7 +13,7 @@ namespace stepcast {
 
 struct Benchmark {
   std::string model;  ///< name of the shipped model file
-  std::string stack;  ///< name of the shipped description of the software
+  std::string stack;  ///< name of the built-in software stack
   std::string optimizer;
   std::int64_t seq_len = 1;  ///< tokens per sequence; 1 if samples are images or audio
   /// Maximum and mean sequence length, padded to a multiple of 64, in a later training phase with
@@ -24,7 +24,8 @@ struct Benchmark {
   double predicted_tokens = 1;
   /// Samples packed into one sequence, without padding.
   std::int64_t packed = 1;
-  /// Whether the batch is counted in tokens; each GPU takes as many as fit into micro_batch_size.
+  /// Whether the table gives the batch size in tokens instead of sequences. Each GPU then processes
+  /// as many sequences as fit into micro_batch_size tokens.
   bool batch_in_tokens = false;
   /// Images per GPU and microbatch, if the table does not specify it.
   std::int64_t images = 0;
@@ -34,8 +35,8 @@ struct Benchmark {
 
 /// Returns the benchmark settings for a row of a throughput table, or nothing if it is unknown.
 std::optional<Benchmark> find_benchmark(const ThroughputRow& row);
-/// Returns why a row of a throughput table has no known benchmark: the unsupported layers that its
-/// model needs, such as "recurrent layers", or an empty string if these are unknown too.
+/// For a row that find_benchmark() does not know, returns the unsupported feature that its model
+/// needs, such as "recurrent layers". Returns an empty string if the model is not recognized.
 std::string missing_for(const ThroughputRow& row);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// The tables in sim/validation/data/, which the build compiles into the program. They translate the
-// names that published measurements use; the README in that folder describes each.
+// Gives access to the CSV lookup tables in sim/validation/data/, which are compiled into the
+// program. They map the names in published measurements to stepcast's names and settings. The
+// README in that folder describes each table.
 #pragma once
 
 #include <string>

@@ -11,7 +11,7 @@ namespace {
 /// busy. Runs of ResNet-50 and EfficientNet-B0 on single GPUs and whole nodes of V100 and A100
 /// imply 194 to 217.
 constexpr double kImagesPerCore = 200;
-/// How much faster a core's clock is when it works alone.
+/// The fraction by which a CPU core's clock rises when the other cores are idle.
 constexpr double kBoost = 0.2;
 
 }  // namespace

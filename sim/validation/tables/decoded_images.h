@@ -1,5 +1,5 @@
-// Estimates the data loader of benchmarks whose images come as JPEG. Workers on the host's CPU
-// cores decode, crop and flip them ahead of the step.
+// Estimates the data loader's throughput for benchmarks that read JPEG images. Loader workers on
+// the host's CPU cores decode, crop and flip the images ahead of the training step.
 #pragma once
 
 #include <cstdint>

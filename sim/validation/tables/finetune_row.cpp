@@ -36,7 +36,8 @@ FinetuneRow read_finetune_row(const CsvTable& table, const CsvRecord& record) {
                   .optimizer = cells.keyword("optimizer"),
                   .optimizer_state = cells.keyword("optimizer_state")};
   row.step.gated_mlp = cells.flag("gated_mlp").value_or(true);
-  constexpr const char* kUpcastMark = "weights to fp32";  // part of the table format
+  // The table format defines this phrase in `notes` to mean that frozen weights are upcast.
+  constexpr const char* kUpcastMark = "weights to fp32";
   row.upcasts_frozen = row.has_adapters() && states_phrase(row.step.notes, kUpcastMark);
   if (row.upcasts_frozen) row.step.from_notes.push_back({kUpcastMark, "upcast_frozen", "1"});
   return row;

@@ -12,7 +12,7 @@
 namespace stepcast {
 
 struct FinetuneRow {
-  StepRow step;  ///< the columns that a table of step times has too
+  StepRow step;  ///< the columns shared with tables of step times
   std::string method, kernels, gpu;
 
   std::optional<std::int64_t> lora_rank;
@@ -24,7 +24,8 @@ struct FinetuneRow {
   std::string batching;
   std::optional<std::int64_t> accumulation;
   std::string offload, loss, optimizer, optimizer_state;
-  bool upcasts_frozen = false;  ///< The notes state that frozen weights are cast to fp32.
+  /// Whether the row's notes say that frozen weights are cast to fp32.
+  bool upcasts_frozen = false;
 
   bool has_adapters() const { return method != "full" && method != "dpo"; }
 };

@@ -14,15 +14,16 @@
 namespace stepcast {
 namespace {
 
-/// The standard deviation of sample lengths over their mean. Padding Orca Math to the longest of 2,
-/// 4 and 8 samples multiplied its tokens by 1.27, 1.54 and 1.81, as a log-normal distribution with
-/// this spread does.
+/// The default standard deviation of sample lengths, as a fraction of their mean. A log-normal
+/// distribution with this value matches the Orca Math dataset, where padding batches of 2, 4 and 8
+/// samples to their longest sample multiplied the token count by 1.27, 1.54 and 1.81.
 constexpr double kAssumedLengthSpread = 0.5;
 /// The default maximum length, in multiples of the mean length. It truncates almost no sample.
 constexpr double kAssumedLimitInMeans = 8;
 
-/// Collects the fields of a row that a table of step times lacks. A value that is not translated
-/// here is passed on, so that the scenario's parser rejects it by name.
+/// Converts the fine-tuning columns of a row (adapters, optimizer, sample lengths and so on) into
+/// scenario overrides. Unrecognized values are passed through unchanged, so that the scenario
+/// parser names them in its error.
 class FinetuneChanges {
  public:
   FinetuneChanges(FinetuneRow row, const Stack& stack, std::vector<std::string>& assumptions)
@@ -31,7 +32,7 @@ class FinetuneChanges {
         assumptions_(assumptions),
         is_megatron_(stack.software.framework == Framework::kMegatron) {}
 
-  /// Returns the row in the form of a table of step times, with defaults in its empty cells.
+  /// Returns the row as a StepRow, with defaults for the values that were not published.
   StepRow step_row() {
     StepRow step = row_.step;
     step.tp = step.tp.value_or(1);
@@ -39,10 +40,12 @@ class FinetuneChanges {
     if (step.precision.empty()) step.precision = assume("precision", "bf16");
     if (step.sharding.starts_with("fsdp")) step.sharding = "zero3";
     if (step.sharding.empty() && is_megatron_) step.sharding = assume("sharding", "zero1");
-    // The scripts for full fine-tuning on several GPUs shard the model, usually with DeepSpeed.
+    // Assume ZeRO-3 for full fine-tuning on several GPUs, because such scripts shard the model,
+    // usually with DeepSpeed.
     if (step.sharding.empty() && step.num_gpus > 1 && !row_.has_adapters())
       step.sharding = row_.step.sharding = assume("sharding", "zero3");
-    // TRL, axolotl, LLaMA-Factory and ms-swift checkpoint every layer by default.
+    // Assume full activation checkpointing, the default in TRL, axolotl, LLaMA-Factory and
+    // ms-swift.
     if (step.recompute.empty() && !is_megatron_) step.recompute = assume("recompute", "full");
     if (!step.seq_len && row_.length_mean) {
       step.seq_len = std::llround(kAssumedLimitInMeans * std::clamp(*row_.length_mean, 1.0, 1e7));
@@ -57,7 +60,8 @@ class FinetuneChanges {
     return step;
   }
 
-  /// Returns the changes to the scenario of `step`, whose stack is `base_stack`.
+  /// Returns the overrides to apply to the scenario generated from `step`. `base_stack` is that
+  /// scenario's "stack" member.
   std::vector<std::string> changes(const StepRow& step, const JsonValue& base_stack) && {
     set_software();
     set_offload(step);
@@ -82,8 +86,9 @@ class FinetuneChanges {
     switches_.emplace_back(key, value);
   }
 
-  /// Returns the scenario's `stack`: `base` with the changed options. Overriding them one by one
-  /// would inline the stack's file, and the scenario would lose its name and any later refit of it.
+  /// Returns JSON for a software stack that inherits from `base` (with "like") and sets the changed
+  /// options. Overriding each option separately would copy the stack's file into the scenario,
+  /// which would lose the stack's name and miss any later recalibration of the stack.
   std::string stack_json(const JsonValue& base) const {
     JsonWriter json;
     json.begin_object();
@@ -97,7 +102,7 @@ class FinetuneChanges {
     return json.text();
   }
 
-  /// Notes an assumption, and returns its value.
+  /// Records that the unpublished setting `what` is assumed to be `value`, and returns `value`.
   std::string assume(const std::string& what, const std::string& value) {
     assumptions_.push_back(what + " " + value + " (not published)");
     return value;
@@ -107,17 +112,21 @@ class FinetuneChanges {
     if (is_megatron_) return;
     if (is_one_of(row_.kernels, {"fused", "compiled"}) && !stack_.traits.fused_norm)
       set_switch("compile", "true");
-    // Most published runs are older than Transformers 4.49.
+    // Assume that the loss shifts the logits, as Transformers did before 4.49, because most
+    // published runs predate that version.
     if (stack_.software.framework == Framework::kAccelerate && row_.loss != "chunked")
       set_switch("shifted_logits", assume("shifted_logits", "true"));
-    // Before Transformers 5, checkpoints are reentrant, and so recompute a layer to its end.
+    // Assume that recomputation does not stop early. Before Transformers 5, activation
+    // checkpointing is reentrant, and so recomputes each layer to its end.
     if (stack_.software.framework == Framework::kAccelerate && row_.step.recompute != "none")
       set_switch("checkpoint_early_stop", assume("checkpoint_early_stop", "false"));
     if (uses_deepspeed()) set_switch("sharding", "deepspeed");
     if (row_.step.sharding == "fsdp" && row_.has_adapters()) set_switch("sharding", "fsdp1");
-    // Only FSDP1 keeps its root unit gathered until the backward pass.
+    // Reset reshard_root to its default unless the run uses FSDP1, because only FSDP1 keeps the
+    // root unit's parameters gathered until the backward pass.
     if (row_.step.sharding != "fsdp") set("plan.reshard_root", "null");
-    // The Trainer accumulates gradients under no_sync, which keeps them unsharded.
+    // Defer the gradient reduction, because the Hugging Face Trainer accumulates gradients under
+    // no_sync, which keeps them unsharded.
     if (row_.step.sharding.starts_with("fsdp") && row_.accumulation > 1 && row_.offload.empty() &&
         stack_.software.framework == Framework::kAccelerate)
       set("plan.defer_grad_sync", assume("defer_grad_sync", "true"));
@@ -130,7 +139,7 @@ class FinetuneChanges {
         stack_.software.framework == Framework::kUnsloth && step.recompute == "full";
     if (row_.offload == "activations" || unsloth_offloads) set("plan.offload_activations", "true");
     if (is_one_of(row_.offload, {"", "activations"})) return;
-    // DeepSpeed's offload_optimizer takes the gradients along if they are sharded.
+    // With ZeRO-2 and ZeRO-3, DeepSpeed's offload_optimizer also offloads the gradients.
     const bool with_gradients =
         row_.offload == "optimizer" && is_one_of(step.sharding, {"zero2", "zero3"});
     set("plan.offload", with_gradients ? "gradients" : row_.offload);
@@ -170,7 +179,7 @@ class FinetuneChanges {
     const bool is_adam = name.empty() || name.starts_with("adam") || name.starts_with("paged_adam");
     set("training.optimizer", !is_adam ? name : has_8_bits ? "adam_8bit" : "adamw");
     if (is_megatron_ || uses_deepspeed()) return;
-    // A plain "adamw" is torch.optim.AdamW with its defaults.
+    // Assume an unfused optimizer: a plain "adamw" means torch.optim.AdamW with its defaults.
     if (name == "adamw" && !has_8_bits && !stack_.software.pure_bf16)
       set_switch("fused_optimizer", assume("fused_optimizer", "false"));
     std::string state = row_.optimizer_state;
@@ -180,7 +189,8 @@ class FinetuneChanges {
       set("training.master_weights", "false");
       return;
     }
-    // Without sharding, a model is trained in the 16 bits in which it is loaded.
+    // Without sharding, assume 16-bit optimizer state and no fp32 master weights, because the model
+    // is trained in the 16-bit dtype in which it is loaded.
     if (state.empty() && is_one_of(row_.step.sharding, {"", "none"}))
       state = assume("optimizer_state", "16bit");
     if (!state.empty() && is_adam && !is_one_of(row_.step.precision, {"fp32", "tf32"}))
@@ -195,13 +205,14 @@ class FinetuneChanges {
       return;
     }
     set("training.lengths.mean", number_text(*row_.length_mean));
-    // A loader that balances samples by their token counts gives all microbatches about the same
-    // size.
+    // Default to no variation in length for "balanced" batching, which gives all microbatches about
+    // the same number of tokens.
     const double spread = batching == "balanced" ? 0 : kAssumedLengthSpread;
     set("training.lengths.sd", row_.length_sd
                                    ? number_text(*row_.length_sd)
                                    : assume("length_sd", number_text(spread * *row_.length_mean)));
-    // Samples that are sorted by length need next to no padding.
+    // Treat bucketed and balanced batches as padding-free, because samples sorted by length need
+    // almost no padding.
     set("training.batching", is_one_of(batching, {"bucketed", "balanced"}) ? "padding_free"
                              : is_one_of(batching, {"", "pad_to_longest"}) ? "padded"
                              : batching == "pad_to_max"                    ? "padded_to_max"
@@ -225,7 +236,8 @@ RowOutcome to_scenario(const FinetuneRow& row, const GpuMachines& machines, RowL
                       " is not modeled (full, lora, qlora, dpo and dpo_lora are)"};
   if (row.gpu.empty() && row.step.step_time_s) return SkipReason{"gpu was not published"};
   std::vector<std::string> assumptions;
-  // A row without a GPU can still be scored for memory, which does not depend on the GPU.
+  // If the row names no GPU, use an H200 as a placeholder. Such a row is scored only for memory,
+  // which does not depend on the GPU.
   const GpuMachines::Choice machine =
       machines.choose(row.gpu.empty() ? "H200" : row.gpu, row.step.num_gpus);
   if (machine.topology.empty())

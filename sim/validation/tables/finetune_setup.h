@@ -1,5 +1,6 @@
-// Chooses the shipped topology and stack for a row of a table of fine-tuning runs, which names a
-// GPU and any framework.
+// Chooses a built-in topology and software stack for a measured fine-tuning run. Its table row
+// names only a GPU model instead of a cluster, and may name a framework that stepcast does not
+// know.
 #pragma once
 
 #include <string>
@@ -10,19 +11,20 @@
 
 namespace stepcast {
 
-/// The shipped machines, by their GPU.
+/// Finds a built-in topology for a given GPU model.
 class GpuMachines {
  public:
   struct Choice {
-    std::string topology;  ///< empty: the GPU is unknown
-    std::string device;    ///< replaces the topology's device, unless it is empty
+    std::string topology;  ///< the topology's name; empty if the GPU is unknown
+    std::string device;    ///< if not empty, the device to substitute for the topology's device
   };
 
   explicit GpuMachines(const Library& library);
 
-  /// Returns a machine for `count` GPUs. `gpu` is a device's name, or its first words, as "H100".
-  /// A machine that holds all GPUs in one node comes first, and among those a DGX. A device that no
-  /// topology has goes into a PCIe box.
+  /// Returns a topology with at least `count` GPUs of the model `gpu`, which is a device name or a
+  /// prefix such as "H100". Prefers topologies with at least min(`count`, 8) GPUs per node, and
+  /// then DGX systems. If no topology matches, returns a PCIe server (a40-8) with its GPUs replaced
+  /// by that device.
   Choice choose(const std::string& gpu, std::int64_t count) const;
 
  private:
@@ -34,8 +36,8 @@ class GpuMachines {
   std::vector<std::string> devices_;
 };
 
-/// Returns the name of the stack for the row's framework and kernels. Software without a stack for
-/// these kernels is taken as built on Megatron-Core or on Transformers, as `assumptions` notes.
+/// Returns the name of the software stack for the row's framework and kernels. If no stack matches
+/// both, falls back to Megatron-Core or Transformers, and records this in `assumptions`.
 std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
                            std::vector<std::string>& assumptions);
 

@@ -12,7 +12,8 @@ constexpr std::int64_t kMaxMoeTokens = 1 << 24;
 /// DeepEP's benchmark, like DeepSeek-V3, routes a token to at most four nodes.
 constexpr std::int64_t kMaxGroupsOfToken = 4;
 
-/// Returns a one-layer model. Its attention and vocabulary are placeholders, which no row times.
+/// Returns a one-layer model with the row's MoE sizes. The attention and vocabulary sizes are
+/// placeholders, because these benchmarks measure only the MoE kernels.
 Model moe_model_of(const CsvCells& cells) {
   const std::int64_t hidden = cells.integer("hidden_size").value_or(0);
   const bool gated = cells.text("impl").find("nongated") == std::string::npos;
@@ -52,7 +53,8 @@ OperatorGraph moe_layer_of(const CsvCells& cells, std::int64_t tokens, Dtype dty
   shape.seq_len = tokens;
   shape.dtype = dtype;
   if (dtype == Dtype::kFp4) shape.recipe = ScaleRecipe::kNvfp4;
-  shape.transposed_copies = false;  // There is no backward pass.
+  // Only the forward pass is measured, so no transposed copies are needed for backward GEMMs.
+  shape.transposed_copies = false;
   shape.experts = place;
   return layer_graph(model, shape);
 }

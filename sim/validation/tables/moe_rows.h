@@ -1,4 +1,5 @@
-// Converts a row of a table of MoE kernels into the operators that a prediction has for that layer.
+// Builds the operator graph of the MoE layer that a row of an MoE kernel benchmark describes, with
+// the same code that predictions use.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +15,9 @@ namespace stepcast {
 OperatorGraph moe_layer_of(const CsvCells& cells, std::int64_t tokens, Dtype dtype,
                            const ExpertShape& place, std::int64_t router_groups = 1);
 
-/// Returns the forward kernels of one rank's routed experts, from the permutation of the tokens to
-/// their weighted sum. The column `tokens` counts those of all `ep` ranks.
+/// Returns the forward kernels of one rank's routed experts, from the token permutation to the
+/// weighted sum of the experts' outputs. The row's `tokens` column is the total over all `ep`
+/// ranks.
 TimedKernels expert_kernels(const CsvCells& cells);
 
 }  // namespace stepcast

@@ -10,18 +10,21 @@
 namespace stepcast {
 namespace {
 
-/// Only this many characters on each side of a phrase are read, which keeps the time linear.
+/// The number of characters on each side of a phrase that are checked for a negation. The limit
+/// keeps the search time linear in the length of the notes.
 constexpr std::size_t kPhraseContext = 80;
 
-/// Returns whether the end of `before` negates the phrase that follows, or compares with it. Only
-/// the nearest meaningful word decides, so "no dropout with Muon" does state Muon.
+/// Returns whether `before`, the text that precedes a phrase, ends in a negation or a comparison.
+/// Only the last word other than filler words counts, so "no dropout with Muon" does not negate
+/// "Muon".
 bool is_denied_before(std::string_view before) {
   constexpr std::string_view kFillerMark =
       "a an any the of to with use uses used using run yet power";
   constexpr std::string_view kDenialMark =
       "no not non never neither nor without w/o *n't cannot except instead unlike than vs vs. "
       "versus against compared relative similar";
-  before.remove_prefix(before.find_last_of(";,()\n") + 1);  // npos + 1 is 0
+  // Keep only the last clause. Without a separator, npos + 1 wraps to 0 and nothing is removed.
+  before.remove_prefix(before.find_last_of(";,()\n") + 1);
   std::vector<std::string> words = split_at(lower_case(before), " \t-\"`");
   while (!words.empty() && is_listed(words.back(), kFillerMark)) words.pop_back();
   if (words.empty()) return false;
@@ -31,12 +34,15 @@ bool is_denied_before(std::string_view before) {
     return std::ranges::any_of(words,
                                [&](const std::string& word) { return is_listed(word, list); });
   };
-  if (nearest == "as") return follows("as") || follows("same");  // "as fast as Muon"
-  if (nearest == "or") return follows(kDenialMark);              // "without Lion or Muon"
+  // Detect comparisons such as "as fast as Muon".
+  if (nearest == "as") return follows("as") || follows("same");
+  // Detect negated lists such as "without Lion or Muon".
+  if (nearest == "or") return follows(kDenialMark);
   return is_listed(nearest, kDenialMark);
 }
 
-/// Returns whether the start of `after` says that the phrase before it does not apply.
+/// Returns whether `after`, the text that follows a phrase, negates the phrase, as in "Muon was
+/// disabled".
 bool is_denied_after(std::string_view after) {
   constexpr std::string_view kFillerMark = "is was are were turned switched optimizer";
   constexpr std::string_view kOffMark = "off disabled false unused unavailable unsupported would";

@@ -1,5 +1,5 @@
-// Finds the phrases by which the free text in a table's `notes` states a setting. The phrases are
-// part of the tables' format (tools/manual/measurement-tables.md).
+// Searches the free-text `notes` column of a measurement table for phrases that specify a setting.
+// tools/manual/measurement-tables.md lists the recognized phrases.
 #pragma once
 
 #include <optional>
@@ -7,10 +7,10 @@
 
 namespace stepcast {
 
-/// Returns the text after the first occurrence of `phrase` that describes the row itself, or
-/// nothing if there is none. An occurrence does not count if the words beside it negate it ("not
-/// Muon", "Muon was disabled") or only compare with it ("faster than with Muon"). The phrase is
-/// case-sensitive, and those words are not.
+/// Returns the text that follows the first affirmative occurrence of `phrase` in `notes`, or
+/// nullopt if there is none. Occurrences in a negation ("not Muon", "Muon was disabled") or a
+/// comparison ("faster than with Muon") are skipped. `phrase` is matched case-sensitively, and the
+/// surrounding words case-insensitively.
 std::optional<std::string_view> text_after_phrase(std::string_view notes, std::string_view phrase);
 
 inline bool states_phrase(std::string_view notes, std::string_view phrase) {

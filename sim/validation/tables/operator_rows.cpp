@@ -22,13 +22,15 @@ const JsonValue& list_item(const std::vector<JsonValue>& list, std::size_t index
   return list[index];
 }
 
-/// Returns 2 for "bfloat16", and 1 for "bool" and "float8_e4m3fn".
+/// Returns the bytes per element of a PyTorch dtype: 2 for "bfloat16", and 1 for "bool" and
+/// "float8_e4m3fn".
 double bytes_of_dtype_word(const std::string& word) {
   const std::size_t digits = word.find_first_of("123456789");
   return digits == std::string::npos ? 1 : std::max(std::strtod(&word[digits], nullptr) / 8, 1.0);
 }
 
-/// Returns a tensor as a record writes it. `strides` may be empty.
+/// Formats a tensor in the syntax of a capture record: " storage:dtype:shape:bytes[:layout]".
+/// `strides` may be empty.
 std::string tensor_word(std::size_t storage, const JsonValue& dtype, const JsonValue& shape,
                         const JsonValue& layout, const std::vector<JsonValue>& strides) {
   const std::string type = dtype.as_string().value_or(""), order = layout.as_string().value_or("");
@@ -44,7 +46,8 @@ std::string tensor_word(std::size_t storage, const JsonValue& dtype, const JsonV
          (order.empty() ? "" : ":" + order);
 }
 
-/// Returns the integer arguments as a record writes them.
+/// Formats the integer and boolean arguments in the JSON object `text` in the syntax of a capture
+/// record: " key=1,2".
 std::string argument_words(const std::string& text) {
   const JsonValue arguments = parse_json(text.empty() ? "{}" : text, "arguments").root();
   std::string words;

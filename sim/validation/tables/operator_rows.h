@@ -13,17 +13,18 @@ namespace stepcast {
 struct OperatorRow {
   std::string source, run, family;
   Device device;
-  /// The time comes from a traced training step, not from a microbenchmark.
+  /// Whether `time` comes from a traced training step instead of a microbenchmark.
   bool is_traced = false;
-  bool is_disturbed = false;  ///< Most of its calls ran during a collective.
+  bool is_disturbed = false;  ///< whether most calls of the operator overlapped with a collective
   double count = 1;           ///< calls per step
   Seconds time;               ///< the time of one call
   /// The kernels that a captured step would launch for this operator.
   std::vector<Kernel> kernels = {};
 };
 
-/// Returns the rows that state their results and ran on an NVIDIA GPU, without copies to and from
-/// the host. Throws Error(kInput) with the line of a row that is invalid.
+/// Reads a table of measured operator times. Skips host-device copies, rows with an empty `outputs`
+/// column, and rows that were not measured on an NVIDIA GPU. Throws Error(kInput) with the line
+/// number if a row is invalid.
 std::vector<OperatorRow> read_operator_rows(const CsvTable& table, const Library& library);
 
 }  // namespace stepcast

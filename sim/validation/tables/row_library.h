@@ -25,8 +25,8 @@ class RowLibrary {
       : library_(std::move(library)), folder_(std::move(folder)) {}
 
   const Library& shipped() const { return library_; }
-  /// Returns how a scenario in any folder refers to a file that a measurement table names: a
-  /// shipped name stays, and a path becomes absolute.
+  /// Converts a file reference from a measurement table into a form that is valid in any folder. A
+  /// path is made absolute, and the name of a built-in file is returned unchanged.
   std::string reference(const std::string& name_or_path) const;
 
   /// Returns the cluster with this shipped name or path relative to the measurement table, or null
@@ -35,20 +35,23 @@ class RowLibrary {
   /// Returns the description of the training software `framework` (a shipped name, or a path
   /// relative to the measurement table) for a GPU generation, or null if there is no such file.
   const Stack* stack(const std::string& framework, const std::string& generation);
-  /// Returns the name of the software description (stack) with which to predict a measured training
-  /// run. This is the run's framework, unless stepcast ships a description of the run's release or
-  /// an earlier one: "megatron-bridge-26.06" for release 26.08.
+  /// Returns the name of the software stack with which to predict `row`: the newest built-in
+  /// release of the row's framework that is not newer than the row's release, such as
+  /// "megatron-bridge-26.06" for release 26.08. If there is no such stack, returns the framework's
+  /// name.
   std::string stack_name(const StepRow& row) const;
-  /// Returns the name of the shipped software description (stack) of `framework` from the nearest
-  /// year ("megatron-deepspeed-2024" for "megatron-deepspeed-2025"), and sets `years` to the
-  /// distance. Returns an empty string if the name has no year or no stack has that software.
+  /// For a `framework` name that ends in a year, returns the built-in stack of the same software
+  /// whose year is nearest ("megatron-deepspeed-2024" for "megatron-deepspeed-2025"), and sets
+  /// `years` to the difference in years. Returns an empty string if the name has no year or there
+  /// is no stack for that software.
   std::string nearest_year(const std::string& framework, std::int64_t& years);
   /// Returns the model with this shipped name or path relative to the measurement table, or null if
   /// there is no such file.
   const Model* model(const std::string& name);
-  /// Returns the name of the shipped model that a publication calls `label`: "kimi-k2" for "Kimi
-  /// K2". Case and punctuation are ignored, and the sizes at the end of a name may be left out if
-  /// only one model remains. Returns `label` if it names a file, or no shipped model.
+  /// Returns the name of the built-in model that a publication calls `label`: "kimi-k2" for "Kimi
+  /// K2". Case and punctuation are ignored. The label may omit trailing parameter counts
+  /// ("-30b-a3b") if the match is still unique. Returns `label` unchanged if it already names a
+  /// file or matches no model.
   std::string model_name(const std::string& label) const;
   /// Returns an MoE model that ships with stepcast and has the hidden size, heads and experts of
   /// the measured training run `row`, or null.
@@ -63,7 +66,8 @@ class RowLibrary {
   Library library_;
   std::string folder_;
   std::map<std::string, std::optional<Cluster>> clusters_;
-  std::map<std::string, std::optional<Stack>> stacks_;  // by name and generation
+  // The loaded software stacks, keyed by stack name and GPU generation.
+  std::map<std::string, std::optional<Stack>> stacks_;
   std::map<std::string, std::optional<Model>> models_;
 };
 

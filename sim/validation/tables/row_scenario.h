@@ -16,7 +16,7 @@ class JsonWriter;
 
 struct RowScenario {
   std::string json;
-  Scenario scenario;  ///< as parse_scenario() reads `json`
+  Scenario scenario;  ///< the result of parsing `json`
   /// The values assumed where the row has none, such as "micro_batch_size 1 (not published)".
   std::vector<std::string> assumptions;
 };

@@ -9,9 +9,10 @@
 namespace stepcast {
 namespace {
 
-/// The zero-bubble schedules ZB-1p and ZB-2p are found by a search within one and two times the
-/// memory of 1F1B. They map to ZB-H1 and ZB-H2, which have the same bubbles (Qi et al. 2024, table
-/// 2). ZB-2p* is ZB-2p with half the microbatch size.
+/// Maps published pipeline schedule names to stepcast's. The zero-bubble schedules ZB-1p and ZB-2p
+/// come from a search that is limited to one and two times the memory of 1F1B, respectively. They
+/// are modeled as ZB-H1 and ZB-H2, which have the same bubbles (Qi et al. 2024, table 2). ZB-2p* is
+/// ZB-2p with half the microbatch size.
 constexpr PublishedSchedule kPublishedSchedules[] = {
     {"", "one_f_one_b"},    {"unknown", "one_f_one_b"}, {"1f1b", "one_f_one_b"},
     {"zb-1p", "zb_h1"},     {"zb-2p", "zb_h2", true},   {"zb-2p*", "zb_h2", true},

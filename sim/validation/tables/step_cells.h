@@ -1,5 +1,6 @@
-// Translates the cells of a table of step times ("zero1", "zb-1p") into values of a scenario, and
-// says why a row can't become a scenario. A function returns nothing for text that it doesn't know.
+// Translates the cells of a table of step times ("zero1", "zb-1p") into scenario values, and
+// reports why a row cannot be converted. The parsing functions return null or nullopt for
+// unrecognized text.
 #pragma once
 
 #include <cstdint>
@@ -15,8 +16,8 @@ namespace stepcast {
 const Precision* precision_of(const std::string& name);
 std::optional<std::int64_t> zero_stage_of(const std::string& sharding);
 /// Parses an activation checkpointing mode from a table of step times. Accepts the values of
-/// plan.recompute, and the table's names for torchtitan's two kinds of selective recomputation,
-/// which are by operator and of every second layer.
+/// plan.recompute, and the table's names for torchtitan's two selective modes: per-operator
+/// checkpointing, and checkpointing of every second layer.
 std::optional<RecomputeChoice> recompute_of(const std::string& text);
 
 bool is_interleaved(const std::string& schedule);

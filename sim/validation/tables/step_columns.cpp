@@ -30,8 +30,8 @@ const std::vector<std::string>& known_columns() {
   return names;
 }
 
-/// Names that other programs and scenario files use for our columns. They differ too much to be
-/// found as misspellings.
+/// Maps names used by other programs and by scenario files to the matching column, for "did you
+/// mean" suggestions. These names differ too much for the spelling check to find them.
 constexpr std::pair<std::string_view, std::string_view> kOtherNames[] = {
     {"zero_stage", "sharding"},
     {"zero", "sharding"},

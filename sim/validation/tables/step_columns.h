@@ -1,4 +1,4 @@
-// The known columns of a table of step times, and detection of ignored ones.
+// Detects unknown columns in a table of measured step times.
 #pragma once
 
 #include <string>

@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// GPT-2's 50,257 tokens, padded to a multiple of 128.
+/// The default vocabulary size: GPT-2's 50,257 tokens, padded to a multiple of 128.
 constexpr std::int64_t kAssumedVocabulary = 50304;
 
 void set_family(const StepRow& row, Model& model) {

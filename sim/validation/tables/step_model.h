@@ -1,10 +1,11 @@
-// The model that the columns of a table of step times describe.
+// Builds a Model from the columns of a table of step times.
 //
-// The family follows from the MLP. Gated models are Llama-like (SwiGLU, RMS norm, rotary positions,
-// no biases, untied embeddings), and others GPT-like (GELU, layer norm, learned positions, biases,
-// tied embeddings). Models named BLOOM have ALiBi and a norm after the embedding [BigScience 2022,
-// section 3.2]. An MoE model takes what no column gives (head sizes, shared experts, latent
-// attention) from the shipped model of the same width, if there is one.
+// The architecture is inferred from the MLP type. Models with a gated MLP are Llama-like (SwiGLU,
+// RMS norm, rotary positions, no biases, untied embeddings), and other models are GPT-like (GELU,
+// layer norm, learned positions, biases, tied embeddings). Models named BLOOM have ALiBi and a norm
+// after the embedding [BigScience 2022, section 3.2]. For an MoE model, the properties that have no
+// column (head sizes, shared experts, latent attention) are copied from a built-in model with the
+// same hidden size, heads and experts, if one exists.
 #pragma once
 
 #include <string>
@@ -15,8 +16,8 @@
 namespace stepcast {
 
 /// Returns the model that a row of a table of step times describes. The row must have passed
-/// objections_to(). Appends to `assumptions` what the row does not give. `like` is a built-in MoE
-/// model of the same width that supplies missing sizes, or null.
+/// objections_to(). Each default used for a missing value is recorded in `assumptions`. `like` is a
+/// built-in MoE model of the same hidden size that supplies missing sizes, or null.
 Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions);
 
 }  // namespace stepcast

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-// These phrases of `notes`, and those of data/phrases.csv, are part of the table format.
+// The phrases that are recognized in the `notes` column, in addition to those in data/phrases.csv.
+// They are part of the documented table format.
 constexpr std::string_view kReleaseMark = "NeMo ";
 constexpr std::string_view kWholeTensorsMark = "whole tensors between stages";
 constexpr std::string_view kTokenDropMark = "token-drop";
@@ -82,7 +83,8 @@ void fill_cells_from_notes(StepRow& row) {
       watts &&
       says(std::string(kPowerLimitMark) + std::to_string(*watts) + std::string(kWattsMark)))
     set(kPowerLimitMark, "power_limit_watts", row.power_limit_watts, *watts);
-  // torchtitan publishes the batch of a replica, which its pipeline splits into single sequences.
+  // Set the microbatch size to 1. The batch size that torchtitan publishes is per data-parallel
+  // replica, and its pipeline splits that batch into single sequences.
   if (row.pp.value_or(1) > 1 && says(kLocalBatchMark))
     set(kLocalBatchMark, "micro_batch_size", row.micro_batch_size, std::int64_t{1});
 }

@@ -1,5 +1,6 @@
-// Reads tables that state some settings as phrases in `notes`, the form that released versions
-// documented. Each phrase only fills in the cell of a column.
+// Supports measurement tables that give some settings as phrases in the free-text `notes` column,
+// as documented by released versions of stepcast. A recognized phrase is equivalent to a value in
+// the corresponding column.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,8 @@ namespace stepcast {
 /// precedence, except for `dense_layers` and `micro_batch_size`, whose phrases correct the column.
 void fill_cells_from_notes(StepRow& row);
 
-/// Collects one warning for each phrase that has filled in a cell, however many rows have it.
+/// Warns the user about settings that were taken from a table's notes. Produces one warning per
+/// phrase, regardless of how many rows contain the phrase.
 class PhraseWarnings {
  public:
   void add(const StepRow& row);

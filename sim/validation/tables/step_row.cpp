@@ -19,9 +19,11 @@ namespace {
 MemoryKind read_memory_kind(const CsvTable& table, const CsvRecord& record,
                             const std::string& cell) {
   if (cell.empty() || cell == "unknown") return MemoryKind::kUnstated;
-  // PyTorch's active memory also counts freed tensors that another stream still reads.
+  // Treat PyTorch's "active" memory as allocated memory. It differs only by freed tensors that
+  // another stream still reads.
   if (cell == "active") return MemoryKind::kAllocated;
-  // "capacity" means that the run is the largest that fits a device with this much memory.
+  // "capacity" means that the run is the largest that fits on a GPU with the given memory, so treat
+  // the value as total device memory use.
   if (cell == "capacity") return MemoryKind::kDevice;
   const auto* const found = std::ranges::find(kMemoryKindNames, cell);
   if (found != std::end(kMemoryKindNames)) return static_cast<MemoryKind>(found - kMemoryKindNames);
@@ -88,7 +90,8 @@ void read_software_cells(const CsvTable& table, const CsvRecord& record, StepRow
   row.attention = cells.keyword("attention");
   row.overlap = cells.keyword("overlap");
   row.scatter_gather_p2p = cells.flag("scatter_gather_p2p");
-  // Spreadsheets treat a release as a number: they drop the zero of 25.10, or write a comma.
+  // Parse the release as a number and reformat it, because spreadsheets turn "25.10" into "25.1" or
+  // "25,1".
   const std::optional<double> release = cells.number("release");
   if (!release) return;
   row.release = printed("%05.2f", *release);

@@ -27,9 +27,10 @@ struct StepRow {
   std::optional<std::int64_t> gpus_per_node;
 
   std::string release;             ///< the framework's release, as year and month: "26.04"
-  std::string attention, overlap;  ///< values of the stack options with these names
+  std::string attention, overlap;  ///< the software stack's "attention" and "overlap" options
   std::optional<bool> scatter_gather_p2p;
-  std::optional<std::int64_t> power_limit_watts;  ///< from the notes only
+  /// The GPU power limit. It has no column, and is set only by a phrase in `notes`.
+  std::optional<std::int64_t> power_limit_watts;
 
   std::string model;
   std::optional<std::int64_t> num_layers, hidden_size, num_heads, ffn_hidden_size, vocab_size;
@@ -47,20 +48,21 @@ struct StepRow {
   std::optional<std::int64_t> shard_group;
   std::optional<std::int64_t> micro_batch_size, global_batch_size;
   std::string schedule, recompute, cp_exchange;
-  std::string optimizer;  ///< From the notes; empty for the default.
+  std::string optimizer;  ///< the optimizer named in `notes`; empty for the default
   std::optional<double> capacity_factor;
-  std::optional<double> ddp_bucket_mb;  ///< 1e6 bytes, counted in the type of the weights
+  /// The DDP gradient bucket size in MB (1e6 bytes), measured in the dtype of the weights.
+  std::optional<double> ddp_bucket_mb;
 
   std::optional<double> step_time_s;
-  std::optional<double> peak_memory_gb, reserved_memory_gb;  ///< 1e9 bytes
+  std::optional<double> peak_memory_gb, reserved_memory_gb;  ///< measured, in units of 1e9 bytes
   MemoryKind memory_kind = MemoryKind::kUnstated;
   bool out_of_memory = false;  ///< The run did not fit into memory, and has no step time.
 
   std::vector<NotedCell> from_notes;
 };
 
-/// Returns the value of `cell`. If it is empty, returns the default `rule`, and appends `what` to
-/// the assumptions.
+/// Returns the value of `cell`. If the cell is empty, returns the default value `rule` and appends
+/// its description `what` to `assumptions`.
 template <typename T>
 T published_or(const std::optional<T>& cell, T rule, const std::string& what,
                std::vector<std::string>& assumptions) {
@@ -71,8 +73,8 @@ T published_or(const std::optional<T>& cell, T rule, const std::string& what,
 /// Returns whether the text is a release as year and month, such as "26.04".
 bool is_release(std::string_view text);
 
-/// Returns the key of the runs among which a user would choose: those with the same model, cluster
-/// and number of GPUs.
+/// Returns a key that groups runs for ranking. Runs with the same model, cluster and number of GPUs
+/// have the same key.
 std::string choice_of(const StepRow& row);
 /// Returns the number of tokens in one step.
 double tokens_of(const StepRow& row);
@@ -81,7 +83,8 @@ double tokens_of(const StepRow& row);
 inline constexpr std::string_view kStepColumns[] = {
     "id", "framework", "cluster",           "n_gpus",     "num_layers", "hidden_size",
     "tp", "pp",        "global_batch_size", "step_time_s"};
-/// The required columns if `model` names a model, instead of columns for its sizes.
+/// The required columns of a table that names each model in the column `model` instead of listing
+/// its sizes.
 inline constexpr std::string_view kStepColumnsByModel[] = {
     "id", "framework", "cluster",           "n_gpus",     "model",
     "tp", "pp",        "global_batch_size", "step_time_s"};

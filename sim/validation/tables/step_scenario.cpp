@@ -20,20 +20,24 @@ namespace {
 /// software uses delayed scaling.
 constexpr std::int64_t kYearOfCurrentScales = 2026;
 
-/// Settings of Megatron Bridge's recipe for a model that its tables of results omit.
+/// Settings that Megatron Bridge's training recipe uses for a model, but that its published
+/// performance tables omit.
 struct BridgeRecipe {
   std::string_view model;  ///< a prefix of a shipped model's name
   std::int64_t mtp_num_layers;
 };
-/// In every release, these recipes use CUDA graphs at most for single layers, not for the whole
-/// step (src/megatron/bridge/recipes/nemotronh and scripts/performance). The recipe of Nemotron
-/// Lightning is assumed to repeat its MTP module as the others do.
+/// The recipes of the Nemotron models (src/megatron/bridge/recipes/nemotronh and
+/// scripts/performance). In every release they capture at most single layers as CUDA graphs, never
+/// the whole step. Nemotron Lightning is assumed to repeat its multi-token prediction (MTP) module
+/// as Super and Ultra do.
 constexpr BridgeRecipe kBridgeRecipes[] = {{"nemotron-3-nano", 0},
                                            {"nemotron-3-super", 2},
                                            {"nemotron-3-ultra", 2},
                                            {"nemotron-3.5-lightning", 2}};
 
-/// Returns the row with the cells that the recipe of its shipped model decides.
+/// Returns `row` adjusted to the Megatron Bridge recipe of `model`, if there is one. Fills in the
+/// number of MTP layers, and clears the release so that no stack with whole-step CUDA graphs is
+/// selected.
 StepRow with_recipe(StepRow row, const std::string& model, std::vector<std::string>& assumptions) {
   const auto* const recipe = std::ranges::find_if(
       kBridgeRecipes, [&](const BridgeRecipe& known) { return model.starts_with(known.model); });
@@ -111,7 +115,8 @@ class PlanWriter {
     json_.member("dp", dp_);
     if (cp_ > 1) json_.member("cp", cp_);
     if (cp_ > 1 && !row_.cp_exchange.empty()) json_.member("cp_exchange", row_.cp_exchange);
-    // MoE layers require sequence parallelism, and so does the overlap of tuned recipes.
+    // With tensor parallelism, enable sequence parallelism by default for MoE models and NVIDIA's
+    // tuned recipes. MoE layers require it, and so does the recipes' communication overlap.
     const bool required = tp_ > 1 && (model_.experts.are_used() || is_tuned_recipe(stack_.traits));
     if (row_.sequence_parallel.value_or(required)) json_.member("sequence_parallel", true);
     if (required && !row_.sequence_parallel) assume("sequence_parallel");
@@ -129,8 +134,8 @@ class PlanWriter {
     assume("etp 1");
   }
 
-  /// Megatron Bridge's recipes that run whole steps as CUDA graphs overlap MoE dispatch and combine
-  /// with compute.
+  /// Enables plan.ep_overlap for the Megatron Bridge recipes that run whole steps as CUDA graphs,
+  /// because these recipes overlap MoE dispatch and combine with compute.
   void write_expert_overlap() {
     if (!stack_.profile.captured || !is_tuned_recipe(stack_.traits)) return;
     if (row_.ep.value_or(1) == 1 || (pp_ > 1 && row_.vp.value_or(1) == 1)) return;
@@ -141,8 +146,9 @@ class PlanWriter {
   void write_sharding() {
     zero_stage_ = zero_stage_of(row_.sharding).value_or(0);
     if (zero_stage_ > 1 && pp_ > 1) {
-      // Megatron-LM accumulates unsharded gradients over the microbatches, and torchtitan's FSDP
-      // does not reshard weights between the passes of a pipeline.
+      // With pipeline parallelism, model ZeRO-2 and ZeRO-3 as ZeRO-1. Megatron-LM accumulates
+      // unsharded gradients over the microbatches, and torchtitan's FSDP does not reshard weights
+      // between the pipeline's forward and backward passes.
       assumptions_.push_back("weights and gradients exchanged once a step (" + row_.sharding +
                              " under a pipeline)");
       zero_stage_ = 1;
@@ -155,8 +161,9 @@ class PlanWriter {
     if (zero_stage_ == 3) json_.member("reshard_root", false);
   }
 
-  /// DistributedDataParallel sizes its buckets in the weights' dtype, even if gradients are reduced
-  /// in another dtype.
+  /// Writes the gradient bucket size, if the row has one. DistributedDataParallel measures buckets
+  /// in the weights' dtype, so the size is doubled if the gradients of 16-bit weights are reduced
+  /// in fp32.
   void write_gradient_buckets() {
     if (!row_.ddp_bucket_mb) return;
     const bool doubled = stack_.traits.fp32_grad_reduce && size_of(precision_.dtype) == 2;
@@ -179,7 +186,8 @@ class PlanWriter {
     return std::gcd(scripted, per_replica);
   }
 
-  /// Returns how layers are assigned to stages.
+  /// Returns how layers are assigned to pipeline stages. Writes plan.stage_balance if the
+  /// software's default cannot divide the layers evenly and another assignment applies.
   StageBalance write_stage_balance() {
     const StageBalance own = stack_.traits.stage_balance;
     const auto divide_evenly = [&](std::int64_t layers) {
@@ -187,7 +195,8 @@ class PlanWriter {
     };
     if (own == StageBalance::kByComputeCost || divide_evenly(model_.num_layers)) return own;
     const bool short_ends = divide_evenly(model_.num_layers + 2);
-    // Software whose interleaved schedule runs microbatches in groups also supports uneven stages.
+    // Assume uneven stages only for software that supports them. That is the case for recent
+    // Megatron-LM, which `interleaves_groups` identifies.
     if (!short_ends && !stack_.traits.interleaves_groups) return own;
     if (short_ends)
       assumptions_.emplace_back("first and last stage hold one layer less");
@@ -222,8 +231,9 @@ class PlanWriter {
     return 1;
   }
 
-  /// Writes plan.recompute. If the field is omitted, the prediction decides whether the software
-  /// recomputes some layers.
+  /// Writes plan.recompute from the row, or an assumed value if the row has none. An assumed "none"
+  /// is not written, so that the memory prediction can still allow for software that recomputes
+  /// some layers in order to fit.
   void write_recompute() {
     if (!is_one_of(row_.recompute, {"", "unknown"})) {
       const RecomputeChoice choice = *recompute_of(row_.recompute);

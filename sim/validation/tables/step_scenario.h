@@ -1,21 +1,23 @@
-// Writes a row of a table of step times as a scenario. What the row does not give is filled in by
-// rules that are the same for every row, and every use of a rule is recorded as an assumption:
+// Converts a row of a table of step times into a scenario. Missing values get the defaults below,
+// which are the same for every row. Each default that is used is recorded as an assumption.
 //
-//   micro_batch_size    1; for the SC21 table what its authors' scripts set for that width
-//   sequence_parallel   off, except with tensor parallelism in MoE models and tuned recipes
-//   schedule            1F1B; interleaved when vp > 1
-//   vp, interleaved     the largest of 4, 3, 2 that divides the layers of a stage, where the
-//                       microbatches are a multiple of pp (Megatron-LM's condition); else no
-//                       interleaving
-//   recompute           with fused attention none (its backward recomputes the scores anyway), with
-//                       unfused attention selective: both save no scores. Under FSDP, the least
-//                       that fits, if the software can recompute single layers
-//   dispatcher          by node with NeMo's software, whose recipes name DeepEP or HybridEP
-//   sharding            zero2 and zero3 under a pipeline communicate once a step, as zero1 does
-//   stage balance       uniform, unless only num_layers + 2 divides evenly: then the first and last
-//                       stage hold one layer less, and the embedding and the head in its place
+//   micro_batch_size    1. For Megatron-LM's SC21 table, the value that its scripts use for the
+//                       model's hidden size.
+//   sequence_parallel   On if tp > 1 in an MoE model or a tuned NVIDIA recipe; otherwise off.
+//   schedule            1F1B, interleaved if vp > 1.
+//   vp (interleaved)    The largest of 4, 3 and 2 that divides the layers per stage. It is 1 if
+//                       the microbatch count is not a multiple of pp, which Megatron-LM requires.
+//   recompute           Selective with unfused attention, and none with fused attention, whose
+//                       backward pass already recomputes the scores. With fused attention and
+//                       FSDP, software that can recompute single layers recomputes just enough
+//                       to fit in memory.
+//   dispatcher          by_node for NeMo software, whose recipes use DeepEP or HybridEP.
+//   sharding            With pp > 1, zero2 and zero3 communicate once per step, like zero1.
+//   stage balance       Uniform. If num_layers does not divide evenly but num_layers + 2 does,
+//                       the embedding and the head each replace a layer on the first and last
+//                       stage.
 //
-// step_model.h and step_stack.h have the rules for the model and the software.
+// step_model.h and step_stack.h have the defaults for the model and the software.
 #pragma once
 
 #include <string>

@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// The relative standard deviation that a prediction gains for each year between the software that
-/// ran and that of the stack. Published steps of one plan move by 6 % from one release of a
-/// framework to the next.
+/// The relative standard deviation added to a prediction for each year between the measured
+/// software and the release that the stack describes. For reference, published step times of the
+/// same plan change by 6 % between consecutive releases of a framework.
 constexpr double kSigmaOfAYear = 0.03;
 
 /// Megatron-LM has FP8 GEMMs, through Transformer Engine, from this year on.
@@ -30,7 +30,8 @@ BaseStack find_base(const StepRow& row, const std::string& name, const std::stri
     base.stack = library.stack(base.name, generation);
     return base;
   }
-  // A name without a year may stand for software that is older than FP8.
+  // If the row uses FP8 or FP4 but the named stack predates FP8 support, switch to the same
+  // framework's stack for kYearOfFp8, if one exists.
   const std::int64_t year = base.stack->software.year;
   if (size_of(precision_of(row.precision)->dtype) > 1 || year == 0 || year >= kYearOfFp8)
     return base;
@@ -39,8 +40,8 @@ BaseStack find_base(const StepRow& row, const std::string& name, const std::stri
   return stack ? BaseStack{.name = later, .stack = stack} : base;
 }
 
-/// Writes the base stack by its name. If it describes another year's release, writes it as an
-/// object with a larger uncertainty.
+/// Writes the name of the base stack. If that stack describes a release from a different year than
+/// the measured run, writes an object that inherits from the stack and increases its uncertainty.
 void write_base(JsonWriter& json, const BaseStack& base, const RowLibrary& library) {
   if (base.years_apart == 0) return json.value(library.reference(base.name));
   const double own = base.stack->profile.relative_sigma;

@@ -1,6 +1,6 @@
-// Selects the stack (description of training software) that predicts a row of a table of step
-// times: that of the row's framework and release, or of the nearest year that has one, with the
-// switches that the row's columns set.
+// Selects the stack (description of training software) with which to predict a row of a table of
+// step times. It uses the stack of the row's framework and release, or else that framework's stack
+// from the nearest year, and applies the options in the row's columns.
 #pragma once
 
 #include <string>
@@ -13,7 +13,7 @@ namespace stepcast {
 
 struct RowStack {
   std::string json;  ///< the value of the scenario's `stack`
-  Stack stack;       ///< `json` as a Stack, for defaults that depend on the software
+  Stack stack;       ///< the parsed `json`, used to choose software-dependent defaults
 };
 
 /// Returns whether `traits`, the behavior of the training software, are those of NVIDIA's tuned

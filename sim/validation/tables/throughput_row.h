@@ -17,7 +17,8 @@ struct ThroughputRow {
   std::int64_t num_gpus = 0;
   std::string model;  ///< the model's name in the publication
   std::optional<std::int64_t> seq_len;
-  /// Batch per GPU, and per step over all GPUs; in samples, or in tokens if those are counted.
+  /// `micro_batch_size` is per GPU, and `global_batch_size` is per step over all GPUs. Both count
+  /// samples, or tokens if Benchmark::batch_in_tokens is set.
   std::optional<std::int64_t> micro_batch_size, global_batch_size;
   std::string precision;
   std::optional<double> step_time_s;

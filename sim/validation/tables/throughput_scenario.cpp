@@ -36,7 +36,7 @@ std::string objection(const ThroughputRow& row, const std::optional<Benchmark>& 
   return "";
 }
 
-/// Writes the scenario of one row, for any sequence length.
+/// Builds the data-parallel scenario for one row of a throughput table.
 class ReplicaScenario {
  public:
   ReplicaScenario(const ThroughputRow& row, const Benchmark& benchmark, const Model& model,
@@ -52,7 +52,8 @@ class ReplicaScenario {
     const std::int64_t each = row.micro_batch_size.value_or(all / row.num_gpus);
     const std::int64_t samples = benchmark.batch_in_tokens ? benchmark.seq_len : benchmark.packed;
     micro_batch_size_ = std::max<std::int64_t>(each / samples, 1);
-    // The last microbatch of an accumulated batch may be smaller; here all are the same size.
+    // Round the global batch down to a whole number of microbatches. A real run may end with a
+    // smaller microbatch, but the scenario needs equal sizes.
     const std::int64_t microbatches = all / samples / micro_batch_size_ / row.num_gpus;
     global_batch_size_ = std::max<std::int64_t>(microbatches, 1) * micro_batch_size_ * row.num_gpus;
   }
@@ -127,7 +128,8 @@ class ReplicaScenario {
     json.member("dp", row_.num_gpus);
     json.member("micro_batch_size", micro_batch_size_);
     json.member("overlap_grad_reduce", true);
-    json.member("bucket_size", "25 MiB");  // This is DistributedDataParallel's bucket_cap_mb.
+    // Use the default of DistributedDataParallel's bucket_cap_mb.
+    json.member("bucket_size", "25 MiB");
     json.end_object();
     json.key("training");
     json.begin_object();

@@ -1,5 +1,5 @@
-// Writes a published throughput as a scenario in which all GPUs are data-parallel replicas. What
-// the row does not give comes from its benchmark (benchmarks.h), and is recorded as an assumption.
+// Converts a published throughput measurement into a purely data-parallel scenario. Settings that
+// the row omits are taken from its benchmark (benchmarks.h), and are recorded as assumptions.
 #pragma once
 
 #include <string>
@@ -9,9 +9,9 @@
 
 namespace stepcast {
 
-/// Converts a published throughput into a data-parallel scenario, or the reason to skip it. A
-/// non-empty `stack_name` replaces the benchmark's training software. The published step time of
-/// the scenario is that of its global batch at the row's throughput.
+/// Converts a published throughput into a data-parallel scenario, or returns the reason to skip it.
+/// A non-empty `stack_name` replaces the benchmark's training software. The scenario's measured
+/// step time is computed as its global batch divided by the row's throughput.
 RowOutcome to_scenario(const ThroughputRow& row, RowLibrary& library,
                        const std::string& stack_name = "");
 

@@ -67,8 +67,8 @@ std::string captured_scenario(const CaptureArguments& arguments,
   return json.text();
 }
 
-/// Returns the recipe of the capture. If the argument is a captured scenario instead of a script,
-/// the command of its earlier capture is used.
+/// Returns the command and options with which to run the capture. If the user passed the scenario
+/// of an earlier capture instead of a script, that capture's command is reused.
 CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& library) {
   const std::vector<std::string> words =
       arguments.command.empty() ? std::vector{arguments.script} : arguments.command;
@@ -96,8 +96,9 @@ CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& librar
   return recipe;
 }
 
-/// Throws if the output is one of `files`, which the command names or has read. An earlier
-/// capture's scenario may be replaced, although a script that copies its folder reads it.
+/// Throws Error(kUsage) if writing `output` would overwrite one of `files`, the inputs of the
+/// user's command. The scenario of an earlier capture is exempt, because a script may read it
+/// merely by copying its own folder.
 void require_other_output(const std::string& output, const std::vector<std::string>& files) {
   if (!std::filesystem::exists(output) || std::ranges::none_of(files, [&](const std::string& file) {
         return is_same_file(output, file);
@@ -106,14 +107,15 @@ void require_other_output(const std::string& output, const std::vector<std::stri
   try {
     const InputGuard not_an_input;
     if (read_json_file(output).root().member("capture")) return;
-  } catch (const Error&) {  // It is no JSON.
+  } catch (const Error&) {  // An unreadable or non-JSON file is rejected below.
   }
   throw Error(
       ErrorKind::kUsage,
       "-o " + output + " would overwrite a file that the command reads; choose another name");
 }
 
-/// Writes the record and the scenario. A full disk or an interrupt replaces both files or neither.
+/// Writes the capture record and its scenario file. Both are written in full before either replaces
+/// an existing file, so a full disk or an interrupt cannot leave a mismatched pair.
 void write_capture(const CaptureArguments& arguments, const std::filesystem::path& record,
                    const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
@@ -152,7 +154,9 @@ int capture_command(CaptureArguments arguments) {
     write_output(arguments.output, captured_scenario(arguments, record, measured));
   }
   abort_if_interrupted();
-  const InputGuard reading;  // The files that were just written are now read as inputs.
+  // Start a new InputGuard, so that reading the files just written is not reported as a conflict
+  // between an input and an output.
+  const InputGuard reading;
   const Scenario scenario = load_scenario(arguments.output, library);
   const Prediction prediction = [&] {
     Activity activity("simulating");

@@ -39,7 +39,8 @@ std::string request_of(const RecordProfileArguments& arguments, const Scenario& 
   json.member("memory_bytes", scenario.topology.device.memory_capacity.value());
   json.member("power_limit", power_limit_of(scenario.topology.device, scenario.stack).value());
   json.member("gpu", runs_on_cpus(scenario) ? -1 : arguments.gpu);
-  // The ranks of CPUs share memory and run their own collectives, so they are timed together.
+  // On CPUs, replay all ranks at the same time, because they share the host's memory and execute
+  // their collectives on the CPU. On a GPU, replay one rank.
   json.member("ranks", runs_on_cpus(scenario) ? origin.ranks : 1);
   json.member("rounds", arguments.rounds);
   json.member("budget", arguments.budget.value_or(kDefaultBudget));
@@ -48,8 +49,10 @@ std::string request_of(const RecordProfileArguments& arguments, const Scenario& 
   return json.text();
 }
 
-/// Returns the NAME=VALUE words of the captured command, which may select a GPU or its libraries.
-/// The current environment has precedence, and the replay imports none of the script's packages.
+/// Returns the captured command's environment assignments (NAME=VALUE) to apply when replaying its
+/// operators, since they may select a GPU or its libraries. Omits variables that are empty or
+/// already set in the current environment. Also omits PYTHONPATH, because the replay imports none
+/// of the script's packages.
 std::vector<std::string> variables_for_replay(const std::optional<CaptureRecipe>& recipe) {
   if (!recipe) return {};
   std::vector<std::string> variables = recipe->command.variables;
@@ -83,7 +86,8 @@ JsonDocument time_operators(const RecordProfileArguments& arguments, const Scena
   return read_json_file(result);
 }
 
-/// Returns the scenario's profile, or the one in the output file, which is then extended.
+/// Returns the device profile to which the new measurements are added. This is the profile in the
+/// output file if that file exists and --again is not given, and the scenario's profile otherwise.
 DeviceProfile profile_to_extend(const RecordProfileArguments& arguments, const Scenario& scenario,
                                 const Library& library) {
   if (arguments.output.empty() || !std::filesystem::exists(arguments.output))
@@ -137,7 +141,8 @@ Conditions texts_by_key(const JsonValue& object) {
   return texts;
 }
 
-/// Reads the result of timing/request.py, and reviews its times.
+/// Reads the operator times that timing/request.py has measured, and checks them with
+/// review_replay().
 ReplayReview reviewed_result(const JsonValue& result, const Record& record,
                              const Scenario& scenario) {
   Problems problems;
@@ -222,7 +227,8 @@ int profile_record(const RecordProfileArguments& arguments) {
                     "; capture it for that device, on CPUs with --topology cpu-2");
   DeviceProfile profile = profile_to_extend(arguments, scenario, library);
   const std::string& device = scenario.topology.device.name;
-  // Another device's operators would count as measured on this one.
+  // Discard the existing operator times with --again, or if they were measured on another device.
+  // Otherwise they would be saved as measurements of this device.
   if (profile.device != device || arguments.again) profile.operators.clear();
   const Record record = load_record(scenario.recorded->origin.file);
   const Conditions settings = shared_conditions(settings_of_record(record, scenario), profile);

@@ -1,5 +1,5 @@
-// `stepcast profile --for` on a capture: times its operators through the user's PyTorch. It needs
-// none of stepcast's own kernels.
+// Implements `stepcast profile --for` for a captured training script. It times the recorded
+// operators by replaying them in the user's PyTorch, and does not use stepcast's own kernels.
 #pragma once
 
 #include <optional>
@@ -12,12 +12,12 @@ namespace stepcast::cli {
 /// The arguments of `stepcast profile` that apply to a capture.
 struct RecordProfileArguments {
   std::string scenario, output, python;
-  std::string on = "auto";  ///< cpu, cuda or auto
+  std::string on = "auto";  ///< the device type to profile on: "cpu", "cuda" or "auto"
   int gpu = 0, rounds = 8;
   std::optional<double> budget;
   bool runs_compiled = false, again = false, json = false;
 
-  /// Declares the options that apply to nothing but captures.
+  /// Declares the command-line options that apply only to captured scripts.
   void declare(Options& options, const Option& scenario_option);
 };
 

@@ -16,7 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Returns the name of an argument without its dashes, with "_" for "-".
+/// Returns the normalized name of a command-line argument: "batch_size" for "--batch-size=8".
 std::string plain_name(std::string_view word) {
   std::string name(word.substr(0, word.find('=')));
   name.erase(0, name.find_first_not_of('-'));
@@ -38,8 +38,8 @@ bool is_reusable(const std::string& file) {
   return recipe && recipe->inputs && !changed_input(*recipe->inputs);
 }
 
-/// Saves a record and its recipe. A write failure throws Abort, since a search would blame an Error
-/// on one candidate and continue.
+/// Saves a capture record and the command that produced it. A write failure throws Abort instead of
+/// Error, because a search would treat an Error as the failure of one candidate and continue.
 void store(const std::string& file, const Recording& recording, const CaptureRecipe& recipe) {
   const DeferInterrupts whole;
   const fs::path folder = fs::path(file).parent_path();

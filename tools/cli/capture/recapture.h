@@ -12,27 +12,32 @@
 
 namespace stepcast::cli {
 
-/// These are the names and values of arguments of a script.
+/// A list of (name, value) pairs of a script's command-line arguments.
 using ScriptArguments = std::vector<std::pair<std::string, std::string>>;
 
-/// Returns `command` with the argument `name` set to `value`, in the form in which the command
-/// has it, or else as --name=value. The values "on" and "off" add and remove a switch.
+/// Returns `command` with the argument `name` set to `value`. An existing argument keeps its
+/// syntax, and a new argument is appended as --name=value. The value "on" adds a boolean flag, and
+/// "off" removes it.
 UserCommand with_argument(UserCommand command, const std::string& name, const std::string& value);
 
-/// Captures the script of the record `file`, whose recipe is `original`, on other GPUs or with
-/// other `arguments`. Returns the path of the new record, in a folder next to `file`. A record that
-/// an earlier command has captured from the same inputs is reused. Throws Abort if the inputs of
-/// `file` have changed.
+/// Captures a script again on other GPUs or with other `arguments`. `file` is the script's existing
+/// record, and `original` holds the command and options that produced it. Returns the path of the
+/// new record, in a folder next to `file`. If that record already exists and its inputs are
+/// unchanged, it is reused. Throws Abort if the script or its other inputs have changed since
+/// `file` was captured.
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
                            const ScriptArguments& arguments, const Library& library);
 
-/// Returns the function that captures the script of `captured` on other GPUs, or an empty one if
-/// its command is not known. `library` must outlive it.
+/// Returns a callback that captures the script of `captured` again on other GPUs. The callback is
+/// empty if the script's command line is not in the user's cache. `library` must outlive the
+/// callback.
 CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library);
 
-/// Returns the function that captures the script of `captured` with forced edits. Both arguments
-/// must outlive it. Throws Error(kUsage) if the script's command is not known.
+/// Returns a callback that captures the script of `captured` again while the recorder applies the
+/// given edits (STEPCAST_FORCED_EDITS). --check uses it to test suggested edits. Both arguments
+/// must outlive the callback. Throws Error(kUsage) if the script's command line is not in the
+/// user's cache.
 CaptureWithEdits capture_with_edits(const Scenario& captured, const Library& library);
 
 }  // namespace stepcast::cli

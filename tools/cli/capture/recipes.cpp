@@ -46,7 +46,8 @@ std::vector<std::string> texts_of(const JsonValue& root, std::string_view key) {
 
 std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
   if (std::error_code absent; !fs::exists(file, absent)) return {};
-  const InputGuard not_an_input;  // A new capture may replace it.
+  // Do not register the recipe file as an input, because a new capture may overwrite it.
+  const InputGuard not_an_input;
   const JsonValue root = read_json_file(file).root();
   Problems problems;
   Fields fields(root, problems);
@@ -64,9 +65,11 @@ std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
   return recipe;
 }
 
-/// Makes the command independent of this process's folder and search paths.
+/// Stores the current directory, PATH and PYTHONPATH in `command`, so that it can be run again
+/// later from anywhere.
 void make_repeatable(UserCommand& command) {
-  if (!command.folder.empty()) return;  // A stored recipe's command is already repeatable.
+  // A command loaded from the cache already has its directory and search paths.
+  if (!command.folder.empty()) return;
   command.folder = fs::current_path();
   for (const char* name : {"PYTHONPATH", "PATH"})
     if (const char* const value = std::getenv(name))
@@ -83,7 +86,9 @@ void require_utf8(const UserCommand& command) {
 }  // namespace
 
 std::uint64_t fingerprint_of_record(const std::string& file) {
-  const InputGuard not_an_input;  // `capture` has just written it.
+  // Do not register the record as an input, because `capture` may have just written it as an
+  // output.
+  const InputGuard not_an_input;
   return fingerprint(read_file_bytes(file, kMaxRecordBytes));
 }
 
@@ -114,7 +119,8 @@ void remember_recipe(CaptureRecipe recipe, const std::string& file) {
     const RecipeFiles files = recipe_files(file);
     const fs::path folder = files.of_this_file.parent_path();
     fs::create_directories(folder);
-    fs::permissions(folder, fs::perms::owner_all);  // A command may have secrets.
+    // Restrict the folder to its owner, because a command line may contain secrets.
+    fs::permissions(folder, fs::perms::owner_all);
     for (const fs::path& kept : {files.of_this_file, files.of_any_copy})
       write_text_file_atomically(kept, recipe_json(recipe));
   } catch (const std::exception& error) {

@@ -1,7 +1,8 @@
-// Remembers how each record was captured.
+// Stores the recipe of each capture record: the command line and options that produced it.
 //
-// A scenario may come from a stranger, so it never says what to run. `stepcast capture` keeps each
-// record's command in the user's cache, and only such a command is run again.
+// A scenario file may come from an untrusted source, so it never specifies a command to run.
+// Instead, `stepcast capture` saves each record's command in the user's cache, and only commands
+// from that cache are run again.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +13,8 @@
 
 namespace stepcast::cli {
 
-/// Remembers `recipe` for the record in `file`, or says why it cannot.
+/// Saves `recipe` in the user's cache for the record in `file`. On failure, prints the reason to
+/// stderr instead of throwing.
 void remember_recipe(CaptureRecipe recipe, const std::string& file);
 
 /// Returns the recipe of the record in `file` if this user has captured it on this machine.

@@ -12,14 +12,15 @@
 
 namespace stepcast::cli {
 
-/// What is needed to capture a script, apart from its cluster.
+/// The command and options needed to capture a training script. The target cluster is specified
+/// separately.
 struct CaptureRecipe {
   UserCommand command;
   std::vector<std::string> stand_ins = {};
   std::int64_t max_steps = 6;
   bool force = false;
-  /// The capture sets the next two members. Recipes that release d5d8a3f8 has stored have no
-  /// `inputs`.
+  /// record_script() fills in `python` and `inputs`. `inputs` is nullopt in recipes that were saved
+  /// by release d5d8a3f8.
   std::string python = {};  ///< the Python interpreter that ran the script
   std::optional<ScriptInputs> inputs = {};
 };
@@ -36,8 +37,8 @@ struct Recording {
 Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
                         const Library& library);
 
-/// Runs `steps` real training steps on this machine, and returns their figures as the JSON of the
-/// scenario field `measured`. `record` is the file of the script's capture.
+/// Runs `steps` real training steps on this machine, and returns the measurements as JSON for the
+/// scenario field `measured`. `record` is the path of the script's capture record.
 std::string measure_script(CaptureRecipe recipe, const std::string& record,
                            const Topology& topology, std::int64_t gpus, std::int64_t steps,
                            const Library& library);

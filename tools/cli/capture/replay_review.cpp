@@ -12,7 +12,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// The replayed time of all calls of an operator, and the time with which it is compared.
+/// The total time of all calls of one operator: `replayed` as measured in the replay, and
+/// `reference` according to the cost model or a traced real step.
 struct ComparedTimes {
   Seconds replayed, reference;
 
@@ -36,8 +37,8 @@ Seconds time_of_kernels(const std::vector<Kernel>& kernels, const CostModel& cos
   return time;
 }
 
-/// Removes the physically impossible times from `review`. Returns the other times, each with the
-/// cost model's time.
+/// Removes from `review` the times that are faster than the device's peak throughput allows.
+/// Returns the remaining times by operator name, each paired with the cost model's estimate.
 TimesByName reject_impossible(const Record& record, const Scenario& scenario,
                               const CostModel& costs, ReplayReview& review) {
   const Device& device = scenario.topology.device;
@@ -86,9 +87,9 @@ void warn_of_surprising_times(const TimesByName& times, ReplayReview& review) {
   }
 }
 
-/// Pairs the replayed kernel times of the first rank with those of its traced real step. The trace
-/// has no copies to the host, and one name for all compiled kernels. A call that was not timed gets
-/// the cost model's time.
+/// Pairs each operator's replayed time on `rank` with its time in the traced real step. To match
+/// the trace, host-device copies are skipped and all compiled kernels are summed under the name
+/// "inductor". A call that was not replayed uses the cost model's time.
 TimesByName beside_traced_step(const RankRecord& rank, const TimedOperators& timed,
                                const Published& measured, const CostModel& costs) {
   TimesByName times;
@@ -128,8 +129,8 @@ ReplayReview review_replay(TimedOperators timed, const Record& record, const Sce
   const Device& device = scenario.topology.device;
   ReplayReview review{.timed = std::move(timed)};
   const TimesByName accepted = reject_impossible(record, scenario, costs, review);
-  // A CPU's cost model describes stepcast's own kernels on another machine, so it is no reference
-  // for these times.
+  // Skip the comparison with the cost model on CPUs. Their cost model describes stepcast's own
+  // kernels on a different machine, so it says little about these PyTorch times.
   if (device.generation != "cpu") warn_of_surprising_times(accepted, review);
   if (scenario.published.operator_times.empty())
     review.check = "not checked against a real step; run `stepcast capture --measure` first";

@@ -1,5 +1,5 @@
-// Compares the times that `stepcast profile --for` has measured with the device's peak rates, with
-// the models, and with a traced real step.
+// Checks the operator times measured by `stepcast profile --for` against the device's peak
+// throughput, the cost model's estimates, and the trace of a real training step.
 #pragma once
 
 #include <map>
@@ -13,16 +13,21 @@
 namespace stepcast::cli {
 
 struct ReplayReview {
-  TimedOperators timed;                              ///< the accepted times, with `replay_ratio`
-  std::map<std::string, std::string> left_out = {};  ///< why each rejected operator was rejected
+  /// The operator times that passed the checks, each annotated with `replay_ratio`.
+  TimedOperators timed;
+  /// Maps the name of each rejected operator to the reason.
+  std::map<std::string, std::string> left_out = {};
   std::vector<Note> warnings = {};
   /// The operators' replayed time divided by their time in a traced real step; 0 without a trace.
   double replay_ratio = 0;
-  std::string check = {};  ///< a sentence on the comparison with that step
+  /// A message with the result of comparing the replay with the traced real step.
+  std::string check = {};
 };
 
-/// Reviews the times of the calls in `record`, which belongs to `scenario`. Throws Error(kLiveRank)
-/// if so many are impossible that the clock or the device must be wrong.
+/// Checks `timed`, the measured times of the operator calls in `record`, which is the capture
+/// record of `scenario`. Rejects times that are faster than the hardware allows. Throws
+/// Error(kLiveRank) if the rejected calls make up most of the modeled time, because the timer or
+/// the device must then be faulty.
 ReplayReview review_replay(TimedOperators timed, const Record& record, const Scenario& scenario);
 
 }  // namespace stepcast::cli

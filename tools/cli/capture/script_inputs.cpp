@@ -13,14 +13,15 @@
 namespace stepcast::cli {
 namespace {
 
-/// Larger files are data or checkpoints, which a training that runs meanwhile may rewrite.
+/// The size limit for tracking a non-Python file as an input. Larger files are assumed to be
+/// datasets or checkpoints, which a concurrent training run may rewrite.
 constexpr off_t kMaxTextBytes = 1 << 20;
 constexpr std::string_view kSystemFiles =
     "/dev/* /proc/* /sys/* /run/* /etc/* /lib/* /usr/lib/* /usr/share/* /usr/include/*";
 
-/// Returns a text that changes when the file does, or "" if the file is not an input. A script
-/// imports thousands of installed modules, so their size and modification time replace a hash of
-/// their contents.
+/// Returns a signature that changes when the file changes, or "" if the file is not tracked. The
+/// signature is normally a hash of the contents. For installed Python modules it is the size and
+/// modification time, because a script imports too many (thousands) to hash.
 std::string signature_of(const std::string& path) {
   struct stat facts {};
   if (stat(path.c_str(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
@@ -54,7 +55,7 @@ ScriptInputs inputs_among(const std::vector<std::string>& files,
     const auto has_it = [&](const std::string& folder) {
       return preload::below(path.c_str(), folder.c_str()) != nullptr;
     };
-    // JSON cannot hold a path that is not UTF-8.
+    // Also skip paths that are not valid UTF-8, because the inputs are saved as JSON.
     if (std::ranges::any_of(ignored_folders, has_it) || first_invalid_utf8(path)) continue;
     if (const std::string signature = signature_of(path); !signature.empty())
       inputs[path] = was_written_since(path, start) ? "edited-meanwhile" : signature;

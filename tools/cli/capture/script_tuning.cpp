@@ -50,7 +50,7 @@ class ScriptVariants {
 
   struct Variant {
     std::vector<std::string>
-        changes;  ///< the overrides that set the values and select their record
+        changes;  ///< the overrides that apply the values and select the matching capture record
     Scenario scenario;
   };
 
@@ -103,13 +103,15 @@ class RangeSearch {
   RangeSearch(const ScriptVariants& variants, TunedValues values, std::size_t field)
       : variants_(variants), values_(std::move(values)), field_(field) {}
 
-  /// Returns the largest value that needs at most the share `limit` of the memory, or 0. Memory is
-  /// close to linear in a batch or a length, so the line through the two nearest values guesses the
-  /// result. Its neighbor confirms it.
+  /// Returns the largest value in [`least`, `most`] for which the job needs at most the fraction
+  /// `limit` of GPU memory, or 0 if there is none. Memory is nearly linear in the batch size or
+  /// sequence length, so each guess is extrapolated from the last two values tried. The search
+  /// falls back to bisection if that does not converge quickly.
   std::int64_t find_largest(std::int64_t least, std::int64_t most, double limit) {
     constexpr std::size_t kMaxGuesses = 8;
     std::int64_t largest = 0;
-    std::pair<double, double> last{}, before{};  // a value and its share of memory
+    // The two most recent trials, each as (argument value, fraction of GPU memory needed).
+    std::pair<double, double> last{}, before{};
     for (std::int64_t next = least; least <= most;) {
       const bool fits = share_of(next) <= limit;
       if (fits) largest = next;
@@ -126,9 +128,9 @@ class RangeSearch {
     return largest;
   }
 
-  /// Reduces the argument's value `largest` by linear interpolation until the job needs at most the
-  /// fraction kTightFrom of GPU memory. Returns that value, or 0 if the smallest one tried needs
-  /// more.
+  /// Starting from `largest`, lowers the argument's value by linear interpolation until the job
+  /// needs at most the fraction kTightFrom of GPU memory, and returns that value. Returns 0 if even
+  /// the smallest value tried so far needs more memory.
   std::int64_t find_safe(std::int64_t largest) {
     const std::int64_t least = shares_.begin()->first;
     const double low = shares_.begin()->second;
@@ -162,7 +164,7 @@ class RangeSearch {
     return values;
   }
 
-  /// Returns the share of the memory for each value that was tried.
+  /// Returns a map from each value tried to the fraction of GPU memory that it needs.
   const std::map<std::int64_t, double>& shares() const { return shares_; }
 
  private:
@@ -187,7 +189,8 @@ void require_whole_range(const TunedField& field, const std::vector<TunedField>&
                                        "such as batch-size=1..256; list the values of the others");
 }
 
-/// Warns if all values give the same step, since the script may be ignoring the argument.
+/// Adds a warning if all values give the same step time and memory, because the script may be
+/// ignoring the argument.
 void warn_of_equal_steps(Tuning& tuning) {
   const auto is_like_first = [&](const TunedPrediction& tuned) {
     const std::optional<Report>& first = tuning.predictions.front().report;

@@ -1,4 +1,5 @@
-// `--vary` for a captured scenario: each value of a script's argument is captured separately.
+// Implements `--vary` for a captured training script. The script is captured once for each value of
+// the varied argument.
 #pragma once
 
 #include <string>
@@ -11,14 +12,17 @@ namespace stepcast::cli {
 struct TunedScript {
   Tuning tuning;
   std::vector<std::vector<std::string>>
-      changes;  ///< for each row, the overrides that give the scenario that row's values
+      changes;  ///< for each tuned combination, the scenario overrides that reproduce it
 };
 
-/// Works like tune(). A field that a captured scenario does not have is an argument of its script.
-/// One such field may be a range of integers, in which three values are found: the largest that
-/// leaves the memory headroom free, a large one that is not tight on memory, and the smallest power
-/// of two that is nearly as fast. Throws Error(kUnsupported) if the script would have to run, but
-/// was not captured on this machine.
+/// Like tune(), but for a captured script. A varied field that is not a scenario field is passed to
+/// the script as a command-line argument. One such argument may be a range of integers, which is
+/// searched for three values:
+/// - the largest value that leaves the requested memory headroom;
+/// - a safer value that needs at most the fraction kTightFrom of GPU memory;
+/// - the smallest power of two that is nearly as fast as the largest value.
+///
+/// Throws Error(kUnsupported) if the script must be run again but was not captured on this machine.
 TunedScript tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
                         const TuningOptions& asked, const Library& library);
 

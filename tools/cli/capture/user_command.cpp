@@ -18,7 +18,8 @@ constexpr std::string_view kDigits = "0123456789";
 constexpr std::string_view kLowerCase = "abcdefghijklmnopqrstuvwxyz";
 constexpr std::string_view kUpperCase = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// These words name programs and the usual choices of training, in lower case.
+/// Argument values that are safe to show unredacted: program names and common training settings, in
+/// lower case.
 constexpr std::string_view kHarmlessWords =
     "-- python python3 torchrun accelerate launch deepspeed env bash sh uv run fit train pretrain "
     "finetune torch.distributed.run torch.distributed.launch true false yes no on off none null "
@@ -27,9 +28,9 @@ constexpr std::string_view kHarmlessWords =
     "full_shard zero1 zero2 zero3 tp pp cp ep adam adamw adamw_torch adamw_torch_fused adafactor "
     "sgd lion muon constant linear cosine eager sdpa flash_attention_2 inductor max-autotune "
     "reduce-overhead selective lora qlora sft dpo epoch steps";
-/// An option's value is hidden, even if it is a number, if the option's name contains a word of
-/// kWordsOfSecrets or ends with one of kEndsOfSecrets. So --api-key has a secret, and
-/// --num-key-value-heads has none.
+/// An option's value is redacted, even if it is a number, if the option's name contains a word in
+/// kWordsOfSecrets or ends with a word in kEndsOfSecrets. For example, the value of --api-key is
+/// redacted, but the value of --num-key-value-heads is not.
 constexpr std::string_view kWordsOfSecrets =
     "*secret* passw* passphrase passcode credential* account";
 constexpr std::string_view kEndsOfSecrets =
@@ -43,8 +44,8 @@ bool has_only(std::string_view text, std::initializer_list<std::string_view> alp
   });
 }
 
-/// Accepts 8, -1, 3e-4, 10_000, 8k and lists such as [0.9,0.95]. A number with more than kMaxDigits
-/// digits is rejected, since it may be an account ID.
+/// Returns whether `text` is a number (8, -1, 3e-4, 10_000, 8k) or a list of numbers ([0.9,0.95]).
+/// Returns false for a number longer than kMaxDigits characters, because it may be an account ID.
 bool is_numeric(std::string_view text) {
   constexpr std::size_t kMaxDigits = 12;
   const auto is_number = [](std::string number) {
@@ -59,8 +60,9 @@ bool is_numeric(std::string_view text) {
   return !numbers.empty() && std::ranges::all_of(numbers, is_number);
 }
 
-/// Accepts names such as --batch-size, +model.n_layer and NCCL_DEBUG. A random key has longer
-/// parts, or mixes digits or cases in them.
+/// Returns whether `text` looks like an option or variable name, such as --batch-size,
+/// +model.n_layer or NCCL_DEBUG. To exclude random API keys, each segment between separators must
+/// be in a single case and of limited length, and only short segments may contain digits.
 bool is_name(std::string_view text) {
   constexpr std::size_t kLongestPart = 16, kLongestMixedPart = 6;
   const auto is_part = [](const std::string& part) {
@@ -73,8 +75,8 @@ bool is_name(std::string_view text) {
   return !parts.empty() && std::ranges::all_of(parts, is_part);
 }
 
-/// Returns whether `word` is only an option's name. After a single dash, that is one letter, since
-/// more may be a value, as in -psecret.
+/// Returns whether `word` is an option name without an attached value. A single-dash option must
+/// have exactly one letter, because further characters may be a value, as in -psecret.
 bool is_switch(std::string_view word) {
   return word.starts_with("--") ? is_name(word)
                                 : word.size() == 2 && word[0] == '-' && is_name(word);
@@ -112,7 +114,8 @@ bool is_python(const std::string& program) {
   return std::filesystem::path(program).filename().string().starts_with("python");
 }
 
-/// Turns `python - ARGS <<EOF` into `python -c PROGRAM ARGS`, which can run again.
+/// Rewrites `python - ARGS <<EOF` as `python -c PROGRAM ARGS`, so that the command can be run again
+/// without its standard input.
 void take_program_from_input(std::vector<std::string>& words) {
   if (!is_python(words.front()) || isatty(STDIN_FILENO) != 0) return;
   auto program = std::find_if(words.begin() + 1, words.end(), [](const std::string& word) {
@@ -145,7 +148,9 @@ UserCommand user_command(const std::vector<std::string>& words) {
 std::string shown_command(const UserCommand& command) {
   const std::vector<std::string>& words = command.words;
   std::string text;
-  bool has_program = false;  // The script or module is known, so -m belongs to it.
+  // Whether the script or module name has been seen. After that, -m is an option of the script
+  // instead of the Python interpreter.
+  bool has_program = false;
   for (std::size_t i = is_python(words.front()) ? 1 : 0; i < words.size(); ++i) {
     const std::string& word = words[i];
     const std::string before =
@@ -156,7 +161,9 @@ std::string shown_command(const UserCommand& command) {
                            before.ends_with('m');
     const bool is_python_option =
         !has_program && word.starts_with('-') && has_only(word.substr(1), {"bBEIOqsSucm"});
-    // A switch such as --use-auth has no value, but a secret may begin with dashes too.
+    // After an option that names a secret, treat this argument as the secret unless it clearly is
+    // another option (two dashes and a lower-case name). Flags such as --use-auth take no value,
+    // but a secret may also begin with dashes.
     const bool is_no_value =
         !names_a_secret(before) || (name.starts_with("--") && has_only(name, {kLowerCase, "-_."}));
     text += text.empty() ? "" : " ";

@@ -1,4 +1,4 @@
-// Reads the command that the user has typed, and shows it without its secrets.
+// Parses the user's training command, and formats it with possible secrets redacted.
 #pragma once
 
 #include <string>
@@ -8,15 +8,18 @@
 
 namespace stepcast::cli {
 
-/// Separates the NAME=VALUE words before a command. A program that Python would read from
-/// stepcast's standard input becomes an argument. Throws Error(kUsage) if there is no program.
+/// Splits a command line into its leading environment assignments (NAME=VALUE) and the program with
+/// its arguments. If Python would read its source code from standard input, that code is read here
+/// and passed with -c. Throws Error(kUsage) if the command names no program.
 UserCommand user_command(const std::vector<std::string>& words);
 
-/// Returns the command for a record, which people share. It has no interpreter and no variables,
-/// and every word reads <hidden> unless it is known to be harmless.
+/// Returns a redacted command line to store in a capture record, which users may share. It omits
+/// the Python interpreter and the environment variables, and replaces each argument with <hidden>
+/// unless the argument is known to be harmless.
 std::string shown_command(const UserCommand& command);
 
-/// Returns the first scheme of remote storage in the command, such as "s3://", or "".
+/// Returns the URL scheme of a remote storage location that the command mentions, such as "s3://",
+/// or "" if there is none.
 std::string remote_storage_in(const UserCommand& command);
 
 }  // namespace stepcast::cli

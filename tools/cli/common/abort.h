@@ -8,8 +8,9 @@
 
 namespace stepcast::cli {
 
-/// Ends the whole command. It does not derive from Error, which a search would report as the fault
-/// of one candidate before it tries the next.
+/// An exception that terminates the whole command. It deliberately does not derive from Error,
+/// because a search catches Error, marks the current candidate as failed and continues with the
+/// next.
 class Abort : public std::runtime_error {
  public:
   Abort(ErrorKind kind, const std::string& message) : std::runtime_error(message), kind_(kind) {}

@@ -33,7 +33,7 @@ std::string adapter_advice(
               (run ? " fits (" + figures_of(run->report) + "): " + flag + run->settings
                    : " does not fit either");
     } catch (const Error&) {
-      return;  // Adapters do not combine with this run, so there is nothing to advise.
+      return;  // The scenario is invalid with this kind of adapter, so add no advice for it.
     }
   };
   if (adapters == nullptr) add("LoRA", "--lora");

@@ -10,16 +10,17 @@
 
 namespace stepcast::cli {
 
-/// The prediction of a run that fits in memory. `settings` has the further arguments that it needs
-/// besides --lora or --qlora, such as " --set ...".
+/// The prediction for a run that fits in memory. `settings` holds the command-line arguments that
+/// the run needs in addition to --lora or --qlora, such as " --set ...".
 struct FittingRun {
   std::string settings;
   Report report;
 };
 
-/// Returns lines that say whether the command fits with --lora and with --qlora added, each with
-/// its time and cost; "" if neither applies to `asked`. `fit` predicts or searches the changed
-/// command, and returns nothing if that does not fit.
+/// Returns lines of advice on whether the scenario `asked` would fit in memory with --lora or
+/// --qlora, including the resulting time and cost. Returns "" if neither option applies. The
+/// callback `fit` runs the prediction or search with the modified arguments, and returns nullopt if
+/// the run does not fit.
 std::string adapter_advice(
     const ScenarioArguments& arguments, const Scenario& asked,
     const std::function<std::optional<FittingRun>(const ScenarioArguments&)>& fit);

@@ -12,8 +12,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Returns `stepcast COMMAND` with the typed options that `keeps` selects. An option and its value
-/// are one entry, so that no line breaks between them.
+/// Returns `stepcast COMMAND` followed by the user's options for which `keeps` returns true. An
+/// option and its value form one element, so that line wrapping never separates them.
 std::vector<std::string> command_with(const std::string& command, const Options& options,
                                       const std::function<bool(const Option&)>& keeps) {
   std::vector<std::string> words = {"stepcast " + command};
@@ -83,7 +83,8 @@ std::string answer_text(const Document& document, const Notes& notes) {
 }
 
 std::string answer_text(const Document& document, std::size_t used_lines) {
-  // Many notes, such as those about a folder of logs, must not crowd out the answer.
+  // Count at most this many earlier lines against the screen height, so that a long list of notes
+  // (such as for a folder of logs) does not crowd out the result.
   constexpr std::size_t kMaxUsedLines = 8;
   if (document.shows(Detail::kVerbose)) return to_text(document);
   return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));

@@ -1,4 +1,5 @@
-// Ends an answer with the next command, and fits it on the screen.
+// Helpers for a command's text output: they suggest a follow-up command, and shorten the output to
+// fit on one screen.
 #pragma once
 
 #include <string>
@@ -11,7 +12,7 @@
 
 namespace stepcast::cli {
 
-/// Returns `text` as one word for a shell, with quotes only if it needs them.
+/// Quotes `text`, if necessary, so that a shell reads it as a single argument.
 std::string pasteable(const std::string& text);
 
 /// Returns `stepcast COMMAND` with the arguments that the user has typed, except for the options
@@ -19,20 +20,23 @@ std::string pasteable(const std::string& text);
 std::vector<std::string> typed_command(const std::string& command, const Options& options,
                                        const std::vector<std::string_view>& without);
 
-/// Like typed_command(), but keeps only the arguments that describe the job, and those of its plan
-/// if `has_plan` is set.
+/// Like typed_command(), but keeps only the arguments that describe the training job. The
+/// parallelism plan's arguments are also kept if `has_plan` is set.
 std::vector<std::string> job_command(const std::string& command, const Options& options,
                                      bool has_plan);
 
-/// Returns "best.json", or "best-2.json" if that exists, so that a pasted command replaces no file.
+/// Returns a file name that is not in use, such as "best-2.json" if "best.json" exists, so that a
+/// suggested command does not overwrite a file.
 std::string unused_file_name(const std::string& stem, const std::string& extension);
 
-/// Adds the last lines of an answer: the command `words` under `label`, and a hint at `more`.
+/// Appends a suggested follow-up command to `document`. `label` introduces the command, `words` are
+/// its arguments, and `more` is a hint about how to get more information.
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,
                       const std::string& more);
 
-/// Returns the text of `document`. Unless it is verbose, it is shortened to fit on one screen below
-/// the lines that are already printed: `notes`, or a count of `used_lines`.
+/// Renders `document` as text. Unless the document is verbose, it is shortened to fit on one screen
+/// together with the output already printed. That output is given either as `notes` or as the line
+/// count `used_lines`.
 std::string answer_text(const Document& document, const Notes& notes);
 std::string answer_text(const Document& document, std::size_t used_lines);
 

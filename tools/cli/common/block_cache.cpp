@@ -7,7 +7,8 @@
 
 namespace {
 
-/// Size class c has blocks of 16 c + 8 bytes, which are the sizes that glibc's malloc() has.
+/// Returns the size class of an allocation. Class c holds blocks of 16 * c + 8 bytes, which matches
+/// the block sizes of glibc's malloc().
 constexpr std::size_t size_class(std::size_t bytes) { return (bytes + 7) / 16; }
 constexpr std::size_t bytes_of_class(std::size_t number) { return 16 * number + 8; }
 constexpr std::size_t kSizeClasses = 64, kLargestBlock = bytes_of_class(kSizeClasses - 1);
@@ -37,7 +38,8 @@ void* operator new(std::size_t bytes) {
       return block;
     }
   }
-  // The program installs no new-handler.
+  // Throw immediately if malloc() fails. The usual retry loop is not needed, because the program
+  // installs no std::new_handler.
   if (void* const block = std::malloc(bytes)) return block;
   throw std::bad_alloc();
 }

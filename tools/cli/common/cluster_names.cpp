@@ -16,7 +16,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// The words of a command line before "--".
+/// Looks up and edits options in a command line that has not been parsed yet. Arguments after "--"
+/// are ignored.
 class TypedWords {
  public:
   TypedWords(std::vector<std::string>& words, const Command& command)
@@ -40,8 +41,8 @@ class TypedWords {
     return std::nullopt;
   }
 
-  /// Like text_of(), but returns a pointer through which the value can be replaced, or null. It
-  /// splits "--flag=value" into two words.
+  /// Like text_of(), but returns a mutable pointer to the value, or null if there is none. Splits
+  /// "--flag=value" into two arguments, so that the value is a separate string.
   std::string* value_of(std::string_view flags) {
     for (auto word = words_.begin() + 2; word != end(); ++word) {
       const std::size_t equals = word->find('=');
@@ -54,8 +55,8 @@ class TypedWords {
     return nullptr;
   }
 
-  /// Returns the word that names the cluster, or null. `topology` and `collective` take it by
-  /// position.
+  /// Returns the argument that names the cluster, or null. It is the value of --topology, or the
+  /// first positional argument of the subcommands `topology` and `collective`.
   std::string* cluster() {
     if (takes("--topology")) return value_of("--topology --cluster");
     if (!is_listed(command_.name, "topology collective")) return nullptr;
@@ -112,7 +113,8 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
   const Library library = find_library();
   const auto [cluster, count] = counted_cluster(*name, library);
   if (count == 0) {
-    // Commands with a scenario choose the machine later, when they know the plan.
+    // Choose a single-GPU machine only for the `topology` subcommand. Subcommands that load a
+    // scenario choose the machine later, once they know the parallelism plan.
     const bool shows_one = command.name == "topology" && gpus <= 1 && !has_changes;
     *name = shows_one ? machine_for(*name, 1, library) : cluster_with_room(*name, gpus, library);
   } else if (!has_gpus && !has_nodes) {

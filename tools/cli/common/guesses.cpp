@@ -14,7 +14,7 @@ namespace {
 /// Advice for a wrong option whose correct name is too different for a spelling suggestion.
 struct WrongOption {
   std::string_view guesses;  ///< the wrong names, separated by spaces
-  std::string_view needs;    ///< The advice applies to the commands with this option.
+  std::string_view needs;    ///< The advice is given only if the subcommand accepts this option.
   std::string_view advice;
 };
 constexpr WrongOption kWrongOptions[] = {
@@ -49,7 +49,8 @@ std::string option_advice(const Command& command, const std::string& name) {
   for (const Option& option : command.options.all())
     if (!option.has_place()) std::ranges::move(option.words(), std::back_inserter(known));
   std::optional<std::string> meant = nearest_name(name, known);
-  // "--batch-size" is a part of "--global-batch-size", and "--num-gpus" ends in "--gpus".
+  // If no option has a similar spelling, match by substring. This suggests "--global-batch-size"
+  // for "--batch-size", and "--gpus" for "--num-gpus".
   for (const std::string& option : known)
     if (!meant && (option.find(name.substr(1)) != std::string::npos ||
                    (option.starts_with("--") && name.ends_with(option.substr(1)))))
@@ -64,7 +65,7 @@ std::vector<std::string> respelled(std::vector<std::string> words,
   if (is_listed(words[1], "help version")) words[1].insert(0, "--");
   const auto command = std::ranges::find(commands, words[1], &Command::name);
   if (command == commands.end()) return words;
-  const Option* waiting = nullptr;  // the option that takes the next word as a value
+  const Option* waiting = nullptr;  // the option, if any, whose value is the next argument
   for (auto word = words.begin() + 2; word != words.end() && *word != "--"; ++word) {
     const bool has_dash = word->starts_with('-');
     if (waiting && !has_dash) {

@@ -14,7 +14,7 @@ void prepare_heap() {
   static bool is_prepared = false;
   if (std::exchange(is_prepared, true)) return;
   cache_small_blocks();
-  mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the most that glibc takes
+  mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the largest threshold that glibc accepts
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
   // Allocating one untouched block grows the heap. The madvise() request for huge pages stays in
   // effect after the block is freed.

@@ -1,10 +1,11 @@
-// Saves page faults, which otherwise take a sixth of a large prediction's time.
+// Tunes the heap to reduce page faults, which otherwise take a sixth of a large prediction's time.
 #pragma once
 
 namespace stepcast::cli {
 
-/// Makes the allocator keep freed memory, and asks for huge pages for the next 120 MiB of the heap.
-/// Only the first call has an effect, and a system that refuses either is merely slower.
+/// Configures the allocator to keep freed memory, and requests huge pages for the next 120 MiB of
+/// the heap. Only the first call has an effect. Failures are ignored, because they affect only
+/// speed.
 void prepare_heap();
 
 }  // namespace stepcast::cli

@@ -1,4 +1,4 @@
-// Writes --help, which is short, and --help-all.
+// Generates the short help (--help) and the full help (--help-all).
 #pragma once
 
 #include <deque>
@@ -8,12 +8,13 @@
 
 namespace stepcast::cli {
 
-/// Returns the examples, then the commands by group. Without `shows_all`, the commands that few
-/// users need are only named.
+/// Returns the top-level help: examples, followed by the subcommands. With `shows_all`, all
+/// subcommands are described by group. Otherwise the rarely used subcommands are listed by name
+/// only.
 std::string overview(const About& about, const std::deque<Command>& commands, bool shows_all);
 
-/// Returns the examples and the options of a command. Without `shows_all`, it has only the common
-/// options, if the command names any.
+/// Returns the help of one subcommand, with its examples and options. If `shows_all` is false and
+/// the subcommand has a list of common options, only those options are shown.
 std::string command_help(const About& about, const Command& command, bool shows_all);
 
 }  // namespace stepcast::cli

@@ -28,7 +28,8 @@ bool has_weights(const std::filesystem::path& folder) {
       });
 }
 
-/// Returns the folder of the file from which `config` was inlined unchanged, if it has weights.
+/// Looks among the scenario's input files for a config.json whose contents equal `config` and whose
+/// folder contains model weights. Returns that folder, or "" if there is none.
 std::string folder_with_weights(const InlinedScenario& scenario, const std::string& config) {
   for (const UsedFile& used : scenario.files) {
     const std::filesystem::path file = absolute_if_local(used.file);
@@ -40,7 +41,8 @@ std::string folder_with_weights(const InlinedScenario& scenario, const std::stri
   return "";
 }
 
-/// Gives `options` the scenario's model file and, if that is a config.json, the weights beside it.
+/// Sets `options.model_config` to the JSON of the scenario's model. If the model is a Hugging Face
+/// config.json with weights in the same folder, also sets `options.checkpoint` to that folder.
 void use_model_file(const ScenarioSource& source, const Library& library, LaunchOptions& options) {
   const InlinedScenario scenario = write_out(source.scenario, library, source.changes);
   const auto document = parse_json(scenario.text, source.scenario);
@@ -73,8 +75,9 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);
   if (framework != Framework::kAccelerate) {
-    // The other frameworks read only constants from the model's file, which a run on mock data does
-    // not need.
+    // Frameworks other than Accelerate use only constants from the model's file, not the weights
+    // next to it. A run with mock data and no checkpoint does not need these constants, so skip the
+    // file in that case.
     if (options.dataset.empty() && options.checkpoint.empty()) return options;
     LaunchOptions of_model;
     use_model_file(source, library, of_model);

@@ -1,4 +1,5 @@
-// The arguments that give an exported script the user's weights and data.
+// The command-line options that set the initial weights, the dataset and the number of steps of an
+// exported training script.
 #pragma once
 
 #include "sim/interop/exporters/job_script.h"
@@ -12,13 +13,14 @@ class LaunchArguments {
   /// Declares --checkpoint, --dataset and --steps.
   void declare(Options& options);
 
-  /// Returns whether any of them was given.
+  /// Returns whether --checkpoint, --dataset or --steps was given.
   bool any() const {
     return !given_.checkpoint.empty() || !given_.dataset.empty() || given_.steps > 0;
   }
 
-  /// Returns the options for a script of `framework`. Without --checkpoint, the Trainer starts from
-  /// the weights beside the model's config.json, if there are any and the model is unchanged.
+  /// Returns the options for exporting a training script for `framework`. Without --checkpoint, a
+  /// Hugging Face Trainer script loads the weights in the folder of the model's config.json,
+  /// provided that they exist and the scenario has not modified the model.
   LaunchOptions options(const ScenarioSource& source, const Library& library,
                         Framework framework) const;
 

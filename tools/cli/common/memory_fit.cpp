@@ -23,7 +23,8 @@ MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activi
   });
 }
 
-/// Predicts the command as it is or, if that does not fit, with its fastest remedy.
+/// Predicts the job that `arguments` specify. If the job does not fit in memory, first applies the
+/// fastest remedy, a change of settings that makes it fit. Returns nullopt if there is no remedy.
 std::optional<FittingRun> fitting_run(const ScenarioArguments& arguments, Activity* activity) {
   const Library library = find_library();
   ScenarioSource source = arguments.source(library);
@@ -58,8 +59,8 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
                ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
                  "shorter sequences"
                : "It fits, but cannot be simulated, with" + remedies.untimed;
-  // A remedy can be far slower than LoRA, so a fine-tuning job gets the advice on adapters even if
-  // a remedy exists.
+  // Suggest LoRA or QLoRA if no change of settings makes the job fit. For a fine-tuning job,
+  // suggest them even if such a change exists, because it can be far slower than LoRA.
   const bool is_fine_tuning = scenario.training.adapters || scenario.run.samples > 0;
   if (arguments == nullptr || (!remedies.found.empty() && !is_fine_tuning)) return text;
   return text + adapter_advice(*arguments, scenario, [&](const ScenarioArguments& changed) {
@@ -82,13 +83,15 @@ std::string assumed_lengths_text(const Scenario& scenario) {
          " tokens; --mean-length or --lengths gives the real lengths. ";
 }
 
-/// Names the current version of an old stack, which often needs far less memory.
+/// If the scenario uses an old software stack, returns text for the out-of-memory error that names
+/// the newer stack, which often needs far less memory. Otherwise returns "".
 std::string old_software_text(const Scenario& scenario) {
   if (scenario.newer_stack.empty()) return "";
   return " with " + software_of(scenario) + " (today's is stack \"" + scenario.newer_stack + "\")";
 }
 
-/// Explains the host memory of a job that uses only a part of one node; "" for other jobs.
+/// If the job uses only some GPUs of one node, returns text for the error message, explaining that
+/// the job gets only a proportional share of the host memory. Otherwise returns "".
 std::string shared_host_text(const Scenario& scenario) {
   const Node& node = scenario.topology.node;
   if (scenario.num_gpus >= node.gpus || scenario.topology.all_groups().size() > 1) return "";

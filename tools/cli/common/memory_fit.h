@@ -1,4 +1,4 @@
-// Refuses scenarios that do not fit in memory, for commands that predict times.
+// Rejects scenarios that do not fit in memory, for the commands that predict step times.
 #pragma once
 
 #include "sim/predict/result/step_report.h"
@@ -7,9 +7,10 @@
 
 namespace stepcast::cli {
 
-/// Throws Error(kInfeasible) if the scenario does not fit in memory. The message says how much
-/// memory which pipeline stage needs, and which settings to try. If the scenario came from
-/// `arguments`, it may also say whether LoRA or QLoRA would fit.
+/// Throws Error(kInfeasible) if the scenario does not fit in memory. The message names the pipeline
+/// stage that does not fit, the memory it needs, and settings to try. If `arguments`, the command
+/// line that specified the scenario, is not null, the message may also say whether LoRA or QLoRA
+/// would fit.
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity = nullptr,
                  const ScenarioArguments* arguments = nullptr);
 

@@ -12,8 +12,8 @@ void check_flags(const Mode& mode, const Options& options) {
   const auto has = [](const FlagLists& lists, std::string_view name) {
     return std::ranges::any_of(lists, [&](std::string_view list) { return is_listed(name, list); });
   };
-  // Without a scenario file, --samples, --epochs and --tokens select defaults, so every mode reads
-  // them.
+  // Without a scenario file, --samples, --epochs and --tokens affect the scenario's default values
+  // in every mode, so do not warn that they are ignored.
   const bool has_file = std::ranges::any_of(
       options.all(), [](const Option& option) { return option.given && option.has_place(); });
   const std::string_view always_read = has_file ? "" : "--samples --epochs --tokens";

@@ -11,20 +11,24 @@ namespace stepcast::cli {
 
 /// Lists of long flag names, each a string with spaces between the names.
 using FlagLists = std::array<std::string_view, 7>;
-/// Stands for --set, --measured and the flags that set a scenario's fields.
+/// A placeholder in FlagLists that matches --set, --measured and every flag that sets a scenario
+/// field.
 inline constexpr std::string_view kScenarioFlags = "SCENARIO";
 
-/// A mode of a command, with its flags. A flag that it neither reads nor ignores is rejected.
+/// One mode of a command and the flags it accepts. A flag listed in neither `reads` nor `ignores`
+/// is rejected.
 struct Mode {
   std::string_view name;  ///< the mode's name in messages: "--top has no effect on NAME"
   FlagLists reads;
-  /// Flags without an effect that an earlier release accepted, so they cause only a warning.
+  /// Flags that have no effect in this mode. They cause a warning instead of an error, because an
+  /// earlier release accepted them.
   FlagLists ignores = {};
   std::string_view advice = {};  ///< appended to the error message for a rejected flag
   ErrorKind rejection = ErrorKind::kUsage;
 };
 
-/// Warns of the given flags that `mode` ignores, and throws for those that it rejects.
+/// Checks the flags on the command line against `mode`. Throws if the mode rejects a flag, and
+/// otherwise prints a warning for each flag that the mode ignores.
 void check_flags(const Mode& mode, const Options& options);
 
 }  // namespace stepcast::cli

@@ -25,7 +25,8 @@ class Option {
  public:
   Option(std::string names, Target target, std::string help)
       : names(std::move(names)), target(target), help(std::move(help)) {}
-  Option(const Option&) = delete;  // needs() and excludes() store pointers to options
+  // Not copyable, because needs() and excludes() store pointers to options.
+  Option(const Option&) = delete;
 
   Option& required() { return is_required = true, *this; }
   Option& one_of(std::vector<std::string> values) { return choices = std::move(values), *this; }
@@ -42,7 +43,7 @@ class Option {
   Option& named_in(std::string listed) { return category = std::move(listed), *this; }
   /// Allows a list option to be repeated; the values accumulate.
   Option& may_repeat() { return repeats = true, *this; }
-  /// Allows the option without a value, which then means `value`.
+  /// Allows the option to be given without a value, in which case `value` is used.
   Option& bare_means(std::string value) { return bare_value = std::move(value), *this; }
   /// Shows the option's default value in --help. Without this, the option's description states the
   /// default where useful.
@@ -53,12 +54,13 @@ class Option {
   Option& writes_file() { return output = Output::kFile, *this; }
   /// Declares that the option's value is the path of an output folder, which need not exist yet.
   Option& writes_folder() { return output = Output::kFolder, *this; }
-  /// Lets a command line after `--` take the place of this positional argument. `words` receives
-  /// it, without the parser reading its options.
+  /// Lets the user give a command line after `--` instead of this positional argument. The
+  /// arguments after `--` are stored in `words` without being parsed.
   Option& or_command(std::vector<std::string>& words) { return command = &words, *this; }
   /// Lists the option under the heading `title` in --help.
   Option& in_group(std::string title) { return group = std::move(title), *this; }
-  /// Declares that the option changes the scenario, which most modes of a command read (modes.h).
+  /// Declares that the option changes the scenario, so every mode that lists kScenarioFlags
+  /// (modes.h) accepts it.
   Option& changes_scenario() { return sets_scenario = true, *this; }
   Option& needs(const Option& other) { return needed.push_back(&other), *this; }
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
@@ -104,8 +106,9 @@ class Options {
   /// Calls in_group() on the options in `names`, a list separated by spaces.
   void group(const std::string& title, const std::string& names);
 
-  /// Gives the command a short help: `examples`, whose lines are questions and indented commands,
-  /// and the options whose long names are in `common`, a list separated by spaces.
+  /// Sets the content of the command's short --help. `examples` consists of use cases, each
+  /// followed by an indented example command. `common` is a space-separated list of the long names
+  /// of the options to show.
   void introduce(std::string examples, std::string common) {
     examples_ = std::move(examples);
     common_ = std::move(common);

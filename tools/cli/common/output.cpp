@@ -13,8 +13,8 @@ namespace {
 
 PrintedText* kept = nullptr;
 
-/// Standard output is a pipe that its reader has closed, as `head` does. The command ends with exit
-/// code 5 and without a message.
+/// Thrown when standard output is a pipe whose reader has closed it, as `head` does. The command
+/// then exits with code 5 and prints no message.
 class ReaderGone : public Error {
  public:
   ReaderGone() : Error(ErrorKind::kIo, "") {}

@@ -18,10 +18,10 @@ class PrintedText {
   PrintedText& operator=(const PrintedText&) = delete;
 
   const std::string& text() const { return text_; }
-  /// Returns the notes that were printed on standard error in the meantime.
+  /// Returns the assumptions and warnings printed on standard error since this object was created.
   const std::vector<Note>& notes() const { return notes_; }
 
-  /// Adds `note` to the existing instance, if there is one.
+  /// Appends `note` to the notes() of the active PrintedText. Does nothing if no instance exists.
   static void record(const Note& note);
 
  private:

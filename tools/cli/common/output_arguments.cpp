@@ -75,7 +75,8 @@ LaunchOptions OutputArguments::launch_options(const Workload& workload,
   ScenarioSource files = workload.source();
   const std::optional<Scenario> exported = workload.exported_trainer(num_gpus);
   if (!exported) return script.options(files, workload.library(), Framework::kAny);
-  if (embeds_images(exported->model)) files.data_set.clear();  // Only random images are exported.
+  // An exported script supports only random images, so drop the data set.
+  if (embeds_images(exported->model)) files.data_set.clear();
   LaunchOptions options = script.options(files, workload.library(), exported->software.framework);
   require_exportable(*exported, options);
   return options;

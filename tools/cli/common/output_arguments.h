@@ -11,7 +11,7 @@
 
 namespace stepcast::cli {
 
-/// These are headings in --help-all.
+/// The headings of the output flags and the launch script flags in --help-all.
 inline constexpr const char *kOutputGroup = "Output", *kLaunchGroup = "Launch script";
 
 /// Declares --json and --verbose for a command that has no other output flags.
@@ -29,20 +29,24 @@ struct OutputArguments : FormatArguments {
 
   void declare_outputs(Options& options);
 
-  /// Throws Error(kUsage) for the flags of a script without --launch.
+  /// Throws Error(kUsage) if --checkpoint, --dataset or --steps is given without --launch.
   void require_launch_for_script() const;
-  /// Returns the options of --launch, or throws if the workload cannot be exported.
+  /// Returns the options for generating the launch script, or default options without --launch.
+  /// Throws if the workload cannot be exported as a script.
   LaunchOptions launch_options(const Workload& workload, std::int64_t num_gpus) const;
 
-  /// Prints the result. It goes to standard error if a script or a scenario takes standard output.
+  /// Prints `text` on standard output, or on standard error if standard output is used for the
+  /// launch script (--launch) or the scenario (-o -).
   void print_result(const std::string& text) const;
-  /// Writes the scenario of `job` if -o is given, and prints its launch script if --launch is.
+  /// Writes the scenario of `job` if -o is given, and prints its launch script if --launch is
+  /// given.
   void save(const Workload& job, const LaunchOptions& launch_options) const;
-  /// Writes the trace, the TensorBoard events and the snapshot of a prediction of `job`.
+  /// Writes the files that --trace, --tensorboard and --freeze request for a prediction of `job`.
   void write_step(const Workload& job, const Prediction& prediction) const;
 };
 
-/// Returns `job` with a run of `tokens`, if they are given.
+/// Returns `job` with the length of its training run set to `tokens`, or unchanged if `tokens` is
+/// nullopt.
 Workload with_tokens(const Workload& job, std::optional<double> tokens);
 
 }  // namespace stepcast::cli

@@ -22,8 +22,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Returns a validator for a range of real numbers. CLI11's own accepts "nan", and prints its
-/// limits with all of their digits.
+/// Returns a validator for a range of real numbers. CLI::Range is not used because it accepts "nan"
+/// and prints its limits with all of their digits.
 CLI::Validator number_in(double least, double most) {
   const std::string range = printed("%g to %g", least, most);
   return {[=](const std::string& text) -> std::string {
@@ -35,7 +35,8 @@ CLI::Validator number_in(double least, double most) {
           ""};
 }
 
-/// Replaces a value such as "3T" by its number before it is checked, and keeps it as it was typed.
+/// Returns a CLI11 transform that expands a suffixed value such as "3T" to a plain number before
+/// validation. The original text is saved in `option.typed`.
 CLI::Validator suffix_reader(Option& option) {
   std::string name = option.words().back();
   name.erase(0, name.find_first_not_of('-'));
@@ -81,7 +82,8 @@ CLI::Option* declare(CLI::App& app, Option& option) {
 /// Maps each of stepcast's options to the CLI11 option that was declared for it.
 using Declared = std::map<const Option*, CLI::Option*>;
 
-/// Returns whether `words` may give the option. A word with one dash may bundle any short options.
+/// Returns whether `option` might occur in the command-line arguments `words`. An argument with a
+/// single dash matches every short option, because short options can be bundled.
 bool may_give(std::span<char*> words, const Option& option) {
   const std::vector<std::string> names = option.words();
   return std::ranges::any_of(words, [&](std::string_view word) {
@@ -92,8 +94,8 @@ bool may_give(std::span<char*> words, const Option& option) {
   });
 }
 
-/// Declares only the options that `words` may use. Declaring all would be slow, since CLI11
-/// compares each new option with all others.
+/// Declares to CLI11 only the options that are needed to parse the arguments `words`. Declaring all
+/// options would be slow, since CLI11 compares each new option with all others.
 Declared declare(CLI::App& app, Options& options, std::span<char*> words) {
   std::set<const Option*> wanted;
   for (const Option& option : options.all())
@@ -120,9 +122,12 @@ std::string one_line(std::string text) {
   return text;
 }
 
-/// Moves the words after `--` to the option that takes a command line, if the subcommand has one,
-/// and returns the number of arguments that remain. For a subcommand with several positional
-/// arguments, up to two plain words after `--` remain such arguments.
+/// If the subcommand has an option declared with or_command(), moves the arguments after `--` to
+/// that option. Returns the number of arguments left for CLI11 to parse.
+///
+/// As an exception, if the subcommand has several positional arguments and `--` is followed by at
+/// most two arguments, neither of them a long option, they are left to be parsed as positional
+/// arguments.
 int take_command_line(std::deque<Command>& commands, int argc, char** argv) {
   const std::vector<std::string> words(argv, argv + argc);
   const auto dashes = std::ranges::find(words, "--");
@@ -142,7 +147,8 @@ int take_command_line(std::deque<Command>& commands, int argc, char** argv) {
   return argc;
 }
 
-/// Returns the help that the words before `--` ask for, or "".
+/// Returns the help text if the arguments before `--` include -h, --help or --help-all. Otherwise
+/// returns "".
 std::string requested_help(const About& about, const std::deque<Command>& commands,
                            std::vector<std::string> words) {
   words.erase(std::ranges::find(words, "--"), words.end());
@@ -168,7 +174,8 @@ Parsed parse(const About& about, std::deque<Command>& commands, int argc, char**
   argc = take_command_line(commands, argc, argv);
   Parsed parsed;
   for (Command& command : commands) {
-    // Declaring every command would take most of the program's start.
+    // Skip commands that are not named on the command line, because declaring all of them would
+    // dominate the startup time.
     if (std::find(argv, argv + argc, command.name) == argv + argc) continue;
     CLI::App* subcommand = app.add_subcommand(command.name, command.description);
     subcommand->allow_extras(command.options.ignores_others());

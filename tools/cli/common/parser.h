@@ -11,7 +11,7 @@ namespace stepcast::cli {
 
 struct Command {
   std::string name, description;
-  std::string group;       ///< its heading in --help-all
+  std::string group;       ///< the heading under which --help-all lists the command
   bool is_common = false;  ///< whether the short --help describes the command
   Options options;
   std::function<int()> run;  ///< executes the command and returns its exit code
@@ -23,8 +23,9 @@ struct About {
 };
 
 struct Parsed {
-  Command* command = nullptr;  ///< the command to execute; null: only print `text`
-  std::string text;            ///< help, version or usage error
+  /// The command to execute, or null if the caller should only print `text`.
+  Command* command = nullptr;
+  std::string text;  ///< help, version or usage error
   bool wrong = false;
 };
 

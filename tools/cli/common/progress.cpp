@@ -15,8 +15,8 @@ constexpr auto kPatience = std::chrono::seconds(1);
 constexpr auto kBetweenBars = std::chrono::milliseconds(100);
 constexpr auto kBetweenLines = std::chrono::seconds(10);
 
-/// Returns whether progress is one line that is redrawn. That holds in a terminal, and for the
-/// commands of `stepcast serve`, which shows the latest line in the browser.
+/// Returns whether to show progress by redrawing a single line. This is done in a terminal, and in
+/// commands run by `stepcast serve`, which shows the latest line in the browser.
 bool redraws_progress() {
   return ::isatty(STDERR_FILENO) == 1 || std::getenv("STEPCAST_REDRAW_PROGRESS") != nullptr;
 }
@@ -27,7 +27,7 @@ Progress::Progress(std::string what)
     : what_(std::move(what)), terminal_(redraws_progress()), start_(Clock::now()), last_(start_) {}
 
 Progress::~Progress() {
-  // Clears the bar: what follows starts on an empty line.
+  // Erase the progress bar so that later output starts on an empty line.
   if (drawn_) std::fprintf(stderr, "\r\033[K");
 }
 
@@ -97,8 +97,8 @@ void Activity::tell(const std::stop_token& stop, Start first) {
        pause = kBetweenBars) {
     const Clock::time_point now = Clock::now();
     const std::optional<double> left = seconds_left();
-    // Outside a terminal, lines are infrequent, but the first estimate of a long wait is printed at
-    // once.
+    // Outside a terminal, print only one line per kBetweenLines. The first estimate of the
+    // remaining time is printed immediately if it predicts a long wait.
     const bool is_news = left && !has_estimated && *left >= kBetweenLines.count();
     if (!terminal && !is_news && now - last < kBetweenLines) continue;
     last = now;

@@ -5,7 +5,7 @@
 
 namespace stepcast::cli {
 
-/// Throws Error(kInfeasible) if a phase does not fit in memory.
+/// Throws Error(kInfeasible) if any phase of the RL step does not fit in memory.
 void require_fit(const RlScenario& scenario, const RlMemory& memory);
 
 /// Calls predict_rl(), and shows its progress.

@@ -30,9 +30,12 @@ struct FieldFlag {
   const char* names;
   const char* path;
   const char* help;
-  const char* category = "";    ///< the category of `stepcast list` that completes the value
-  const char* value = nullptr;  ///< the value that a switch sets; null: the flag takes a value
-  std::string (*convert)(const std::string&) = nullptr;  ///< from the flag's value to the field's
+  /// The `stepcast list` category whose names shell completion offers as values.
+  const char* category = "";
+  /// The field value that a boolean flag sets, or null if the flag takes an argument.
+  const char* value = nullptr;
+  /// Converts the flag's argument to the field's value; may be null.
+  std::string (*convert)(const std::string&) = nullptr;
 };
 
 namespace {
@@ -42,7 +45,8 @@ constexpr FieldFlag switch_flag(const char* names, const char* path, const char*
   return {names, path, help, "", value};
 }
 
-/// Turns "q_proj,v_proj" into a JSON list, and accepts PEFT's spelling of all_linear.
+/// Converts comma-separated module names, such as "q_proj,v_proj", to a JSON list. Returns
+/// "all_linear" for both "all_linear" and PEFT's spelling, "all-linear".
 std::string module_list(const std::string& names) {
   if (names == "all-linear" || names == "all_linear") return "all_linear";
   std::string list;
@@ -55,13 +59,14 @@ std::string module_list(const std::string& names) {
   return list + "]";
 }
 
-/// Accepts "0.40" and "$0.40" besides a quantity with its unit.
+/// Converts a price such as "0.40" or "$0.40" to "0.4 USD/h". Returns any other text unchanged.
 std::string dollars_per_hour(const std::string& price) {
   const auto number = hourly_price(price);
   return number ? number_text(*number) + " USD/h" : price;
 }
 
-/// Rejects a batch of "4M", which is meant in tokens.
+/// Returns the batch size `count` unchanged. Throws for a value in millions, such as "4M", because
+/// the user means tokens and the batch size counts sequences.
 std::string sequence_count(const std::string& count) {
   if (!count.ends_with('M')) return count;
   throw Error(ErrorKind::kUsage,
@@ -434,8 +439,8 @@ ResizedNodes ScenarioArguments::resized(const Library& library) const {
   if (gpus_per_node_ == 0) return {};
   const std::string topology = topology_for("--gpus-per-node", library);
   ResizedNodes nodes = resized_nodes(topology, gpus_per_node_, library);
-  // The overrides were computed for this topology. Name it, so that a card's name is not resolved
-  // to another one later.
+  // The overrides are valid only for the topology that the name resolves to now. Set that topology
+  // explicitly, so that a GPU name such as "h100" cannot resolve to a different one later.
   if (const std::string machine = library_name(topology, library, &Library::topology_file);
       machine != topology)
     nodes.changes.insert(nodes.changes.begin(), "topology=" + machine);
@@ -447,7 +452,8 @@ VariedNetwork ScenarioArguments::chosen_network(const Library& library,
   if (network_.empty()) return {};
   NetworkVariant variant{.kind = &network_kind_named(network_, "--network")};
   const std::string topology = topology_for("--network", library);
-  // A search over GPU counts passes 1 as a placeholder, which must not size the network.
+  // A search over GPU counts passes num_gpus = 1 as a placeholder. In that case, size the network
+  // by the GPU count in the flags or the scenario.
   variant.num_gpus = num_gpus > 1 ? num_gpus : stated_gpus(library);
   return resize_network(NetworkEdit(topology, library, {}, question_.sets), variant);
 }
@@ -499,8 +505,9 @@ ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t 
   question.num_gpus = num_gpus;
   question.tokens = tokens_.value_or(0);
   if (!fixes_plan_) return resolve_and_print_notes(std::move(question), library, is_quiet_);
-  // The plan flags of a search influence the defaults. They are removed afterwards, so that the
-  // search does not take them for the user's own plan.
+  // In a search, plan flags such as --tp influence the scenario's defaults, so resolve the scenario
+  // with them. Remove them afterwards, so that the search does not treat them as a complete plan
+  // from the user.
   Changes fixed = spelled_out(question.flags);
   std::erase_if(fixed, std::not_fn(is_plan_change));
   if (!question.scenario.empty()) std::erase_if(question.flags, is_plan_change);

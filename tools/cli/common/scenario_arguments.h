@@ -33,19 +33,22 @@ void declare_measured(Options& options, std::vector<std::string>& paths);
 std::string field_of_flag(std::string_view name);
 
 enum class NoteLayout : std::uint8_t {
-  kByKind,   ///< Assumptions are wrapped, and warnings other than omissions get "warning: ".
-  kOneLine,  ///< the text alone
-  kWrapped,  ///< the text alone, wrapped to the width of the screen
+  /// Wraps assumptions to the screen width. Prefixes warnings with "warning: ", except for warnings
+  /// about an unused input.
+  kByKind,
+  kOneLine,  ///< the note's text without a prefix or wrapping
+  kWrapped,  ///< the note's text without a prefix, wrapped to the screen width
 };
 
-/// Returns `note` as lines of text.
+/// Formats `note` for printing according to `layout`.
 std::string note_text(const Note& note, NoteLayout layout = NoteLayout::kByKind);
 /// Prints `note` on standard error. Commands print all their assumptions and warnings with it.
 void print_note(const Note& note, NoteLayout layout = NoteLayout::kByKind);
 /// Prints an assumption, and adds it to the notes of `source`.
 void assume_and_print(ScenarioSource& source, std::string_view code, std::string text,
                       MessageFields fields = {}, std::string option = {});
-/// Calls resolve(), shows its progress, and prints its notes unless `is_quiet` is set.
+/// Calls resolve() to turn `question` into a scenario, and shows progress meanwhile. Prints the
+/// resulting assumptions and warnings unless `is_quiet` is set.
 ScenarioSource resolve_and_print_notes(Question question, const Library& library,
                                        bool is_quiet = false);
 
@@ -57,10 +60,11 @@ class ScenarioArguments {
   void declare(Options& options, const std::string& help = "a shipped name or a file");
   /// Declares the command-line flag --gpus and the flags that set the parallelism plan.
   void declare_plan(Options& options);
-  /// Declares the plan flags, without --gpus, for a search. There, each flag fixes a field of the
-  /// plan.
+  /// Declares the parallelism flags, except --gpus, for a plan search. Each given flag, such as
+  /// --tp 8, holds one field of the plan constant during the search.
   void declare_fixed_plan(Options& options);
-  /// Declares --measured, whose runs source() adds to the scenario's stack.
+  /// Declares --measured. source() adds the measured runs that this flag names to the scenario's
+  /// software stack.
   void declare_measured(Options& options) { cli::declare_measured(options, question_.measured); }
 
   /// Returns the scenario that the command line specifies, with its flags as overrides. Without a
@@ -71,13 +75,13 @@ class ScenarioArguments {
   Workload workload(const Library& library, std::int64_t num_gpus = 0) const {
     return {source(library, num_gpus), library};
   }
-  /// Returns whether the workload is described, captured or RL. It reads only the scenario's own
-  /// file.
+  /// Returns whether the workload is a model with a parallel plan, a captured training script or an
+  /// RL job. Reads the scenario file, but not the files that it references.
   WorkloadKind kind(const Library& library) const;
   Scenario load(const Library& library) const { return source(library).load(library); }
 
-  /// Returns a copy with the switch `name`, such as "--qlora", instead of any other flag for its
-  /// field. The copy does not report its defaults.
+  /// Returns a copy in which the boolean flag `name`, such as "--qlora", is set and all other flags
+  /// for the same scenario field are cleared. The copy does not print the defaults that it assumes.
   ScenarioArguments with_switch(const std::string& name) const;
   /// Returns a copy that has the topology `name` if neither a scenario nor a flag gives one.
   ScenarioArguments with_default_topology(const std::string& name) const;
@@ -87,13 +91,13 @@ class ScenarioArguments {
     changed.question_.scenario = std::move(name);
     return changed;
   }
-  /// Returns a copy that does not report its defaults.
+  /// Returns a copy that does not print the default values that it assumes.
   ScenarioArguments quietly() const {
     ScenarioArguments changed = *this;
     changed.is_quiet_ = true;
     return changed;
   }
-  /// Returns a copy with `text` for the flag `name`, such as "--stack".
+  /// Returns a copy in which the flag `name`, such as "--stack", has the value `text`.
   ScenarioArguments with_flag(const std::string& name, std::string text) const;
   /// Returns a copy that keeps the default parallelism plan, even if it is slow or does not fit in
   /// memory.
@@ -101,9 +105,10 @@ class ScenarioArguments {
   /// Returns a copy that corrects predictions with the measured step time in the scenario file, as
   /// if that run were given with --measured.
   ScenarioArguments with_stated_run() const;
-  /// Returns the fields of the plan that the flags of declare_fixed_plan() fix.
+  /// Returns the plan fields that the user has fixed with flags such as --tp (see
+  /// declare_fixed_plan()).
   PlanPattern fixed_plan() const;
-  /// Returns the number of GPUs that --nodes stands for, or 0 without that flag.
+  /// Returns --nodes times the number of GPUs per node, or 0 if --nodes is not given.
   std::int64_t gpus_of_nodes(const Library& library) const;
   const std::optional<double>& tokens() const { return tokens_; }
   /// Removes the flag `name`, such as "--price", and returns its text, which is empty if not given.
@@ -117,13 +122,14 @@ class ScenarioArguments {
   /// Returns whether a flag or --set gives the field `path`.
   bool sets(const std::string& path) const;
   const Changes& set_values() const { return question_.sets; }  ///< the values of --set
-  /// Returns whether no scenario, flag or --set gives the field `path`.
+  /// Returns true if no scenario file is given and neither a flag nor --set specifies the field
+  /// `path`.
   bool leaves_open(const std::string& path) const;
   /// Returns the memory-saving settings that a search may adopt, since the user has not set their
   /// fields.
   std::vector<Economy> open_economies() const;
   const std::string& name() const { return question_.scenario; }
-  /// Returns whether a flag, --set or --measured says something about the cluster or its price.
+  /// Returns whether --measured is given, or a flag or --set changes the cluster or its price.
   bool changes_cluster() const;
 
  private:
@@ -136,11 +142,13 @@ class ScenarioArguments {
   void declare_flags(std::span<const FieldFlag> flags, const char* group, Options& options);
   void declare_accumulation(Options& options);
   Changes changes_of_flags() const;
-  /// Returns the changes of --nodes and --network, which depend on the topology.
+  /// Returns the scenario overrides for --gpus-per-node, --network and --nodes, which depend on the
+  /// topology.
   Changes changes_of_cluster_flags(const Library& library, std::int64_t num_gpus) const;
-  /// Returns what --network changes. `num_gpus` is as in source().
+  /// Returns the topology overrides and assumptions that result from --network. If `num_gpus` is
+  /// greater than 1, it is used in place of --gpus.
   VariedNetwork chosen_network(const Library& library, std::int64_t num_gpus) const;
-  /// Returns the GPUs that the flags or the scenario give, or 0.
+  /// Returns the number of GPUs that the flags or the scenario specify, or 0 if neither does.
   std::int64_t stated_gpus(const Library& library) const;
   ResizedNodes resized(const Library& library) const;
   std::string topology_for(const std::string& flag, const Library& library) const;

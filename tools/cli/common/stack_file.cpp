@@ -8,9 +8,9 @@
 namespace stepcast::cli {
 namespace {
 
-/// Copies the traits of the stack that was fitted. A stack with "like" or "on" is referenced by its
-/// shipped name, or else copied without its costs, since the fitted costs also replace those for
-/// each GPU generation.
+/// Writes the traits of `original`, the stack that was fitted, to `json`. A stack that inherits
+/// from another ("like") or has per-GPU-generation overrides ("on") is referenced by name if it is
+/// built in. Otherwise it is copied without "costs" and "on", since the fitted costs replace both.
 void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& original) {
   if (!original.member("like") && !original.member("on")) {
     json.key("traits");

@@ -1,4 +1,5 @@
-// Writes the stack file of a fit: the traits of the original stack, with new costs.
+// Writes the JSON file of a software stack that was fitted to measurements. The file has the traits
+// of the original stack and the fitted costs.
 #pragma once
 
 #include <map>
@@ -9,9 +10,9 @@
 
 namespace stepcast::cli {
 
-/// Returns the JSON of `stack` with the new `costs`. `stack` is a shipped name, a path or JSON
-/// text. `source` says where the costs come from. `by_generation` replaces `costs` on some GPU
-/// generations.
+/// Returns the JSON of `stack` with its costs replaced by `costs`. `stack` is a built-in name, a
+/// path or JSON text. `source` describes where the costs come from. `by_generation` maps a GPU
+/// generation to costs that override `costs` for that generation.
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
                             const std::string& source, const Library& library,
                             const std::map<std::string, StackProfile>& by_generation = {},

@@ -25,8 +25,8 @@ DirectCalls::DirectCalls(const std::vector<std::string>& variables) {
 
 pid_t DirectCalls::start_child(const std::function<void()>& start) {
   pid_t child = -1;
-  // A seccomp filter applies to one thread and its children, so a separate thread keeps the
-  // supervisor unfiltered.
+  // Install the seccomp filter and fork in a temporary thread. A filter applies only to the
+  // installing thread and its children, so the supervisor's main thread stays unfiltered.
   std::thread([&] {
     if (trap_ != nullptr) listener_ = trap_();
     child = fork();

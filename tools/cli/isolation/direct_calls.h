@@ -1,4 +1,5 @@
-// The supervisor's side of tools/preload/direct_calls.cpp.
+// Runs the system call handler of tools/preload/direct_calls.cpp in the process that supervises an
+// isolated command.
 #pragma once
 
 #include <sys/types.h>
@@ -12,12 +13,14 @@ namespace stepcast::cli {
 /// Lets the preloaded library redirect the system calls that a command makes without the C library.
 class DirectCalls {
  public:
-  /// Sets the STEPCAST_* entries of `variables`, from prepare_library(), in this process's
-  /// environment, and loads the library. If it does not redirect writes, no call is trapped.
+  /// Copies the STEPCAST_* entries of `variables` (from prepare_library()) into this process's
+  /// environment, and loads the preload library. If the variables disable write redirection, the
+  /// library is not loaded and no system call is trapped.
   explicit DirectCalls(const std::vector<std::string>& variables);
 
-  /// Runs `start`, which must not return, in a new process, and returns its ID or -1. Its calls are
-  /// trapped if the kernel allows it, and those of this process are not.
+  /// Runs `start`, which must not return, in a child process. Returns the child's PID, or -1 on
+  /// failure. The child's system calls are trapped if the kernel supports it. The calling process
+  /// is not affected.
   pid_t start_child(const std::function<void()>& start);
 
   /// Returns a descriptor that becomes readable when a trapped system call is pending, or -1.

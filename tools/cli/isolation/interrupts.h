@@ -6,7 +6,8 @@
 
 namespace stepcast::cli {
 
-/// While it exists, the signals that end a program only set a flag.
+/// While this object exists, the signals in kSignals set a flag (see was_interrupted()) instead of
+/// terminating the process.
 class DeferInterrupts {
  public:
   DeferInterrupts();

@@ -22,11 +22,12 @@
 namespace stepcast::cli {
 namespace {
 
-/// The codes with which env reports a program that it cannot start.
+/// The exit codes of `env` when it cannot start a program.
 constexpr int kNotExecutable = 126, kNotFound = 127;
 
-/// The isolation mechanism to try first. A search captures many times, and each capture starts with
-/// the mechanism that the previous one needed.
+/// The isolation mechanism to try first. It changes to kReadOnly once overlays have failed to
+/// handle a write, so that a search that captures a script many times does not repeat the failed
+/// attempt.
 Mechanism g_first_mechanism = Mechanism::kOverlay;
 
 /// Prints `introduction`, and describes what the isolation protects unless that is unchanged since
@@ -63,8 +64,8 @@ std::string own_preloads(const UserCommand& command) {
   return preloads;
 }
 
-/// Replaces this process by the command. It runs through `env`, which sets the variables and then
-/// searches the PATH that they may have changed.
+/// Replaces this process with `command`. The command is run through `env`, so that the executable
+/// is looked up in PATH after the environment variables, which may include PATH, are set.
 [[noreturn]] void become(const UserCommand& command, const std::vector<std::string>& variables) {
   std::vector<std::string> words = {"env"};
   for (const auto* list : {&command.variables, &variables, &command.words})
@@ -77,7 +78,7 @@ std::string own_preloads(const UserCommand& command) {
   _exit(kNotExecutable);
 }
 
-/// Runs a command under one mechanism.
+/// One attempt to run a command under a given isolation mechanism.
 class Attempt {
  public:
   Attempt(const UserCommand& command, Mechanism mechanism, const Scratch& scratch,
@@ -93,7 +94,8 @@ class Attempt {
     Pipe setup;
     const auto start = [&] {
       dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-      // The command gets no descriptor of the file or terminal behind stepcast's own output.
+      // Send the command's output to a pipe, so that the command has no access to the file or
+      // terminal that stepcast itself writes to.
       for (const int number : {STDOUT_FILENO, STDERR_FILENO}) dup2(output_.writer.number(), number);
       try {
         if (!command.folder.empty()) std::filesystem::current_path(command.folder);
@@ -111,7 +113,8 @@ class Attempt {
     setup_failure_ = read_some(setup.reader);
   }
 
-  /// Returns why the kernel does not allow the mechanism, or nothing if the command has started.
+  /// Returns the reason why the isolation mechanism could not be set up, or "" if the command has
+  /// started.
   const std::string& setup_failure() const { return setup_failure_; }
 
   Ending finish() {
@@ -131,7 +134,8 @@ class Attempt {
     return {.code = code, .outcome = outcome_.substr(0, outcome_.find('\n') + 1), .advice = {}};
   }
 
-  /// Returns a path that the overlays could not change, or nothing.
+  /// Returns a path that the command tried to modify in a way that the overlay file systems do not
+  /// support, or "" if there is none.
   std::string refused_path() const {
     const std::filesystem::path list = scratch_.folder() / preload::kRefusalsFile;
     std::error_code failed;
@@ -147,7 +151,7 @@ class Attempt {
   }
 
  private:
-  /// Copies output to standard error, and returns whether there was any.
+  /// Copies the command's pending output to standard error, and returns whether there was any.
   bool relay() {
     constexpr std::size_t kKeptBytes = 4096;
     const std::string bytes = read_some(output_.reader);

@@ -1,4 +1,5 @@
-// Runs a command of the user's so that it changes no file (tools/manual/isolation.md).
+// Runs a user's command in isolation, so that its file writes are discarded
+// (tools/manual/isolation.md).
 #pragma once
 
 #include <string>
@@ -11,7 +12,8 @@
 namespace stepcast::cli {
 
 struct UserCommand {
-  std::vector<std::string> variables = {};  ///< NAME=VALUE; a later one replaces an earlier one
+  /// Environment variables as NAME=VALUE; the last entry for a name wins.
+  std::vector<std::string> variables = {};
   std::vector<std::string> words = {};
   std::string folder = {};  ///< the working directory; empty: the current one
   bool closes_network = false;
@@ -19,27 +21,33 @@ struct UserCommand {
 
 /// Describes how a command has ended.
 struct Ending {
-  int code = 0;              ///< the exit code of its first process
-  std::string outcome = {};  ///< the line that it has written to the pipe `outcome`, if any
+  int code = 0;  ///< the exit code of the command's top-level process
+  /// The line that the command wrote to the named pipe `outcome`, if any.
+  std::string outcome = {};
   /// A sentence that explains a failure which the isolation may have caused, or empty.
   std::string advice = {};
-  bool has_run_out_of_space = false;  ///< The command's last output reports a full disk.
+  /// Whether the end of the command's output reports a full disk.
+  bool has_run_out_of_space = false;
 };
 
 /// One isolated run. Interrupts are deferred while this object exists, so that it can always end
 /// its processes and remove its scratch folders.
 class IsolatedRun {
  public:
-  /// Returns the folder in which the command leaves its results. Its pipe `outcome` takes one line,
-  /// which ends the command. Unlike a file, it works on a full disk.
+  /// Returns the folder in which the command leaves its results. The folder contains a named pipe,
+  /// `outcome`. Once the command writes one line to this pipe, the command is stopped. A pipe is
+  /// used because, unlike a file, it works on a full disk.
   std::string shared_folder() const { return scratch_.folder() / "shared"; }
-  /// Returns the folder in which stepcast's code in the command may keep files for later commands.
+  /// Returns the folder in which the code that stepcast injects into the command can cache files
+  /// across runs.
   std::string cache_folder() const { return scratch_.cache(); }
 
-  /// Runs `command` until it has ended or has written its outcome, and kills what is left of it.
-  /// Its output goes to standard error, after a line that has `introduction` and the protection.
-  /// Throws Error(kIo) if it cannot be started, Error(kUnsupported) if the isolation that the user
-  /// asks for is not available, and Abort after an interrupt or if the scratch folder is full.
+  /// Runs `command` until it exits or writes a line to the `outcome` pipe, then kills its remaining
+  /// processes. Prints `introduction` and a description of the isolation on standard error,
+  /// followed by the command's output.
+  ///
+  /// Throws Error(kIo) if the command cannot be started, Error(kUnsupported) if the requested
+  /// isolation is not available, and Abort after an interrupt or if the scratch folder is full.
   Ending run(const UserCommand& command, const std::string& introduction);
 
   /// Returns the absolute paths of the files that the command has read, sorted.

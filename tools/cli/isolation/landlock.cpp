@@ -14,7 +14,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// LANDLOCK_ACCESS_FS_REFER and LANDLOCK_ACCESS_FS_TRUNCATE. Debian 12's headers lack the second.
+/// The values of LANDLOCK_ACCESS_FS_REFER and LANDLOCK_ACCESS_FS_TRUNCATE. They are defined here
+/// because Debian 12's headers lack LANDLOCK_ACCESS_FS_TRUNCATE.
 constexpr std::uint64_t kMove = 1U << 13, kTruncate = 1U << 14;
 constexpr std::uint64_t kFirstWrites =
     LANDLOCK_ACCESS_FS_WRITE_FILE | LANDLOCK_ACCESS_FS_REMOVE_DIR | LANDLOCK_ACCESS_FS_REMOVE_FILE |

@@ -6,8 +6,9 @@
 
 namespace stepcast::cli {
 
-/// Before these versions of Landlock, it denies every move between folders (Linux 5.19), and
-/// allows every truncation (Linux 6.2).
+/// The first Landlock ABI versions that can allow moving files between folders (Linux 5.19) and
+/// deny truncation (Linux 6.2). Earlier versions deny all such moves and allow all truncation,
+/// respectively.
 inline constexpr int kLandlockWithMoves = 2, kLandlockWithTruncation = 3;
 
 /// Returns the kernel's version of Landlock, or 0 if it has none.

@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::string_view kNames[] = {"overlay", "read-only", "landlock", "library"};
 
-/// Returns a path of the library that LD_PRELOAD can hold: spaces and colons separate its entries.
+/// Returns a path to the preload library that is valid in LD_PRELOAD, where spaces and colons are
+/// separators. If the real path contains either, returns a symbolic link created in `scratch`.
 std::string preloadable_library(const Scratch& scratch) {
   const auto can_hold = [](const std::string& path) {
     return path.find_first_of(" :") == std::string::npos;
@@ -66,8 +67,8 @@ void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
   // requires this setting.
   checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
   const bool has_mounts = mechanism == Mechanism::kOverlay || mechanism == Mechanism::kReadOnly;
-  // Landlock is added to read-only mounts, since it also covers later mounts and the paths through
-  // other processes in /proc.
+  // If possible, use Landlock in addition to read-only mounts. Landlock also protects file systems
+  // that are mounted later, and files reached through other processes' entries in /proc.
   const bool has_landlock =
       mechanism == Mechanism::kLandlock || (has_mounts && landlock_version() >= kLandlockWithMoves);
   std::vector<std::filesystem::path> writable;

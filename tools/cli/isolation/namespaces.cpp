@@ -44,7 +44,8 @@ void write_to_proc(const char* file, const std::string& text) {
 void enter_mount_namespace() {
   const uid_t user = geteuid();
   const gid_t group = getegid();
-  // Root gets no user namespace, in which it could not read the files of other users.
+  // Do not create a user namespace for root, because inside it root could not read other users'
+  // files.
   checked(unshare(CLONE_NEWNS | (user == 0 ? 0 : CLONE_NEWUSER)), "cannot create a namespace");
   if (user == 0) return;
   const auto to_itself = [](unsigned id) {
@@ -89,7 +90,8 @@ void make_read_only(const Mounts& mounts, const std::vector<fs::path>& writable)
         mount(nullptr, point.c_str(), nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY | flags, nullptr) !=
             0)
       failures[point] = errno;
-  // A failed remount is harmless if another mount hides that one, or if the user cannot reach it.
+  // Report a failed remount only if the path is still writable. The failure is harmless if the
+  // mount is hidden by another mount or is inaccessible to the user.
   for (const auto& [point, number] : failures)
     if (struct statvfs facts{};
         statvfs(point.c_str(), &facts) == 0 && (facts.f_flag & ST_RDONLY) == 0)
@@ -97,9 +99,10 @@ void make_read_only(const Mounts& mounts, const std::vector<fs::path>& writable)
                               "cannot make " + point.string() + " read-only");
 }
 
-/// Returns the mount point of the overlay that covers `folder`, or an empty path if it cannot have
-/// one. An overlay would hide the mounts below it, and in a user namespace it can copy up only the
-/// user's own folders.
+/// Returns the mount point for an overlay that covers `folder`, or an empty path if no overlay is
+/// possible. Starting at `folder`, moves up while the parent has no mounts below it, which an
+/// overlay would hide, and belongs to the user, because in a user namespace overlayfs can copy up
+/// only the user's own folders.
 fs::path overlay_top(const fs::path& folder, const Mounts& mounts) {
   const auto has_mounts_below = [&](const fs::path& top) {
     const auto next = mounts.upper_bound(top);
@@ -123,7 +126,8 @@ std::set<fs::path> overlay_tops(const Scratch& scratch, const Mounts& mounts) {
   std::vector<fs::path> folders = {".", scratch.folder().parent_path(), "/tmp", "/var/tmp",
                                    scratch.shared_memory().parent_path()};
   if (const char* const home = std::getenv("HOME")) folders.emplace_back(home);
-  // Sockets cannot be reached through an overlay, and servers keep theirs in /run.
+  // For root, also overlay the top-level folders. Skip /run, because servers keep their Unix
+  // sockets there and sockets cannot be reached through an overlay.
   if (geteuid() == 0)
     for (const fs::path& folder : fs::directory_iterator("/"))
       if (!belongs_to_the_kernel(folder) && folder != "/run") folders.push_back(folder);
@@ -133,8 +137,9 @@ std::set<fs::path> overlay_tops(const Scratch& scratch, const Mounts& mounts) {
   return tops;
 }
 
-/// Names a folder through a descriptor, which later mounts do not hide. Nor has that name a comma
-/// or a colon, which would end an option of the overlay.
+/// Keeps a folder open and refers to it as /proc/self/fd/N. This path stays valid when a later
+/// mount hides the folder, and it contains no comma or colon, which are separators in overlayfs
+/// mount options.
 class HeldFolder {
  public:
   explicit HeldFolder(const fs::path& path)
@@ -153,7 +158,9 @@ struct Overlay {
 Overlay prepare_overlay(const fs::path& top, const fs::path& folder) {
   fs::create_directories(folder / "upper");
   fs::create_directories(folder / "work");
-  struct stat facts {};  // The top of an overlay shows the owner and mode of its upper folder.
+  // Copy the owner and mode of `top` to the upper folder, because the root of an overlay takes both
+  // from that folder.
+  struct stat facts {};
   checked(stat(top.c_str(), &facts), top);
   std::ignore = chown((folder / "upper").c_str(), facts.st_uid, facts.st_gid);
   checked(chmod((folder / "upper").c_str(), facts.st_mode), folder);
@@ -167,8 +174,8 @@ void mount_overlay(const Overlay& overlay) {
   const auto mount_with = [&](const char* options) {
     return mount("stepcast", overlay.top.c_str(), "overlay", 0, (layers + options).c_str());
   };
-  // With redirect_dir and metacopy, which need root, a rename copies no data. `volatile` skips all
-  // syncs to disk.
+  // As root, try redirect_dir and metacopy first, which let a rename avoid copying data. `volatile`
+  // skips all syncs to disk.
   if (geteuid() != 0 || mount_with(",volatile,redirect_dir=on,metacopy=on") != 0)
     checked(mount_with(",volatile,userxattr"),
             "cannot mount an overlay on " + overlay.top.string());
@@ -184,8 +191,8 @@ void bind_folder(const std::string& from, const fs::path& to) {
 std::vector<fs::path> enter_read_only_mounts(const Scratch& scratch, bool has_overlays,
                                              bool follows_new_mounts) {
   const fs::path working_folder = fs::current_path();
-  // Choose the overlays first: inside a user namespace, other users' folders appear to belong to
-  // the user "nobody".
+  // Choose the overlay mount points before entering the user namespace. The choice depends on
+  // folder ownership, and inside the namespace other users' folders appear to belong to "nobody".
   const std::set<fs::path> wanted =
       has_overlays ? overlay_tops(scratch, read_mounts()) : std::set<fs::path>();
   enter_mount_namespace();

@@ -1,5 +1,5 @@
-// Gives the calling process private mounts, or a private network. All functions throw
-// std::system_error, and the process must then be given up.
+// Moves the calling process into a private mount or network namespace. All functions throw
+// std::system_error on failure, in which case the process must exit.
 #pragma once
 
 #include <filesystem>
@@ -9,14 +9,17 @@
 
 namespace stepcast::cli {
 
-/// Enters a mount namespace in which every file system is read-only, but for `scratch`, /dev, /proc
-/// and /sys. With `has_overlays`, the folders that a script usually writes get an overlay whose
-/// changes go to `scratch`, and these folders are returned. With `follows_new_mounts`, what an
-/// automounter adds later appears too, and is writable. The process must have one thread.
+/// Enters a mount namespace in which every file system is read-only, except for `scratch`, /dev,
+/// /proc and /sys. The process must be single-threaded.
+///
+/// If `has_overlays` is set, the folders that scripts usually write to get an overlay that stores
+/// its changes in `scratch`, and these folders are returned. If `follows_new_mounts` is set, file
+/// systems that an automounter mounts later also appear in the namespace, and are writable.
 std::vector<std::filesystem::path> enter_read_only_mounts(const Scratch& scratch, bool has_overlays,
                                                           bool follows_new_mounts);
 
-/// Enters a network namespace that has only a loopback device. Needs enter_read_only_mounts().
+/// Enters a network namespace that has only a loopback device. enter_read_only_mounts() must be
+/// called first.
 void close_network();
 
 }  // namespace stepcast::cli

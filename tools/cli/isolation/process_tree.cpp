@@ -29,7 +29,8 @@ std::vector<Process> descendants() {
   std::multimap<pid_t, Process> by_parent;
   std::error_code ignored;
   for (const auto& entry : std::filesystem::directory_iterator("/proc", ignored)) {
-    // The line is "ID (NAME) STATE PARENT GROUP SESSION ...", and the name may have any character.
+    // The line has the form "ID (NAME) STATE PARENT GROUP SESSION ...". NAME may contain any
+    // character, so search for the last ')'.
     std::string line;
     std::getline(std::ifstream(entry.path() / "stat"), line, '\0');
     const std::size_t begin = line.find('('), end = line.rfind(')');
@@ -61,7 +62,8 @@ class Supervisor {
   /// Returns when the command has ended or `lifeline` can be read.
   void watch(int lifeline, const DirectCalls& calls) {
     constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
-    // A shell script may leave its training in the background.
+    // A shell script may start training in the background and exit, so keep waiting for processes
+    // in its session and for Python processes.
     const auto may_train = [&](const Process& process) {
       return process.session == first_ || process.name.starts_with("python");
     };
@@ -105,7 +107,7 @@ class Supervisor {
                             const std::vector<std::string>& library_variables) noexcept {
   setsid();
   prctl(PR_SET_CHILD_SUBREAPER, 1);
-  prctl(PR_SET_NAME, "supervisor");  // It must outlive `pkill -9 stepcast`.
+  prctl(PR_SET_NAME, "supervisor");  // Rename the process so that it survives `pkill -9 stepcast`.
   DirectCalls calls(library_variables);
   const pid_t first = calls.start_child([&] {
     setsid();
@@ -139,7 +141,8 @@ ProcessTree::ProcessTree(const std::function<void()>& start,
                          const std::function<void()>& on_orphaned,
                          const std::vector<std::string>& library_variables) {
   Pipe lifeline;
-  std::signal(SIGCHLD, SIG_DFL);  // If the caller ignores it, no exit code can be read.
+  // Reset SIGCHLD, because waitpid() returns no exit status while the signal is ignored.
+  std::signal(SIGCHLD, SIG_DFL);
   supervisor_ = checked(fork(), "cannot start a process");
   if (supervisor_ == 0) {
     lifeline.writer.close();

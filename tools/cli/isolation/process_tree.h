@@ -1,4 +1,5 @@
-// Owns a command with every process that it starts, also those that leave its session.
+// Manages the lifetime of a command and all processes that it starts, including processes that
+// leave its session.
 #pragma once
 
 #include <sys/types.h>
@@ -12,24 +13,26 @@
 
 namespace stepcast::cli {
 
-/// A supervising process adopts the command's orphans, and kills them all when it is told to, or
-/// when this process has died.
+/// Runs a command under a supervisor process that adopts the command's orphaned processes. The
+/// supervisor kills all of the command's processes when stop() is called or the process that owns
+/// this object dies.
 class ProcessTree {
  public:
-  /// `start` runs in a new process and session, and must not return. `on_orphaned` runs in the
-  /// supervisor after it has killed the command, if this process has died. Throws
-  /// std::system_error.
-  /// `library_variables` are those of prepare_library().
+  /// Runs `start`, which must not return, in a new process and session. If the calling process
+  /// dies, the supervisor kills the command and then calls `on_orphaned`. `library_variables` are
+  /// the environment variables that prepare_library() returns. Throws std::system_error.
   ProcessTree(const std::function<void()>& start, const std::function<void()>& on_orphaned,
               const std::vector<std::string>& library_variables);
   ~ProcessTree() { stop(); }
   ProcessTree(const ProcessTree&) = delete;
 
-  /// Returns whether the command has ended. That is when its first process has, and no other is
-  /// left in its session, nor any Python. Daemons are then killed.
+  /// Returns whether the command has ended: its top-level process has exited, no process remains in
+  /// its session, and none of its Python processes is running. Any remaining daemons are killed at
+  /// that point.
   bool has_ended();
 
-  /// Kills what is left, waits for it, and returns the first process's exit code as a shell does.
+  /// Kills the command's remaining processes and waits for them. Returns the exit code of the
+  /// top-level process, or 128 plus the signal number if a signal killed it.
   int stop();
 
  private:

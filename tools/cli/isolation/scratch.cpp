@@ -15,7 +15,7 @@ namespace {
 namespace fs = std::filesystem;
 
 /// Creates a unique folder in `parent`. On failure, returns an empty path and sets errno. The name
-/// begins with a dot, since job scripts run `rm -rf $TMPDIR/*`.
+/// begins with a dot so that the folder survives `rm -rf $TMPDIR/*` in a job script.
 fs::path new_folder_in(const fs::path& parent) {
   std::string path = parent / (std::string(preload::kHiddenPrefix) + "XXXXXX");
   return mkdtemp(path.data()) == nullptr ? fs::path() : fs::canonical(path);

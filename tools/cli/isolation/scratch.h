@@ -1,4 +1,4 @@
-// The folders that take everything which an isolated command writes.
+// Temporary folders that receive all writes of an isolated command.
 #pragma once
 
 #include <filesystem>
@@ -16,13 +16,15 @@ class Scratch {
   ~Scratch() { remove(); }
   Scratch(const Scratch&) = delete;
 
-  /// All of these paths are absolute and have no symbolic links.
+  /// Returns the scratch folder in $TMPDIR. All paths that this class returns are absolute and
+  /// contain no symbolic links.
   const std::filesystem::path& folder() const { return folder_; }
-  /// Returns the folder for the command's writes to /dev/shm, which GPUs can map only if they stay
-  /// in memory. The path is empty if the user cannot write to /dev/shm.
+  /// Returns the folder that receives the command's writes to /dev/shm. It is itself in /dev/shm,
+  /// because GPUs can map such files only if they are memory-backed. The path is empty if the user
+  /// cannot write to /dev/shm.
   const std::filesystem::path& shared_memory() const { return shared_memory_; }
-  /// Returns the folder for the files that stepcast's own code in the command downloads or
-  /// compiles. If the user has a cache, this folder is kept after the command.
+  /// Returns the folder for files that are downloaded or compiled by the code that stepcast injects
+  /// into the command. The folder persists across runs if the user has a cache directory.
   const std::filesystem::path& cache() const { return cache_; }
 
   /// Removes all that is in the scratch folders.

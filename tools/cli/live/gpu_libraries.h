@@ -1,4 +1,4 @@
-// What stepcast live does if the GPU module was built without cuDNN or NCCL.
+// Checks and fallbacks of `stepcast live` for a GPU module that was built without cuDNN or NCCL.
 #pragma once
 
 #include "kernels/runtime/live/gpu_module.h"
@@ -10,10 +10,10 @@ namespace stepcast::cli {
 /// has no kernels for them.
 void require_convolutions(const GpuModule& module, const Job& job);
 
-/// Returns whether ranks communicate through host memory even if each has its own GPU. That is the
-/// user's choice, or NCCL is missing, which prints a warning if `speaks` is set. With --compare, a
-/// missing NCCL throws Error(kUnsupported) instead, since the result would be mistaken for a
-/// measurement of NCCL.
+/// Returns whether ranks must communicate through host memory even if each has its own GPU, either
+/// because the user requested it or because NCCL is missing. If NCCL is missing and `speaks` is
+/// set, prints a warning. If NCCL is missing with --compare, throws Error(kUnsupported), since the
+/// result would be mistaken for a measurement of NCCL.
 bool communicates_through_host(const GpuModule& module, const DeviceChoice& choice,
                                const GpuPlacement& placement, bool speaks);
 

@@ -31,8 +31,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// The most ranks per CPU core. With more, a run would mainly measure the operating system's
-/// scheduler.
+/// The maximum number of ranks per CPU core. With more ranks, a run would mainly measure the
+/// operating system's scheduler.
 constexpr std::size_t kMaxSharing = 8;
 
 struct LiveArguments {
@@ -158,7 +158,9 @@ LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario,
           .stand_still_s = arguments.stand_still_s};
 }
 
-/// Connects `options` to the training configuration. `config` must outlive the run.
+/// Installs the per-step hook that applies `config` (learning rate schedule, evaluation,
+/// checkpoints) in `options`, and copies the learning rate and batch source to `config`. `config`
+/// must outlive the run.
 void follow(TrainingConfig& config, LiveOptions& options) {
   config.rate.rate = options.adam.learning_rate;
   config.batches = options.batches;
@@ -166,8 +168,9 @@ void follow(TrainingConfig& config, LiveOptions& options) {
   options.num_status_records = num_status_records(config, options.steps);
 }
 
-/// Compares the run with its prediction, on the rank that prints. An exception is returned and not
-/// thrown, since the other ranks still wait for this rank's verdict.
+/// Compares the run with its prediction if this rank is the one that prints the results. Returns
+/// any exception instead of throwing it, because the other ranks are waiting for this rank in
+/// LiveRanks::agree().
 std::exception_ptr try_to_compare(const LiveRanks& ranks, LiveRun& run) {
   try {
     if (ranks.speaks()) run.comparison = compare(run.scenario, run.job, run.outcome);
@@ -177,14 +180,16 @@ std::exception_ptr try_to_compare(const LiveRanks& ranks, LiveRun& run) {
   return nullptr;
 }
 
-/// Runs the ranks and compares the result with the prediction. It tries a second time if other
-/// processes disturbed the measurement. Returns, on every rank, whether the comparison was
-/// measurable.
+/// Runs the ranks and compares the measurements with the prediction. Retries once if other
+/// processes disturbed the measurement. Returns, on every rank, whether the measurement was usable
+/// for the comparison.
 bool run_and_compare(LiveRanks& ranks, const LiveOptions& options, LiveRun& run) {
   for (bool is_first = true;; is_first = false) {
     run.outcome = ranks.run(run.job, options);
     const std::exception_ptr wrong = try_to_compare(ranks, run);
-    if (!run.outcome.failure.empty()) return false;  // the other ranks that mpirun started are gone
+    // After a failure, the other ranks that mpirun started have exited, so return before agree()
+    // would wait for them.
+    if (!run.outcome.failure.empty()) return false;
     const bool has_result = !wrong && run.comparison;
     const bool measurable = ranks.agree(has_result && run.comparison->not_measurable.empty());
     const bool again = ranks.agree(is_first && has_result && run.comparison->worth_another_try);
@@ -232,8 +237,8 @@ void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks)
 /// Prints and writes the results, even those of a failed run, and then throws any failure.
 void conclude(const LiveArguments& arguments, LiveRun& run) {
   run.memory = compare_memory(run.job, run.outcome);
-  // For periodic methods such as DiLoCo, --compare repeats one kind of step, which gives other
-  // losses than real training. Keep only the warm-up steps.
+  // For methods that synchronize periodically, such as DiLoCo, --compare repeats one kind of step
+  // after the warm-up. Those losses differ from real training, so report only the warm-up steps.
   if (arguments.compare && !steps_to_repeat(run.job).empty())
     for (RankRecords& rank : run.outcome.ranks)
       rank.steps.resize(std::min<std::size_t>(rank.steps.size(), kWarmUpSteps));
@@ -244,16 +249,18 @@ void conclude(const LiveArguments& arguments, LiveRun& run) {
   if (not_put_out) throw *not_put_out;
 }
 
-/// Throws if the job does not fit in the memory of the topology's device. On this machine's GPUs,
-/// only host memory is checked here, since their actual free memory decides.
+/// Throws if the job does not fit in the memory of the topology's device. If the job runs on this
+/// machine's GPUs, checks only host memory, because choose_device() later checks the GPUs' actual
+/// free memory.
 void check_fit(const LocalScenario& local, const Job& job) {
   const Report memory = predict_memory(local.scenario, job);
   if (!local.has_local_gpus || !std::ranges::all_of(memory.memory, &StageMemory::fits_on_host))
     require_fit(local.scenario, memory);
 }
 
-/// Checks the output paths before training, so that a long run does not fail at its end for a
-/// missing folder. Under mpirun, the folder may be on another machine.
+/// Checks the output paths before training, so that a long run does not fail at the end because of
+/// a missing folder. Under mpirun, write access is not checked, because the folder may be on
+/// another machine.
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
   if (is_same_file(arguments.training.resume, arguments.training.save))
     allow_update(arguments.training.save);
@@ -389,7 +396,9 @@ void add_live(Options& options, std::function<int()>& run) {
   Option& compare = options.add("--compare", arguments->compare,
                                 "alternate between timing kernels and steps, predict the step time "
                                 "from the kernels, and print both");
-  compare.excludes(steps).excludes(tensorboard);  // A comparison runs its own rounds of steps.
+  // --compare runs its own rounds of steps (see --rounds) instead of a normal training run, so
+  // these options do not apply.
+  compare.excludes(steps).excludes(tensorboard);
   options
       .add("--rounds", arguments->rounds,
            "with --compare: number of rounds, each timing the kernels and 4 steps (default: 8)")

@@ -24,7 +24,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// The `device` of a stored result starts with this mark if it ran on CPUs (tools/gpu_verdicts.py).
+/// The prefix of the `device` field in the result of a run on CPUs. tools/gpu_verdicts.py depends
+/// on this value.
 constexpr const char* kCpuDeviceMark = "cores";
 
 bool has_gpus(const Scenario& scenario) { return scenario.topology.device.generation != "cpu"; }
@@ -45,9 +46,11 @@ std::string text_of(const GpusInSight& sight, int number) {
          (sight.host.empty() ? "" : " of " + sight.host);
 }
 
-/// GPU memory in addition to the tensors of a program: workspaces of GEMMs and other kernels.
+/// GPU memory to reserve for the workspaces of GEMMs and other kernels, in addition to a program's
+/// tensors.
 constexpr Bytes kWorkspaces{std::int64_t{1} << 30};
-/// NCCL allocates 340 to 690 MB for a communicator, most of it when the communicator is first used.
+/// GPU memory to reserve per NCCL communicator. NCCL allocates 340 to 690 MB, most of it when the
+/// communicator is first used.
 constexpr Bytes kNcclCommunicator{690'000'000};
 
 /// Returns how many communicators NcclExchange creates for a rank: one for each of its groups, and
@@ -110,8 +113,9 @@ void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
   }
 }
 
-/// Returns the largest shipped GPU scenario that fits in this machine's free memory, with as many
-/// ranks and GPUs as `scenario` or else with one rank. Returns "" if none fits.
+/// Returns the name of the largest built-in GPU scenario that fits in this machine's free GPU
+/// memory, or "" if none fits. Prefers scenarios with the same rank and GPU counts as `scenario`,
+/// and falls back to single-rank scenarios.
 std::string fitting_scenario(const Scenario& scenario, LiveRanks& ranks, bool through_host,
                              const Library& library) {
   std::pair<std::int64_t, Bytes> largest{0, Bytes{0}};
@@ -129,13 +133,14 @@ std::string fitting_scenario(const Scenario& scenario, LiveRanks& ranks, bool th
       check_memory(ranks.gpu_rooms(placement), sights, placement, through_host, job);
       const std::pair size(other.num_gpus, walk_memory(job.programs.front()).total);
       if (size > largest) largest = size, found = name;
-    } catch (const Error&) {  // It does not fit either, or it is a faulty file of the user's.
+    } catch (const Error&) {  // Skip a scenario that does not fit or whose file is invalid.
     }
   }
   return found;
 }
 
-/// Returns a sentence if the ranks do not get the GPUs that the topology gives them, or "".
+/// Returns a message if the ranks will run on a different number of GPUs than the topology
+/// specifies. Otherwise returns "".
 std::string unexpected_sharing(const Scenario& scenario, const std::vector<GpuState>& gpus) {
   const std::int64_t used = std::min<std::int64_t>(scenario.num_gpus, std::ssize(gpus));
   const std::int64_t per_gpu = scenario.topology.ranks_per_gpu;
@@ -147,7 +152,7 @@ std::string unexpected_sharing(const Scenario& scenario, const std::vector<GpuSt
                          : "; CUDA_VISIBLE_DEVICES hides the others");
 }
 
-/// Throws unless each rank has the scenario's kind of GPU, and no GPU has more ranks than the
+/// Throws if a rank's GPU model differs from the scenario's, or if more ranks share a GPU than the
 /// topology allows. Under mpirun, a host file or a scheduler places the ranks, so the user may not
 /// notice a mismatch.
 void check_placement(const std::vector<GpusInSight>& sights, const GpuPlacement& placement,

@@ -13,10 +13,11 @@
 namespace stepcast::cli {
 namespace {
 
-/// The links of a card that has no shipped server are assumed to be this server's.
+/// The topology to assume for a PCIe card that appears in no built-in topology.
 constexpr const char* kPcieServer = "l40s-8";
 
-/// Returns the overrides that put `gpu` into a topology, whose profile and rent then do not apply.
+/// Returns the overrides that replace the device of `topology` with `gpu`. They also remove the
+/// topology's device profile and GPU-hour price, which apply only to the original device.
 Changes device_changes(const LocalGpu& gpu, const Topology& topology) {
   Changes changes = {"topology.device=" + gpu.argument, "topology.device_profile=null"};
   if (topology.price_per_gpu_hour.value() > 0)
@@ -24,8 +25,8 @@ Changes device_changes(const LocalGpu& gpu, const Topology& topology) {
   return changes;
 }
 
-/// The assumed network between PCIe servers, if a job needs several. The PCIe slot of any card can
-/// saturate this NIC.
+/// The network to assume between PCIe servers if a job needs more than one. The NIC is slow enough
+/// that any GPU's PCIe slot can saturate it.
 constexpr const char* kAssumedNic = "topology.node.nic_bandwidth=100Gb/s";
 constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
                                            "topology.fabric.kind=single_switch"};
@@ -33,17 +34,19 @@ constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
 /// Describes the kind of server in which a GPU is likely to be installed.
 struct Hosts {
   std::string device{};  ///< the shipped device whose topologies suit the GPU, or ""
-  std::string usual{};   ///< its usual topology
-  bool is_card = true;   ///< whether the GPU has only a PCIe slot
+  std::string usual{};   ///< the name of the default topology for `device`
+  bool is_card = true;   ///< whether the GPU is connected only by PCIe, without NVLink
 };
 
-/// Returns the machines that have the GPU's own device, or else a shipped device with its chip and
-/// form factor. An unknown GPU is taken for a PCIe card, unless its name in the driver marks it as
-/// an NVLink module.
+/// Returns the likely kind of server for the GPU that the driver calls `name`. Uses the default
+/// topology of `device` or, if there is none, that of a built-in device with the same chip and form
+/// factor. An unknown GPU is treated as a PCIe card unless `name` contains "SXM" or "HBM", which
+/// indicate an NVLink module.
 Hosts hosts_of(const std::string& name, const std::string& device, const Library& library) {
   const auto has = [&](const char* word) { return name.find(word) != std::string::npos; };
   std::vector<std::string> devices = {device};
-  const bool is_partition = has(" MIG ");  // A MIG instance cannot use NVLink.
+  // A MIG instance cannot use NVLink, so it must not be matched with the full GPU's servers.
+  const bool is_partition = has(" MIG ");
   for (const Device& other : shipped_devices(library))
     if (!is_partition &&
         may_be({.name = name, .bus_id = "", .num_sms = static_cast<int>(other.num_sms)}, other))
@@ -57,8 +60,8 @@ Hosts hosts_of(const std::string& name, const std::string& device, const Library
   return {.is_card = is_partition || !(has("SXM") || has("HBM"))};
 }
 
-/// Returns the overrides for each machine that may hold the job, the most likely one first. The
-/// last one keeps the scenario's topology.
+/// Returns candidate topologies for running the job on `gpu`, each as a list of scenario overrides,
+/// most likely first. The last candidate is based on the scenario's own topology.
 std::vector<Changes> likely_machines(const Scenario& scenario, const LocalGpu& gpu,
                                      const Hosts& hosts, const Library& library) {
   Changes own = device_changes(gpu, scenario.topology);
@@ -134,7 +137,8 @@ MovedScenario move_to_gpu(const Scenario& scenario, const LocalGpu& gpu, const L
       return {
           .scenario = std::move(moved), .changes = changes, .assumption = std::move(assumption)};
     } catch (const Error& error) {
-      if (&changes != &machines.back()) continue;  // The machine may have too few GPUs.
+      // This candidate topology may have too few GPUs, so try the next one if there is one.
+      if (&changes != &machines.back()) continue;
       problems.insert(problems.end(), error.problems().begin(), error.problems().end());
       throw Error(error.kind(), std::move(problems));
     }
@@ -152,7 +156,7 @@ Scenario with_links_of(const Scenario& scenario, const std::string& gpu, const L
   for (const Changes& changes : machines) {
     try {
       return load(changes);
-    } catch (const Error&) {  // The machine has too few GPUs, or the device is not a shipped one.
+    } catch (const Error&) {  // Skip this topology: too few GPUs, or the device is not built in.
     }
   }
   return scenario;

@@ -1,4 +1,4 @@
-// Moves a scenario to the GPUs of this machine, for `profile --for` and `live --compare`.
+// Adapts a scenario to the GPUs of this machine, for `profile --for` and `live --compare`.
 #pragma once
 
 #include <functional>
@@ -10,7 +10,7 @@
 namespace stepcast::cli {
 
 struct LocalGpu {
-  std::string name;  ///< as the driver reports it
+  std::string name;  ///< the GPU's name as the driver reports it
   Device device;
   std::string argument;  ///< the device as a value of --set: a shipped name, a path or JSON text
 };
@@ -19,19 +19,23 @@ struct MovedScenario {
   Scenario scenario;
   /// The overrides that produce `scenario`; empty if the original already had this GPU.
   Changes changes = {};
-  std::string assumption = {};  ///< names the GPU and the topology that was taken for it, or is ""
+  /// A message that names the GPU and the topology assumed for it; empty if the scenario is
+  /// unchanged.
+  std::string assumption = {};
 };
 
-/// Returns `scenario` on GPUs like `gpu`. It keeps its model, plan, stack and number of GPUs. The
-/// topology becomes the usual one of that GPU if the job fits there, or else PCIe servers for a
-/// card, or else it is the scenario's with another device. A card never gets NVLink. `load` reads
-/// the scenario with overrides. Throws the errors of `load` if the scenario cannot run on such GPUs
-/// at all.
+/// Returns `scenario` with its GPUs replaced by `gpu`. The model, plan, stack and GPU count are
+/// unchanged. Uses the first of these topologies that can hold the job: the GPU's default topology,
+/// PCIe servers if the GPU is a PCIe card, and the scenario's own topology with the device
+/// replaced. A PCIe card is never given NVLink.
+///
+/// `load` loads the scenario with the given overrides. Its errors are rethrown if the scenario
+/// cannot run on this GPU in any of the topologies.
 MovedScenario move_to_gpu(const Scenario& scenario, const LocalGpu& gpu, const Library& library,
                           const std::function<Scenario(const Changes&)>& load);
 
-/// Returns `scenario` in the topology that move_to_gpu() takes for the GPU that the driver calls
-/// `gpu`, but with its own device. This is for a GPU without a device file.
+/// Like move_to_gpu(), but changes only the topology and keeps the scenario's device. Used for a
+/// GPU for which stepcast has no device description. `gpu` is the name that the driver reports.
 Scenario with_links_of(const Scenario& scenario, const std::string& gpu, const Library& library,
                        const std::function<Scenario(const Changes&)>& load);
 

@@ -1,4 +1,5 @@
-// stepcast profile: times kernels on this machine, or carries a profile over to another device.
+// stepcast profile: times kernels on this machine, or derives a profile for one device from the
+// profile of another.
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
@@ -57,7 +58,8 @@ void name_written_profile(const ProfileArguments& arguments) {
                arguments.output.c_str());
 }
 
-/// Returns why `profile` is of another machine or device than the target, or "".
+/// Returns a message if `profile` was measured on a different machine or device than `target`.
+/// Otherwise returns "".
 std::string why_foreign(const DeviceProfile& profile, const ProfileTarget& target) {
   const std::string machine = target.machine(), &device = target.device().name;
   for (const auto& [key, text] : profile.provenance)
@@ -67,8 +69,9 @@ std::string why_foreign(const DeviceProfile& profile, const ProfileTarget& targe
   return "";
 }
 
-/// Returns whether `file` holds a device profile. Only that may be both an input and the output:
-/// the scenario may name the profile that is being completed.
+/// Returns whether `file` contains a valid device profile. A device profile is the only file that
+/// may be both an input and the output of this command, because the scenario may reference the
+/// profile that is being extended.
 bool is_device_profile(const std::string& file) {
   const InputGuard not_an_input;
   try {
@@ -101,8 +104,9 @@ std::unique_ptr<DeviceProfile> profile_to_extend(const ProfileArguments& argumen
   return profile;
 }
 
-/// Returns the part of the profile in the output file that stays valid under --again, or null if
-/// none does. Tells the user what is dropped.
+/// For --again, loads the profile in the output file and removes the timings that are incompatible
+/// with `target`, telling the user what was removed. Returns null if there is no profile or none of
+/// it can be reused.
 std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& arguments,
                                                  const ProfileTarget& target) {
   if (!std::filesystem::is_regular_file(arguments.output)) return nullptr;
@@ -126,9 +130,10 @@ std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& argumen
   return is_usable ? std::move(profile) : nullptr;
 }
 
-/// Throws if the output file has operator times of a capture that would be lost; with --again, it
-/// only warns. They cannot be kept, since they are valid only under the measurement conditions in
-/// the profile's provenance, which a kernel profile replaces.
+/// Throws if overwriting `earlier`, the profile in the output file, would lose operator timings
+/// measured for a captured script. With --again, only prints a warning. These timings cannot be
+/// kept, because they are valid only under the measurement conditions recorded in the profile's
+/// provenance, and profiling kernels overwrites that record.
 void check_lost_operators(const ProfileArguments& arguments, const DeviceProfile& earlier,
                           const DeviceProfile* base) {
   if (earlier.operators.size() <= (base != nullptr ? base->operators.size() : 0)) return;
@@ -151,8 +156,8 @@ void require_queued_launches() {
         "-o to look for a failing kernel");
 }
 
-/// Returns the target that --device names. The default is the scenario's kind of device, or without
-/// a scenario a GPU if one is usable.
+/// Returns the CPU or GPU target that --device selects. With "auto", uses the scenario's kind of
+/// device. If there is no scenario either, uses a GPU if one is usable, and the CPU otherwise.
 std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
                                          const Library& library) {
   std::optional<Scenario> scenario;
@@ -232,7 +237,9 @@ int measure(const ProfileArguments& arguments) {
                                                      ? profile_to_update(arguments, *target)
                                                      : profile_to_extend(arguments, *target);
   if (earlier) check_lost_operators(arguments, *earlier, target->base());
-  const StopOnSignal guard;  // Signals are also deferred during fitting and saving.
+  // This guard is at function scope so that signals stay deferred while the profile is fitted and
+  // saved.
+  const StopOnSignal guard;
   ProfileRun run;
   {
     Progress progress("kernels");
@@ -266,8 +273,8 @@ int measure(const ProfileArguments& arguments) {
                  kept.c_str());
   if (!base) fit_missing_attention(device, run.timed, fitted.profile);
   const ProfileUse use = target->use(arguments.output);
-  // The file comes first, since the terminal may be gone. If writing it fails, the times are still
-  // printed.
+  // Write the file before printing, because the terminal may have been closed. If writing fails,
+  // print the timings before rethrowing the error.
   std::exception_ptr not_written;
   try {
     if (!arguments.output.empty())
@@ -341,7 +348,7 @@ int profile_command(const ProfileArguments& arguments) {
   return arguments.transfer_from.empty() ? measure(arguments) : transfer(arguments);
 }
 
-/// Declares --overlap and what belongs to it.
+/// Declares --overlap and the options that require it. Returns the --overlap option.
 Option& add_overlap(Options& options, ProfileArguments& arguments, const Option& from) {
   Option& overlap =
       options
@@ -417,7 +424,8 @@ void add_profile(Options& options, std::function<int()>& run) {
       .one_of({"sustained", "burst"})
       .with_default_shown()
       .needs(anchors);
-  // The options of a measurement exclude the transfer of a profile, which would ignore them.
+  // The following options control a measurement. They exclude --transfer-from, which measures
+  // nothing and would ignore them.
   options
       .add("--device", arguments->on,
            "cpu: one CPU core; cuda: a GPU; auto: the device of the --for scenario, otherwise a "

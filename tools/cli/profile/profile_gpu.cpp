@@ -22,7 +22,8 @@ namespace {
 /// The default time budgets in seconds, for a scenario's kernels and for the full grid of shapes.
 constexpr double kScenarioBudget = 60, kGridBudget = 3600;
 
-/// The scenario in the command that shows how to use the profile of a grid. It fits in 10 GB.
+/// The scenario in the example `stepcast predict` command that is printed after profiling a grid of
+/// kernel shapes. It fits in 10 GB of GPU memory.
 constexpr const char* kExampleScenario = "live-gpu-125m-recompute";
 
 /// The key in a profile's provenance for the scaling recipe of its FP8 GEMMs.
@@ -31,26 +32,28 @@ constexpr const char* kFp8ScalingKey = "fp8_scaling";
 /// The kernels to time on the GPU, and the base profile to which their times are added.
 struct GpuWork {
   std::vector<BenchCase> cases;
-  std::vector<Kernel> kernels{};  ///< those of `cases` that are timed as live mode runs them
+  /// The kernels in `cases` to time with the implementation that `stepcast live` uses.
+  std::vector<Kernel> kernels{};
   GpuProfileScope scope{};
   DeviceProfile base{};
   double budget = 0;
   std::vector<std::string> notes{};
-  ProfileUse use{};  ///< how to use the profile; the command still lacks the profile's file
+  /// Usage hints for the user; GpuTarget::use() appends the profile's path to the command.
+  ProfileUse use{};
 };
 
-/// Returns `file` as a value that is read as a path, and not as a shipped name.
+/// Prefixes `file` with "./" if it would otherwise be mistaken for a built-in name.
 std::string as_path(const std::string& file) { return is_path(file) ? file : "./" + file; }
 
 bool is_fused_attention(const Kernel& kernel) {
   return info(kernel.kind).family == KernelFamily::kAttention;
 }
 
-/// Returns the recipe's name for a profile's provenance. Delayed and current scaling run the same
-/// GEMM, so both are "per tensor".
+/// Returns the name under which an FP8 scaling recipe is stored in a profile's provenance. Delayed
+/// and current scaling run the same GEMM, so both are called "per tensor".
 std::string fp8_scaling_name(ScaleRecipe recipe) {
   const ScaledFormat& format = format_of(recipe);
-  // Part of the profile format: a later run compares the stored name with its own.
+  // Do not change this string: it is stored in profile files, and later runs compare against it.
   constexpr const char* kPerTensorMark = "per tensor";
   return format.is_in_blocks() ? std::string(format.name) : kPerTensorMark;
 }
@@ -122,7 +125,7 @@ class GpuTarget final : public ProfileTarget {
   std::unique_ptr<OpenedGpu> gpu_;
   Device device_;
   GpuWork work_;
-  std::string fp8_scaling_;  ///< empty if no FP8 GEMM is timed
+  std::string fp8_scaling_;  ///< the name of the FP8 scaling recipe; empty if no FP8 GEMM is timed
   std::vector<std::pair<std::string, std::string>> under_load_;
   std::vector<std::string> notes_;
 };
@@ -145,8 +148,8 @@ GpuWork grid_work(const Device& device, bool quick, const Library& library) {
   return work;
 }
 
-/// Returns a note on the framework's kernels that are still predicted by the cost model, although
-/// kernels of the same kind are timed.
+/// Returns a note that lists the kinds of kernels for which `stack` uses a different implementation
+/// than the one being timed. These kernels are still predicted by the base profile's cost models.
 std::string framework_note(const StackProfile& stack, const GpuWork& work) {
   const std::vector<Kernel>& attention = work.scope.cudnn_attention;
   const bool other_attention =
@@ -162,8 +165,8 @@ std::string framework_note(const StackProfile& stack, const GpuWork& work) {
 
 GpuWork scenario_work(const Scenario& scenario, const Job& job, const Device& device,
                       const Library& library) {
-  // If the scenario's profile was itself measured, add the timings to the device's default profile
-  // instead.
+  // The new timings are normally added to the scenario's device profile. If that profile is itself
+  // the result of a measurement, use the device's default profile as the base instead.
   const bool is_measured = !scenario.device_profile.kernel_library.empty();
   GpuWork work{.cases = cases_of(job),
                .base = is_measured ? default_profile(device, library) : scenario.device_profile,
@@ -180,8 +183,9 @@ GpuWork scenario_work(const Scenario& scenario, const Job& job, const Device& de
   return work;
 }
 
-/// Returns the GPU with the estimated datasheet in `file`, which is kept if an earlier run has
-/// written it for this GPU: its figures may have been corrected since.
+/// Describes a GPU that is not a built-in device by estimating its datasheet, and saves the
+/// estimate in `file` unless `file` is empty. If an earlier run already wrote `file` for this GPU,
+/// loads it instead, because the user may have corrected its values.
 LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& library) {
   const GpuFacts& facts = gpu.device().facts();
   if (!file.empty() && std::filesystem::exists(file)) {
@@ -201,7 +205,8 @@ LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& l
   return {.name = facts.name, .device = device, .argument = file.empty() ? text : as_path(file)};
 }
 
-/// Returns the GPU with its device: that of --as, the shipped one, or an estimate.
+/// Finds the device description for `gpu`. Uses --as if given, otherwise the matching built-in
+/// device, otherwise an estimated datasheet, which is noted in `assumptions`.
 LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& library,
                   std::vector<std::string>& assumptions) {
   const GpuFacts& facts = gpu.device().facts();
@@ -227,7 +232,8 @@ LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& librar
 std::vector<std::string> predict_command(const std::string& name, const Changes& changes) {
   std::vector<std::string> words = {"stepcast", "predict", name};
   for (const std::string& change : changes) {
-    // The measured profile replaces those of both the scenario and the topology.
+    // Omit overrides that clear the scenario's or the topology's device profile, since the measured
+    // profile replaces both anyway.
     if (change.ends_with("device_profile=null")) continue;
     if (change.starts_with("topology="))
       words.insert(words.end(), {"--topology", change.substr(change.find('=') + 1)});
@@ -237,7 +243,9 @@ std::vector<std::string> predict_command(const std::string& name, const Changes&
   return words;
 }
 
-/// Returns the command for the profile of a grid, or none if the device of --as cannot run it.
+/// Returns the example command to print after profiling a grid of shapes, which predicts
+/// kExampleScenario on `gpu`. Returns an empty list if the device given with --as cannot run that
+/// scenario.
 std::vector<std::string> example_command(const LocalGpu& gpu, const Library& library) {
   const auto load = [&](const Changes& changes) {
     return load_changed_scenario(kExampleScenario, library, changes);
@@ -249,7 +257,8 @@ std::vector<std::string> example_command(const LocalGpu& gpu, const Library& lib
   }
 }
 
-/// Returns the work of the scenario `name` after it is moved to `gpu`.
+/// Returns the kernels to time for the scenario `name`, after adapting the scenario to `gpu` with
+/// move_to_gpu().
 GpuWork moved_work(const std::string& name, const LocalGpu& gpu, const Library& library) {
   ProfiledScenario profiled = load_profiled(name, {}, library);
   const Scenario written = profiled.scenario;

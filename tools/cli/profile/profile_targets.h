@@ -17,12 +17,12 @@ class ProfileTarget {
  public:
   virtual ~ProfileTarget() = default;
 
-  /// Returns the hardware's own name, for DeviceProfile::provenance. An earlier profile can be
-  /// extended only if it has the same name.
+  /// Returns the model name that the hardware reports, for DeviceProfile::provenance. An earlier
+  /// profile can be extended only if it records the same name.
   virtual std::string machine() const = 0;
   virtual const Device& device() const = 0;
-  /// Returns why `earlier` is incompatible although its machine has the same name, or "" if it is
-  /// compatible.
+  /// Returns why the profile `earlier` cannot be extended even though it records the same
+  /// machine(), or "" if it can.
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
   /// Removes the kernel timings that are incompatible with this target (see unlike()) from
   /// `earlier`. Returns false if none of its timings is valid.
@@ -33,13 +33,14 @@ class ProfileTarget {
   virtual const DeviceProfile* base() const { return nullptr; }
   /// Times the kernels that were selected when the target was created.
   virtual ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) = 0;
-  /// After run(), facts() returns the entries of DeviceProfile::provenance, including the machine,
-  /// and notes() returns lines for the user. `earlier` is the profile whose points are kept, or
-  /// null.
+  /// facts() returns the entries for DeviceProfile::provenance, including the machine name.
+  /// `earlier` is the existing profile whose timings are reused, or null. notes() returns messages
+  /// for the user. Call both after run().
   virtual std::vector<std::pair<std::string, std::string>> facts(
       const DeviceProfile* earlier) const = 0;
   virtual std::vector<std::string> notes() const { return {}; }
-  /// Returns how to predict with the profile in `file`, which is empty if none is written.
+  /// Returns the assumptions made and an example `stepcast predict` command that uses the profile
+  /// in `file`. `file` is empty if no profile is written.
   virtual ProfileUse use(const std::string& /*file*/) const { return {}; }
 };
 
@@ -50,29 +51,33 @@ std::unique_ptr<ProfileTarget> cpu_target(const std::optional<Scenario>& scenari
 
 struct GpuChoice {
   int number = 0;
-  std::string as;      ///< a device's name or file; empty: found from the driver's GPU name
-  bool quick = false;  ///< Without a scenario, a smaller grid of shapes is timed.
-  /// The file for the estimated datasheet of a GPU that is not shipped; empty: it is not saved.
+  /// The device name or file from --as; if empty, the device is identified by the GPU name that the
+  /// driver reports.
+  std::string as;
+  bool quick = false;  ///< whether to time a smaller grid of shapes when there is no scenario
+  /// Where to save the estimated datasheet if the GPU is not a built-in device. If empty, the
+  /// estimate is not saved.
   std::string estimate_file{};
 };
 
-/// Returns the target that times the kernels of `scenario`, a name or a path, on a GPU, or a grid
-/// if it is empty. A scenario for another GPU is moved to this one (local_machine.h). Throws
-/// Error(kUnsupported) if the GPU cannot be used.
+/// Returns a target that times the kernels of `scenario` (a name or a path) on a GPU. If `scenario`
+/// is empty, the target times a grid of shapes. A scenario written for a different GPU is adapted
+/// to the local one (local_machine.h). Throws Error(kUnsupported) if the GPU cannot be used.
 std::unique_ptr<ProfileTarget> gpu_target(const std::string& scenario, const GpuChoice& choice,
                                           const Library& library);
 
 struct ProfiledScenario {
   Scenario scenario;  ///< for RL, the scenario of the policy update
   bool is_rl = false;
-  std::vector<Kernel> further_kernels = {};  ///< for RL, the kernels of generation
+  std::vector<Kernel> further_kernels = {};  ///< for RL, the kernels that generate the responses
 };
 
 /// Loads the scenario of --for with the overrides `changes`.
 ProfiledScenario load_profiled(const std::string& scenario, const std::vector<std::string>& changes,
                                const Library& library);
 
-/// Throws Error(kUnsupported) if the scenario's GPUs are known not to run CUDA, as AMD's are.
+/// Throws Error(kUnsupported) if the scenario uses GPUs that are known not to support CUDA, such as
+/// AMD GPUs.
 void require_cuda_gpus(const Scenario& scenario);
 
 /// Returns why GPU `number` cannot be profiled, or "" if it can.

@@ -1,4 +1,4 @@
-// Lets a profile save its times when it is interrupted or its terminal is closed.
+// Lets `stepcast profile` save its timings when it is interrupted or its terminal is closed.
 #pragma once
 
 #include <array>
@@ -8,8 +8,9 @@
 
 namespace stepcast::cli {
 
-/// While it exists, SIGINT, SIGTERM and SIGHUP only set flag(). A SIGHUP that is ignored, as under
-/// nohup, stays ignored. SIGQUIT still ends a process whose kernel hangs.
+/// While this object exists, SIGINT, SIGTERM and SIGHUP set flag() instead of terminating the
+/// process. If SIGHUP is ignored, as under nohup, it stays ignored. SIGQUIT is not caught, so it
+/// can still terminate a process that hangs in a GPU kernel.
 class StopOnSignal {
  public:
   StopOnSignal();
@@ -20,8 +21,8 @@ class StopOnSignal {
   static const std::atomic<bool>& flag();
   /// Returns the name of the signal that has set flag().
   static std::string name();
-  /// Raises a SIGTERM or SIGHUP that was deferred, so that a script or a scheduler does not take
-  /// the run for finished. Call it when no StopOnSignal exists any more.
+  /// Re-raises a deferred SIGTERM or SIGHUP, so that a calling script or scheduler does not mistake
+  /// the run for a completed one. Call it after all StopOnSignal objects are destroyed.
   static void end_if_terminated();
 
  private:

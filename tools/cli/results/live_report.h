@@ -1,4 +1,4 @@
-// What stepcast live prints: a table for people, and JSON.
+// Formats the results of `stepcast live` as a text table or as JSON.
 #pragma once
 
 #include <optional>
@@ -19,8 +19,8 @@ struct LiveRun {
   LivePeak peak = {};       ///< the total peak FLOP/s of the ranks' devices
   std::optional<LiveComparison> comparison = {};
   RunEvents* events = nullptr;  ///< the TensorBoard writer; null without --tensorboard
-  /// The reason why the first attempt at a comparison was not measurable; empty if the run was not
-  /// repeated.
+  /// If --compare was retried, the reason why the first attempt's measurement was unusable.
+  /// Otherwise empty.
   std::string first_attempt = {};
   std::string exchange = {};  ///< how ranks on GPUs communicate: "nccl" or "host"
   /// Sentences on how this machine differs from the scenario's, and what was assumed about it.

@@ -1,6 +1,7 @@
-// Results of training one small model with several distributed training methods: measured losses
-// per step, and the simulated step time on the target cluster. The two are kept separate: nothing
-// here claims that a method trains the large model better.
+// Results of training one small model with several distributed training methods. Each method has
+// losses measured on the small model, and a step time simulated for the large model on the target
+// cluster. They are reported separately, because the losses do not show how well the large model
+// would converge.
 #pragma once
 
 #include <cstdint>
@@ -14,9 +15,10 @@ namespace stepcast {
 
 struct MethodCurve {
   std::string name;
-  std::vector<double> losses;         ///< measured training loss of each step
-  std::vector<double> sent;           ///< cumulative bytes sent per rank, by step (mean over ranks)
-  Seconds step, step_low, step_high;  ///< predicted step time on the cluster, 90 % interval
+  std::vector<double> losses;  ///< measured training loss of each step
+  std::vector<double> sent;    ///< cumulative bytes sent per rank, by step (mean over ranks)
+  /// Predicted step time on the cluster, and the bounds of its 90 % interval.
+  Seconds step, step_low, step_high;
 };
 
 struct MethodCurves {

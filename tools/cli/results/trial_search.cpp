@@ -58,7 +58,7 @@ std::string loss_text(double loss) {
   return std::isfinite(loss) ? printed("%.4f", loss) : "diverged";
 }
 
-/// Returns the trials that trained longest first, and among those the lowest loss first.
+/// Returns the trials sorted by decreasing number of training steps, and then by increasing loss.
 std::vector<const LiveTrial*> in_order(const std::vector<LiveTrial>& trials) {
   std::vector<const LiveTrial*> order;
   for (const LiveTrial& trial : trials) order.push_back(&trial);

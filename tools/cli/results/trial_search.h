@@ -1,5 +1,5 @@
-// Hyperparameter search by successive halving: which trials train for how long, and their losses as
-// a table or JSON. The caller does the training.
+// Hyperparameter search by successive halving. Decides how long each trial trains, and formats the
+// losses as a table or JSON. The caller does the training.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@ namespace stepcast {
 struct TrialSearch {
   std::string scenario;
   std::vector<TunedField> fields;
-  std::int64_t trials = 27;  ///< trials in the first round; Hyperband chooses the number itself
+  std::int64_t trials = 27;  ///< the number of trials in the first round; ignored with Hyperband
   std::int64_t steps = 81;   ///< training steps of each trial in the last round
   bool hyperband = false;
   std::uint64_t seed = 1;

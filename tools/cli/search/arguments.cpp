@@ -221,7 +221,8 @@ SearchOptions SearchArguments::search_options(const Scenario& question) const {
 }
 
 WorkloadOptions SearchArguments::workload_options() const {
-  // The default of --headroom is that of a plan search. Captures and RL have their own margins.
+  // The default value of --headroom applies only to a plan search. Captured scripts and RL have
+  // their own memory margins, so pass the flag on only if the user gave it.
   const double free_share = declared->is_given("--headroom") ? headroom / 100 : 0;
   return {.replicas = {.headroom = free_share},
           .rl = {.is_exhaustive = exhaustive,
@@ -255,7 +256,8 @@ void SearchArguments::print_answer(Document document, std::optional<std::size_t>
     const bool is_saved = !output.empty() && output != "-";
     std::vector<std::string> words =
         typed_command("search", *declared, {kOutputGroup, kLaunchGroup});
-    // The suggested command repeats the flags that determine the numbering of the rows.
+    // Repeat --top and --variants in the suggested command, so that its result rows are numbered
+    // the same way.
     if (declared->is_given("--top")) words.push_back("--top " + std::to_string(top));
     if (variants) words.emplace_back("--variants");
     if (row > 0) words.push_back("--row " + std::to_string(row));

@@ -22,8 +22,8 @@ struct SearchArguments : OutputArguments {
   std::int64_t top = 10, row = 0;
   std::optional<double> time_limit, value_per_day;
   bool exhaustive = false, variants = false;
-  /// The arguments of a comparison of clusters. `offers` are files with quotes, and `topologies`
-  /// are clusters at their list prices.
+  /// The arguments for comparing clusters. `offers` are files with vendors' price quotes, and
+  /// `topologies` are clusters to compare at their list prices.
   std::vector<std::string> offers, topologies;
   std::string deadline, today, vendor, setup_time, min_rental;
   std::optional<double> budget, confidence;
@@ -39,10 +39,11 @@ struct SearchArguments : OutputArguments {
 
   void declare(Options& options);
 
-  /// Returns whether the command has quotes or limits for a whole run.
+  /// Returns whether the command asks for the cost of a complete training run, by giving price
+  /// quotes, a deadline, a budget or a confidence level.
   bool prices_a_run() const { return !offers.empty() || !deadline.empty() || budget || confidence; }
   std::vector<std::int64_t> gpu_counts() const;
-  /// Returns the largest of --gpus, or 0.
+  /// Returns the largest GPU count in --gpus, or 0 if the flag is not given.
   std::int64_t max_gpus() const;
 
   SearchOptions search_options(const Scenario& question) const;
@@ -50,17 +51,19 @@ struct SearchArguments : OutputArguments {
   /// Returns the query for a comparison of clusters. It keeps a reference to these arguments.
   OfferQuestion offer_question() const;
 
-  /// Returns the index of the row that --row selects among `rows`, or else `recommended`. Throws
-  /// Error(kUsage) if the table has no such row.
+  /// Returns the zero-based index of the result row that --row selects, or `recommended` without
+  /// --row. Throws Error(kUsage) if --row exceeds `rows`, the number of rows in the table.
   std::size_t selected_row(std::size_t recommended, std::size_t rows) const;
-  /// Prints `document` with the command that saves its row `selected`, counted from 0.
+  /// Prints the search results in `document`, with a suggested command that saves the result row
+  /// `selected` (zero-based).
   void print_answer(Document document, std::optional<std::size_t> selected,
                     const Workload& asked) const;
-  /// Writes the files of the selected job, and prints its script, as far as the command asks.
+  /// Writes the output files and prints the launch script that the flags request for `job`, the
+  /// selected search result.
   void write_selected(const Workload& job, const LaunchOptions& launch_options) const;
 };
 
-/// These are the modes. Each returns the exit code.
+/// The entry points of the modes of `stepcast search`. Each returns the exit code.
 int search_plans(const SearchArguments& arguments, const Library& library);
 int search_rl_settings(const SearchArguments& arguments, const Library& library);
 int search_clusters(const SearchArguments& arguments, const Library& library);
@@ -70,8 +73,9 @@ int search_design(const SearchArguments& arguments, const Library& library);
 int search_script_arguments(const SearchArguments& arguments, const Library& library);
 int search_study(const SearchArguments& arguments, const Library& library);
 
-/// Returns whether a command asks only which of several --topologies to buy: it has one GPU count,
-/// and no run, limit or offer to price. Topologies with different GPUs all need a server price.
+/// Returns whether the command only compares several --topologies as purchases. This requires a
+/// single GPU count, and no run length, deadline, budget or price quote. If the topologies have
+/// different GPUs, each must also have a server price.
 bool names_networks_alone(const SearchArguments& arguments, const Library& library);
 
 }  // namespace stepcast::cli

@@ -1,4 +1,5 @@
-// stepcast search with limits or offers: the cluster and the number of its GPUs.
+// The mode of `stepcast search` that chooses a cluster and a GPU count, given a deadline, a budget
+// or price quotes.
 #include <algorithm>
 #include <charconv>
 #include <cstdio>
@@ -29,11 +30,11 @@
 namespace stepcast::cli {
 namespace {
 
-/// The deadline if the user gives no limit. Without one, the cheapest choice would be the fewest
-/// GPUs that fit, running for years.
+/// The deadline to assume if the user gives neither --deadline nor --budget. Without a deadline,
+/// the cheapest choice would be the fewest GPUs that fit the model, running for years.
 constexpr const char* kAssumedDeadline = "90d";
-/// The deadline if the user gives only a budget, which may also select the fewest GPUs. Such a user
-/// is assumed to accept a longer wait.
+/// The deadline to assume if the user gives only --budget, since a budget alone may also lead to
+/// very few GPUs and a very long run. Such a user is assumed to accept a longer wait.
 constexpr const char* kAssumedDeadlineOfBudget = "180d";
 
 const char* assumed_deadline(const RunLimits& limits) {
@@ -69,7 +70,8 @@ std::optional<Seconds> duration_of(const std::string& text) {
   return std::nullopt;
 }
 
-/// Reads a duration, or a date after `today`.
+/// Parses --deadline, which is a duration or a date after `today`, and returns the time until the
+/// deadline.
 Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) {
   std::optional<Seconds> time = duration_of(text);
   if (const auto date = parse_date(text))
@@ -158,8 +160,9 @@ struct ComparedTopologies {
   }
 };
 
-/// Keeps the user's offers that match --vendor, and gives `question` that vendor's part of the
-/// catalog, which is stored in `listings`. Returns all compared topologies.
+/// Filters the user's offers in `question` by --vendor. Also loads the catalog of list prices into
+/// `listings`, filters it by --vendor, and points `question.catalog` at it. Returns all topologies
+/// to be compared.
 ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
                                  std::vector<Listing>& listings, std::vector<Note>& warnings,
                                  const Library& library) {
@@ -185,15 +188,17 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
   ComparedTopologies topologies;
   for (const Offer& offer : question.offers)
     topologies.add(offer.topology, load_topology(offer.topology, library));
-  // If no named GPU has bf16, the job has other defaults, such as fp16. A saving from the catalog
-  // would then describe a different job, so none is searched.
+  // If none of the GPUs that the user named supports bf16, do not search the catalog for cheaper
+  // clusters. The job then has different defaults, such as fp16, so the catalog's results would be
+  // for a different job.
   if (!is_open && topologies.with_bf16.empty()) listings.clear();
   for (const Listing& listing : listings) topologies.add(listing.offer.topology, listing.topology);
   question.catalog = listings;
   return topologies;
 }
 
-/// Sets the limits of `question`, and whether its GPU counts are searched.
+/// Sets the deadline, budget and confidence of `question`, and decides whether to search over GPU
+/// counts. `lacks_size` is true if the scenario specifies no GPU count.
 void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bool lacks_size) {
   RunLimits& limits = question.limits;
   if (!arguments.deadline.empty())
@@ -231,15 +236,17 @@ void require_run_length(const OfferQuestion& question, const ScenarioArguments& 
                 "or --rl-steps 500; to find a plan for one cluster, give --topology and --gpus");
 }
 
-/// The workload of a comparison, and its variant for OfferQuestion::fp16_topologies.
+/// The workload of a cluster comparison. `fp16`, if present, is the variant for GPUs without bf16
+/// support (OfferQuestion::fp16_topologies).
 struct Workloads {
   Workload usual;
   std::optional<Workload> fp16 = {};
 };
 
-/// Gives `question` its scenario, offers and limits, and returns its workloads. Unless
-/// `names_cluster` is set, a scenario's own cluster does not keep others from being compared. The
-/// question's catalog refers to `listings`.
+/// Fills in the scenario, offers, deadline and budget of `question`, and returns the workloads to
+/// compare. If `names_cluster` is true and neither --offers nor --topologies is given, only the
+/// scenario's own cluster is searched. `question.catalog` points into `listings`, which must
+/// outlive it.
 Workloads complete_question(OfferQuestion& question, const SearchArguments& arguments,
                             bool names_cluster, std::vector<Listing>& listings,
                             const Library& library) {
@@ -308,7 +315,8 @@ OfferComparison compare_with_progress(const Workload& workload, OfferQuestion qu
                                       const WorkloadOptions& options) {
   Activity activity("searching", Activity::Start::kEarly);
   question.now = [&](const std::string& cluster) {
-    // The topology of an offer with its own network is JSON text.
+    // If an offer specifies its own network, `cluster` starts with the topology as JSON text. Show
+    // "an offer" in place of the JSON.
     activity.now("searching " + (cluster.starts_with('{')
                                      ? "an offer" + cluster.substr(cluster.rfind('}') + 1)
                                      : cluster));
@@ -317,15 +325,17 @@ OfferComparison compare_with_progress(const Workload& workload, OfferQuestion qu
   return workload.compare_offers(question, options);
 }
 
-/// Returns whether `bill` is more than the hours of the job's `gpus` GPUs at the offer's price.
+/// Returns whether a rental's bill depends on more than GPU-hours times price: a term other than
+/// on-demand, a fixed cluster size, storage or egress fees, or rounding `gpus` up to the offer's
+/// rental unit.
 bool has_further_terms(const Offer& offer, const Bill& bill, std::int64_t gpus) {
   return !offer.ownership &&
          (offer.term != Term::kOnDemand || offer.has_fixed_size ||
           bill.storage + bill.egress > Dollars(0) || gpus % offer.rented_in != 0);
 }
 
-/// Returns the workload with the cluster, the plan, the price and the terms of `choice`, so that
-/// `predict` gives it the same bill.
+/// Returns the workload with the cluster, parallel plan, price and rental terms of `choice`, so
+/// that `stepcast predict` computes the same cost as the search did.
 Workload job_of_choice(const Workloads& workloads, const OfferQuestion& question,
                        const OfferComparison& comparison, const PricedPlan& choice) {
   const ClusterAnswer& answer = comparison.answers[choice.answer];
@@ -372,7 +382,8 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   if (first)
     arguments.write_selected(job_of_choice(workloads, question, comparison, comparison.plans[row]),
                              launch);
-  // A deadline that was only assumed is no reason to fail.
+  // Succeed if any plan meets the limits. If the deadline is a default that the user did not give,
+  // a plan that misses only the deadline also counts.
   const bool is_met = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
     return plan.meets_limits() ||
            (question.limits.is_assumed && plan.refused.empty() && plan.overspending <= 1);
@@ -381,8 +392,9 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
 
-/// Returns whether other GPUs are compared for a captured scenario. Every capture must name a
-/// cluster, so a current GPU at its list price does not count as the user's choice.
+/// Returns whether to compare other GPUs for a captured script, in addition to the cluster it was
+/// captured for. Every capture has to name a cluster, so an unmodified built-in topology of a
+/// current GPU generation, at its list price, is not treated as a deliberate choice.
 bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
                            const Library& library) {
   return captured.topology.is_current && !arguments.changes_cluster() && !captured.own_prices &&

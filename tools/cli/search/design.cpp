@@ -1,4 +1,4 @@
-// stepcast search --design-network: the network with the lowest owned cost per token.
+// stepcast search --design-network: finds the network with the lowest cost of ownership per token.
 #include <algorithm>
 #include <numeric>
 #include <utility>
@@ -54,7 +54,8 @@ std::vector<double> shares_of_jobs(const std::vector<std::string>& texts, std::s
   return shares;
 }
 
-/// Returns --gpus, or else the number that all jobs have.
+/// Returns the number of GPUs to design the network for: --gpus if given, otherwise the jobs' GPU
+/// count. Throws if there is more than one count.
 std::int64_t gpus_to_connect(const SearchArguments& arguments,
                              const std::vector<Workload>& workloads) {
   if (arguments.gpus.size() > 1)
@@ -168,7 +169,7 @@ int search_design(const SearchArguments& arguments, const Library& library) {
   std::vector<Note> warnings;
   for (const Workload& workload : workloads)
     for (Note& warning : workload.source().notes.warnings()) warnings.push_back(std::move(warning));
-  // Save the file first, since the printed answer says that it has been saved.
+  // Write the file first, since the output printed below says that it has been saved.
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);
   if (arguments.json)

@@ -33,7 +33,8 @@ Offer offer_at_price(Offer offer, const JsonValue& price) {
   if (usd <= 0 || usd >= 1e6)
     throw Error(ErrorKind::kInput, "The price of " + offer.name + " is " + price.excerpt() +
                                        ". Enter USD per GPU hour above 0 and below 1 million.");
-  // Name quotes.csv as the price's source, as a new search from the page would.
+  // Record quotes.csv as the price's source, so that the result matches a new search from the web
+  // page, which passes its prices in a file of that name.
   set_quoted_price(offer, DollarsPerHour(usd), "quotes.csv");
   return offer;
 }

@@ -1,5 +1,5 @@
-// Keeps this process's last comparison of clusters, so that the worker of `stepcast serve` can rank
-// it again while the user types a price.
+// Stores the most recent cluster comparison of this process, so that the worker of `stepcast serve`
+// can re-rank the clusters without a new search while the user edits a price.
 #pragma once
 
 #include <chrono>
@@ -15,10 +15,12 @@ namespace stepcast::cli {
 
 void keep_comparison(OfferComparison comparison, std::chrono::year_month_day today);
 
-/// Returns a JSON object whose "output" and "report" are the texts of `search --json` and --report
-/// for the kept comparison at `prices`. That object has USD per GPU hour by topology, or null for
-/// the list price; other topologies keep the price of the search. Throws Error(kUsage) without a
-/// comparison, and Error(kInput) for an invalid price.
+/// Re-ranks the stored comparison with new prices. `prices` maps a topology to USD per GPU hour, or
+/// to null for its list price. Topologies not in `prices` keep the price used in the search.
+///
+/// Returns a JSON object with the text of `search --json` in "output" and the HTML of --report in
+/// "report". Throws Error(kUsage) if no comparison is stored, and Error(kInput) for an invalid
+/// price.
 std::string reprice_kept_comparison(const JsonValue& prices);
 
 }  // namespace stepcast::cli

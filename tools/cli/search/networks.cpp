@@ -1,4 +1,4 @@
-// stepcast search --vary: the network for given GPUs.
+// stepcast search --vary: compares networks for a fixed number of GPUs.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -64,7 +64,8 @@ Workload compared_workload(const SearchArguments& arguments, const Library& libr
   const bool has_one_gpu = have_one_gpu(named_topologies(arguments, library));
   if (!has_one_gpu) scenario.compare_several_clusters();
   Workload workload = scenario.workload(library, arguments.max_gpus());
-  // This rejects a scenario with profiles that hold only for its own GPU.
+  // If the topologies have different GPUs, load the scenario just to validate it. This throws if
+  // the scenario has calibration profiles that are valid only for its original GPU.
   if (!has_one_gpu)
     load_open_scenario_on(names.front(), workload.source().as_argument(library), library, 1);
   return workload;
@@ -84,7 +85,8 @@ bool names_networks_alone(const SearchArguments& arguments, const Library& libra
   const auto needs_network = [&](const Topology& one) {
     return arguments.gpus.empty() || arguments.max_gpus() > one.node.gpus;
   };
-  // Without the length of a run, different GPUs can only be compared by their owned cost.
+  // Without a run length, different GPU models can be compared only by cost of ownership, so every
+  // topology needs a server price.
   return have_one_gpu(topologies) || (std::ranges::all_of(topologies, has_price) &&
                                       std::ranges::any_of(topologies, needs_network));
 }

@@ -17,13 +17,15 @@
 namespace stepcast::cli {
 namespace {
 
-/// Returns the step time that `source` states for its own plan on `gpus` GPUs, or 0.
+/// Returns the measured step time that the scenario file records for its own plan. Returns 0 if
+/// there is none, or if the scenario's GPU count is not `gpus`.
 Seconds stated_step_time(const ScenarioSource& source, const Library& library, std::int64_t gpus) {
   try {
     const Scenario stated = source.load(library);
     return stated.num_gpus == gpus ? stated.published.step_time : Seconds(0);
   } catch (const Error&) {
-    return Seconds(0);  // The search reports a plan that cannot run.
+    // Ignore the error: the search itself reports if the scenario's plan cannot run.
+    return Seconds(0);
   }
 }
 
@@ -60,7 +62,8 @@ SearchResult search_with_progress(const std::vector<OpenScenario>& questions,
   return search(questions, options);
 }
 
-/// Searches for the best plan of the command `changed`.
+/// Repeats the search with the modified scenario flags `changed`. Returns the best plan's
+/// prediction, or nullopt if no plan fits in memory.
 std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
                                        const ScenarioArguments& changed) {
   const Library library = find_library();
@@ -76,8 +79,8 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
   return FittingRun{set_options(result.economies[best.question]), *best.report};
 }
 
-/// Throws the error for a search in which no plan fits. It names a GPU count that would fit, if the
-/// cluster is large enough, and says whether LoRA would.
+/// Throws the error for a search in which no plan fits in memory. The message names a GPU count
+/// that would fit, if the cluster is large enough, and says whether the job would fit with LoRA.
 [[noreturn]] void refuse_all(const SearchArguments& arguments, const SearchResult& result,
                              SearchOptions options) {
   if (options.time_limit) *options.time_limit -= result.seconds;
@@ -110,7 +113,9 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
                                         .code = problem_code::kOutOfMemory}});
 }
 
-/// Compares the best plan like `pattern` with the winner, even if the framework has no such plan.
+/// Implements --why: compares the best plan that matches `pattern` with the best plan overall. If
+/// the training framework supports no matching plan, searches again without the framework's
+/// restrictions.
 std::string answer_why(const std::string& pattern, const std::vector<OpenScenario>& questions,
                        SearchOptions options, const SearchResult& result) {
   options.pattern = read_plan_pattern(pattern);
@@ -166,7 +171,8 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
   if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
   const FoundPlan& selected = *rows[row].plan;
-  // The user's own plan was predicted without the search's memory-saving settings.
+  // If the selected row is the user's own plan, save it without the memory-saving settings that the
+  // search chose, because it was predicted without them.
   const Changes economies = rows[row].is_own ? Changes() : result.economies[selected.question];
   arguments.write_selected(workload.with(changes_to_plan(selected.plan)).with(economies), launch);
   return 0;

@@ -1,4 +1,5 @@
-// stepcast search for RL on one cluster: the settings of its engines and its trainer.
+// The mode of `stepcast search` that finds the best settings for the inference engines and the
+// trainer of an RL job on one cluster.
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
@@ -37,7 +38,7 @@ std::string flags_that_fit(const SearchArguments& arguments, const Library& libr
   options.plans = 1;
   for (const auto& [flags, changed] : changes) try {
       if (!search_rl(rl_workload(arguments, changed, library).rl(), options).empty()) return flags;
-    } catch (const Error&) {  // These flags do not combine with the question.
+    } catch (const Error&) {  // Skip flags that conflict with the user's other settings.
     }
   return "";
 }

@@ -1,4 +1,5 @@
-// stepcast search --vary for a capture, which has no plan to search, but its own arguments.
+// stepcast search --vary for a captured training script. A capture has no parallel plan to search,
+// so this mode compares values of the script's command-line arguments.
 #include <algorithm>
 
 #include "sim/html/pages/document_page.h"
@@ -22,7 +23,9 @@ int search_script_arguments(const SearchArguments& arguments, const Library& lib
     throw Error(ErrorKind::kInfeasible,
                 "--row " + std::to_string(row + 1) + ": " + tuning.predictions[row].refused);
   SearchArguments outputs = arguments;
-  outputs.launch = false;  // A capture has its own script, so the flag gets only a warning.
+  // Ignore --launch, since a captured job already has a script. check_flags() has warned about the
+  // flag.
+  outputs.launch = false;
   if (arguments.json)
     outputs.print_result(tuning_json(tuning));
   else

@@ -48,7 +48,8 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
             " failed because the worker process crashed twice; rerun the command to retry them");
 }
 
-/// Returns what an answer depends on besides the scenario.
+/// Returns, as text, the search options that affect a study's results, so that a stored result is
+/// reused only with the same options.
 std::string options_text(const SearchArguments& arguments) {
   std::string text = "goal " + arguments.goal;
   for (const std::string& field : arguments.fixed) text += ", fixed " + field;

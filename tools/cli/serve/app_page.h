@@ -5,7 +5,8 @@
 
 namespace stepcast::cli {
 
-/// Returns index.html with the style and the scripts inlined. `nonce` authorizes the scripts.
+/// Returns index.html with the style sheet and the scripts inlined. `nonce` is the
+/// Content-Security-Policy nonce that allows the scripts to run.
 std::string app_page(const std::string& nonce);
 
 }  // namespace stepcast::cli

@@ -32,7 +32,8 @@ bool redirect_to_file(int descriptor, const std::string& path, int flags) {
   return ::dup2(::open(path.c_str(), flags | O_CLOEXEC, 0600), descriptor) >= 0;
 }
 
-/// Returns the response in place of a worker that has ended with the wait status `status`.
+/// Builds an error response for a worker that exited without responding. `status` is its waitpid()
+/// status.
 JsonValue response_of_ended(int status) {
   int exit_code = static_cast<int>(ErrorKind::kIo);
   std::string message = "The command ended without an answer.";
@@ -88,18 +89,22 @@ void ChildCommand::start(const std::vector<std::string>& arguments) {
   if (child != 0 && pipe[0] >= 0) ::close(pipe[0]);
   if (child < 0)
     throw Error(ErrorKind::kIo, std::string("cannot start a process: ") + std::strerror(reason));
-  // Both processes create the group, so that it exists whichever continues first.
+  // Both the parent and the child call setpgid(), so that the child's process group exists no
+  // matter which of them runs first.
   ::setpgid(child, child);
   process_ = child;
   if (child > 0) return send(worker_request(arguments));
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  // The soft limit sends SIGXCPU, by which the server recognizes it. The hard one sends SIGKILL.
+  // Set the soft CPU limit below the hard limit, so that the process gets SIGXCPU before SIGKILL.
+  // The server uses SIGXCPU to recognize that the limit was reached.
   const rlimit limit{.rlim_cur = kMaxCpuSeconds, .rlim_max = kMaxCpuSeconds + 1};
   ::setrlimit(RLIMIT_CPU, &limit);
   ::setenv("STEPCAST_REDRAW_PROGRESS", "1", 1);
-  // The user's cache has the commands of captured scripts, which a search would run again.
+  // Give the child an empty cache directory. The user's cache stores the command lines of captured
+  // scripts, and a search must not rerun them from the web page.
   ::setenv("XDG_CACHE_HOME", path("cache").c_str(), 1);
-  // The import of a log would start Python to tokenize a data set that the log names.
+  // Point STEPCAST_PYTHON at a nonexistent file. Otherwise, importing a training log could start
+  // Python to tokenize a data set that the log names.
   ::setenv("STEPCAST_PYTHON", path("no-python").c_str(), 1);
   if (redirect_to_file(STDERR_FILENO, path("stderr"), O_WRONLY | O_CREAT) &&
       redirect_to_file(STDOUT_FILENO, path("stdout"), O_WRONLY | O_CREAT | O_APPEND) &&
@@ -137,7 +142,8 @@ const std::optional<JsonValue>& ChildCommand::response() {
 }
 
 std::optional<JsonValue> ChildCommand::ask(const std::string& request) {
-  // The server closes a connection after ten seconds (LocalServerLimits).
+  // Wait at most 8 seconds, because the server closes the HTTP connection after 10
+  // (LocalServerLimits).
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(8);
   if (!response() || !has_process()) return std::nullopt;
   std::filesystem::resize_file(path("stdout"), 0);
@@ -152,7 +158,7 @@ std::optional<JsonValue> ChildCommand::ask(const std::string& request) {
 }
 
 ChildCommand::Messages ChildCommand::messages() const {
-  // A progress line begins with a carriage return and ends with the code that erases the line.
+  // A progress line begins with a carriage return and ends with the ANSI erase-line sequence.
   constexpr std::string_view kEraseLine = "\033[K";
   Messages messages;
   for (std::string& piece : split_at(read("stderr"), "\r")) {

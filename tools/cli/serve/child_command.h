@@ -1,5 +1,5 @@
-// Runs a stepcast command in a child process, without waiting for it. The child is `stepcast
-// worker`, whose response has the codes of notes and problems.
+// Runs a stepcast command asynchronously in a child process. The child is `stepcast worker`, whose
+// JSON response includes machine-readable codes for warnings and errors.
 #pragma once
 
 #include <sys/types.h>
@@ -13,7 +13,8 @@
 
 namespace stepcast::cli {
 
-/// Owns the process and a private folder for its files. The destructor removes both.
+/// Owns the child process and a private temporary folder for its files. The destructor kills the
+/// process and removes the folder.
 class ChildCommand {
  public:
   /// Creates the folder. Throws Error(kIo) if it cannot.
@@ -24,19 +25,20 @@ class ChildCommand {
 
   /// Returns the path of the file `name` in the folder.
   std::string path(const std::string& name) const { return folder_.file(name); }
-  /// Returns the text of that file, or "" if it does not exist.
+  /// Returns the contents of the file `name` in the folder, or "" if it does not exist.
   std::string read(const std::string& name) const;
   /// Returns `text` with the paths of the folder's files replaced by their names.
   std::string without_folder(std::string text) const;
 
-  /// Starts the command `arguments` in the current directory. It cannot run a captured script or
-  /// Python. Throws Error(kIo) if the process cannot be created.
+  /// Starts the stepcast command `arguments` in the current directory. The command is prevented
+  /// from running captured training scripts or Python. Throws Error(kIo) if the process cannot be
+  /// created.
   void start(const std::vector<std::string>& arguments);
   /// Ends the process and its workers. The response of a finished command stays available.
   void cancel();
-  /// Returns nothing while the command runs, and then the worker's response. If a signal has ended
-  /// the process, its "exit_code" is 128 plus the signal's number. The process of a finished
-  /// command waits for ask() until it is canceled.
+  /// Returns the worker's JSON response, or nullopt while the command is running. If a signal
+  /// killed the process, "exit_code" is 128 plus the signal number. After the command finishes, the
+  /// process stays alive to serve ask() until cancel() is called.
   const std::optional<JsonValue>& response();
   /// Sends one more request, a line of JSON, after the command has finished, and waits a few
   /// seconds for the response. Returns nothing if the process has ended or does not respond.
@@ -55,7 +57,7 @@ class ChildCommand {
   std::optional<JsonValue> written_response() const;
 
   TemporaryFolder folder_{"serve"};
-  pid_t process_ = 0;  ///< 0 before the start and after the end of the process
+  pid_t process_ = 0;  ///< the child's PID; 0 before it starts and after it exits
   int status_ = 0;
   int requests_ = -1;  ///< the pipe to the standard input of the process
   std::optional<JsonValue> response_;

@@ -88,10 +88,13 @@ class LimitedConnections {
     return stream;
   }
 
-  /// Closes the connections that are finished or overdue, and the oldest ones beyond `most`.
+  /// Releases finished connections and closes timed-out ones. Then closes the oldest connections
+  /// until at most `most` remain.
   void prune(std::size_t most) {
     std::erase_if(open_, [](const Connection& connection) {
-      bufferevent_event_cb on_event = nullptr;  // libevent clears it when it frees the connection.
+      // A null event callback marks a finished connection, because libevent clears the callback
+      // when it frees the connection.
+      bufferevent_event_cb on_event = nullptr;
       bufferevent_getcb(connection.stream.get(), nullptr, nullptr, &on_event, nullptr);
       return on_event == nullptr;
     });
@@ -168,7 +171,7 @@ class Server {
     port_ = std::to_string(ntohs(local.sin_port));
   }
 
-  /// Returns whether the request comes from a page of this server that has the key.
+  /// Returns whether `request` is a same-origin JSON request with the correct access key.
   bool may_ask(evhttp_request* request) const {
     return request_header(request, "Origin") == "http://" + request_header(request, "Host") &&
            request_header(request, "Content-Type") == "application/json" &&
@@ -187,7 +190,8 @@ class Server {
   }
 
   void answer(evhttp_request* request) const {
-    // A foreign page that reaches this server by DNS rebinding sends its own host name.
+    // Reject other Host headers to block DNS rebinding, in which a foreign page reaches this server
+    // under its own host name.
     const std::string host = request_header(request, "Host");
     if (host != "127.0.0.1:" + port_ && host != "localhost:" + port_)
       return send_reply(request, kHttpForbidden, "this server has another name");

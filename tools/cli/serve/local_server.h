@@ -9,7 +9,8 @@
 namespace stepcast::cli {
 
 struct LocalPages {
-  /// Returns the page for "GET /". `nonce` authorizes the scripts that may run in it.
+  /// Returns the HTML page for "GET /". Its scripts must carry `nonce`, the Content-Security-Policy
+  /// nonce, in order to run.
   std::function<std::string(const std::string& nonce)> page;
   /// Returns the JSON response to the JSON body of "POST /ask".
   std::function<std::string(const std::string& question)> answer;
@@ -18,7 +19,8 @@ struct LocalPages {
 struct LocalServerLimits {
   std::uint32_t header_bytes = 8 << 10;
   std::uint32_t body_bytes = 64 << 10;
-  std::size_t connections = 64;  ///< A further connection closes the oldest one.
+  /// The maximum number of open connections; beyond it, the oldest is closed.
+  std::size_t connections = 64;
   int seconds_per_connection = 10;
 };
 

@@ -29,7 +29,8 @@ constexpr std::string_view kPagePaths =
 constexpr std::string_view kPageNetworkFields =
     "vary.oversubscription vary.routing vary.nic_bandwidth vary.nvlink_domain";
 
-/// Returns whether --topology, --topologies and --stack will look for `value` only in the library.
+/// Returns whether `value` is a comma-separated list of plain names, which --topology, --topologies
+/// and --stack look up in the library and never treat as file paths.
 bool is_library_name(const std::string& value) {
   const std::vector<std::string> names = split_at(value, ",");
   return !names.empty() && std::ranges::all_of(names, is_short_plain_value) &&
@@ -42,21 +43,24 @@ bool is_shipped_schedule(const std::string& name) {
                              [&](const Schedule& schedule) { return schedule.name == name; });
 }
 
-/// Returns whether `text` is a JSON object that has no schedule file. Throws if it is not JSON.
+/// Returns whether the plan `text` is a JSON object whose schedule, if any, is built in and not a
+/// file. Throws if `text` is not JSON.
 bool is_self_contained_plan(const std::string& text) {
   const JsonValue plan = parse_json(text, "plan").root();
   const auto schedule = plan.member("schedule");
   return plan.is_object() && (!schedule || is_shipped_schedule(schedule->as_string().value_or("")));
 }
 
-/// Returns the rule that the value of a field breaks, or "".
+/// Validates the value `text` of the form field `name`. Returns the reason for rejecting it, or ""
+/// if it is allowed.
 std::string broken_rule(const std::string& name, std::string text, const Library& library) {
   if (is_listed(name, kPageSwitches)) return text == "on" ? "" : "must be \"on\"";
   if (name == "model")
     return named_model(text, library).model.empty()
                ? "must be a name from `stepcast list`, a Hugging Face name or a size such as 20b"
                : "";
-  if (name == "networks") std::erase(text, '=');  // A quote follows, as in "ethernet=2.6M".
+  // Allow '=' in "networks", where it introduces a price, as in "ethernet=2.6M".
+  if (name == "networks") std::erase(text, '=');
   if (is_listed(name, "topology set.topology topologies stack"))
     return is_library_name(text) ? "" : "must be a name from `stepcast list`";
   if (name == "plan") return is_self_contained_plan(text) ? "" : "must not name a file";
@@ -71,7 +75,8 @@ std::string broken_rule(const std::string& name, std::string text, const Library
 std::vector<PageArgument> arguments_of_field(const std::string& name, const std::string& text,
                                              const Library& library) {
   if (is_listed(name, kPageSwitches)) return {{"--" + name}};
-  // --model would first look for the typed name in the current directory.
+  // Pass the resolved model instead of the typed name, which --model would first look up as a file
+  // in the current directory.
   if (name == "model") return {{"--model"}, {named_model(text, library).model, text}};
   const std::string last = name.substr(name.find('.') + 1);
   if (is_listed(name, kPageNetworkFields)) return {{"--vary"}, {last + "=" + text}};

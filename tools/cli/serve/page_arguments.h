@@ -1,5 +1,6 @@
-// Turns the fields of the page into command-line arguments. Only listed fields are accepted, and no
-// value can name a file or be taken for an option. The command itself checks what the values mean.
+// Converts the web page's form fields to command-line arguments. Only fields on an allowlist are
+// accepted, and values that could name a file or be parsed as an option are rejected. All other
+// validation is left to the command.
 #pragma once
 
 #include <string>
@@ -15,14 +16,15 @@ struct PageArgument {
   std::string typed = {};  ///< the name that the user gave, if `word` is its resolved value
 };
 
-/// Returns the arguments for an object of texts: {"model": "qwen3-8b", "lora": "on", "plan.tp":
-/// "2"} gives `--model qwen3-8b --lora --set plan.tp=2`. Adds the rejected fields to `problems`.
+/// Converts `fields`, a JSON object with string values, to command-line arguments. For example,
+/// {"model": "qwen3-8b", "lora": "on", "plan.tp": "2"} gives `--model qwen3-8b --lora --set
+/// plan.tp=2`. Adds the rejected fields to `problems`.
 std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library& library,
                                          Problems& problems);
 
-/// Returns the CSV file of --offers for prices by cluster, such as {"dgx-h100": "$2.10"}. An offer
-/// has at most as many GPUs as providers rent out of its cluster. Throws Error(kInput) for an
-/// invalid name or price.
+/// Converts prices by cluster, such as {"dgx-h100": "$2.10"}, to the CSV text for --offers. Each
+/// offer is capped at the largest GPU count that providers rent out for that cluster. Throws
+/// Error(kInput) for an invalid name or price.
 std::string quotes_table(const JsonValue& quotes, const Library& library);
 
 /// Throws Error(kInput) unless an uploaded model is a JSON object that refers to no file.

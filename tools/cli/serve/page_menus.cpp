@@ -13,7 +13,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// The latest generations of the model families. Model files have no release date.
+/// Name patterns for the latest generation of each model family, which the menu marks as "current".
+/// They are listed by hand because model files have no release date.
 constexpr std::string_view kCurrentModels =
     "deepseek-v3* deepseek-v4* gemma3* glm-5* gpt-oss* kimi* llama3.* llama4* mistral-small* "
     "nemotron-3* phi4* qwen3* smollm3*";
@@ -42,7 +43,8 @@ void write_topology_entry(JsonWriter& json, const CatalogEntry& entry, const Lib
     json.member("price", topology.price_per_gpu_hour.value());
     json.member("rented_up_to", topology.price_facts.rented_up_to.value_or(0));
   } catch (const Error&) {
-    json.member("current", false);  // The entry's description reports the error.
+    // Keep a topology that fails to load in the menu, since its description shows the error.
+    json.member("current", false);
   }
   json.end_object();
 }

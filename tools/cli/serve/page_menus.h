@@ -6,11 +6,13 @@
 
 namespace stepcast::cli {
 
-/// Writes the members "models" and "topologies", which are lists of {"name", "description",
-/// "hidden", "current"}, and "schedules" and "optimizers", which are lists of names. A topology
-/// also has its "gpu", its "vendor" and its list "price" in USD per GPU hour, or 0. "plan_defaults"
-/// has the default of each plan field, as text. Stacks take a second to load, so the page asks for
-/// them only when it shows their menu.
+/// Writes the contents of the page's menus as members of the current JSON object. "models" and
+/// "topologies" are lists of {"name", "description", "hidden", "current"}. A topology also has
+/// "gpu", "vendor" and "price", its list price in USD per GPU hour or 0. "schedules" and
+/// "optimizers" are lists of names. "plan_defaults" has the default of each plan field, as text.
+///
+/// Software stacks are omitted because they take a second to load. The page requests them when it
+/// shows their menu.
 void write_page_menus(JsonWriter& json, const Library& library);
 
 }  // namespace stepcast::cli

@@ -20,7 +20,7 @@ bool is_short_plain_value(std::string_view text) {
 
 NamedModel named_model(const std::string& name, const Library& library) {
   if (shipped_files(library, &Library::model_file).contains(name)) return {name, name};
-  // A name on the Hub has at most one slash. Any other path means the user's own files.
+  // Reject names that look like local file paths. A Hugging Face Hub name has at most one slash.
   if (!is_short_plain_value(name) || name.find_first_of("./") == 0 || name.ends_with(".json") ||
       std::ranges::count(name, '/') > 1)
     return {};

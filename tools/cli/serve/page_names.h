@@ -8,13 +8,13 @@
 
 namespace stepcast::cli {
 
-/// Returns whether `text` is a short value that a command cannot take for an option or for JSON.
+/// Returns whether `text` is a short value that a command cannot mistake for an option or for JSON.
 bool is_short_plain_value(std::string_view text);
 
 struct NamedModel {
   std::string model = {};        ///< a shipped name or JSON text; empty if the name is unknown
-  std::string description = {};  ///< how the name was understood
-  bool is_quantized = false;     ///< The name is that of a quantized checkpoint.
+  std::string description = {};  ///< tells the user which model the name resolved to
+  bool is_quantized = false;     ///< whether the name refers to a quantized checkpoint
 };
 /// Returns the model for a shipped name, a name on the Hugging Face Hub or a size such as "20b".
 NamedModel named_model(const std::string& name, const Library& library);

@@ -21,12 +21,14 @@ namespace stepcast::cli {
 struct PageAction {
   std::string_view name, words;
   bool prints_json = true;
-  /// The flag and the file with which the command saves its scenario for the next one.
+  /// The flag (`saves_with`) and the file name (`saves_to`) with which the command saves its
+  /// scenario for later commands. Both are null if it saves no scenario.
   const char* saves_with = nullptr;
   const char* saves_to = nullptr;
 };
 
-/// A command line as it is run, and as the user would type it: with files in the current directory.
+/// A command line in two forms. `arguments` is what the child process runs. `text` is shown to the
+/// user, and refers to files in the current directory instead of the server's temporary folders.
 struct PageCommandLine {
   std::vector<std::string> arguments;
   std::string text = "stepcast";
@@ -68,7 +70,8 @@ constexpr PageAction kPageActions[] = {{"stacks", "list stacks"},
                                        {"launch", "export launch -o -", false}};
 constexpr std::ptrdiff_t kMaxRunningJobs = 4;
 constexpr std::size_t kMaxKeptJobs = 256;
-/// A process that waits for new prices keeps the memory of its search, so only a few may wait.
+/// The maximum number of finished search processes that stay alive for "reprice" requests. It is
+/// small because each process holds the memory of its search.
 constexpr std::size_t kMaxWaitingComparisons = 3;
 
 /// Returns whether the response to a search has a comparison of clusters.
@@ -217,7 +220,7 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
 void PageSession::repair(Fields& request, JsonWriter& response) {
   const std::int64_t number = request.integer("job");
   const auto fields = request.required_child("fields", "an object");
-  // The edits must pass the checks of a command's fields, so that none names a file.
+  // Call page_arguments() only to validate the edits, so that none of them can name a file.
   if (fields) page_arguments(*fields, library_, request.problems());
   request.finish();
   request.problems().raise_if_any();
@@ -287,7 +290,8 @@ PageSession::PageJob& PageSession::job(std::int64_t number) {
 const PageSession::PageJob& PageSession::job_with_scenario(std::int64_t number) {
   const PageJob& found = job(number);
   const char* const file = found.action->saves_to;
-  // A comparison that misses its limits fails, but still saves its closest choice.
+  // Check for the saved file instead of the exit code: a cluster comparison that misses its
+  // deadline or budget fails, but still saves the closest result.
   if (file == nullptr || !found.is_finished || found.child->read(file).empty())
     throw Error(ErrorKind::kInput, "job " + std::to_string(number) + " has written no scenario");
   return found;

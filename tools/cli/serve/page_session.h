@@ -1,4 +1,4 @@
-// Answers the requests of the page. Each job is one command line, which a child process runs.
+// Handles the JSON requests of the web page. A job is one stepcast command, run in a child process.
 //
 //   {"do": "setup"}       -> {"scenario": the served scenario, or ""} and the menus (page_menus.h)
 //   {"do": "model" | "topology", "name"}    -> {"description"}, which is "" for an unknown name
@@ -11,13 +11,16 @@
 //   {"do": "reprice", "job": 7, "prices"}   -> {"output", "report"} of the job's comparison of
 //       clusters at these prices (search/last_comparison.h), or {} if its process has ended
 //
-// A new job may have:
-//   "fields", "quotes"  its options and the user's prices (page_arguments.h)
+// A request that starts a job may also have these members:
+//   "fields", "quotes"  the command's options and the user's prices (page_arguments.h)
 //   "config"            the text of an uploaded model
 //   "measured"          the ID of an upload with measured runs
 //   "report"            true, to write the HTML report, which can take longer than the prediction
-// Its scenario is "served": true, "uploaded": the ID of an upload, or "after": the job that wrote
-// it. A rejected request gets {"error"}.
+//   "served"            true, to use the scenario given to `stepcast serve`
+//   "uploaded"          the ID of an upload that contains the scenario to use
+//   "after"             the number of an earlier job whose saved scenario to use
+//
+// The response to a rejected request is {"error"}.
 #pragma once
 
 #include <cstdint>
@@ -49,7 +52,8 @@ class PageSession {
   PageSession(ServedScenario served, Library library)
       : served_(std::move(served)), library_(std::move(library)) {}
 
-  /// Returns the JSON response to a JSON request, without waiting for any job.
+  /// Returns the JSON response to a JSON request. Does not wait for jobs to finish; the page polls
+  /// for their results.
   std::string respond(const std::string& request);
 
  private:
@@ -67,7 +71,8 @@ class PageSession {
   void report(bool cancels, Fields& request, JsonWriter& response);
   void repair(Fields& request, JsonWriter& response);
   void reprice(Fields& request, JsonWriter& response);
-  /// Copies `value`, without the server's temporary folders in its strings.
+  /// Writes `value` to `response`, removing the paths of the server's temporary folders from all
+  /// strings.
   void copy_for_page(const JsonValue& value, const ChildCommand& child, JsonWriter& response) const;
   PageJob& job(std::int64_t number);
   /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
@@ -79,7 +84,8 @@ class PageSession {
   ServedScenario served_;
   Library library_;
   Uploads uploads_;
-  std::map<std::int64_t, PageJob> jobs_;  ///< by the number of the request that started them
+  /// All jobs, keyed by the number of the request that started each.
+  std::map<std::int64_t, PageJob> jobs_;
   std::int64_t requests_ = 0;
 };
 

@@ -27,11 +27,12 @@ constexpr std::string_view kPlanPrefix = "plan.";
 
 // The cost of changing one field, by kind of field. The values are a design choice: they are a
 // factor of ten apart, so that several small changes are preferred to one larger change.
-constexpr std::int64_t kSwitchCost = 100;  ///< a boolean, or the removal of an optional field
+constexpr std::int64_t kSwitchCost = 100;  ///< toggling a boolean, or removing an optional field
 constexpr std::int64_t kSettingCost = 1'000;
 constexpr std::int64_t kDegreeCost = 10'000;  ///< tp, pp or cp
 constexpr std::int64_t kGpuCountCost = 100'000;
-/// This cost is added once for changing the user's first edit, twice for the second, and so on.
+/// The extra cost of overriding one of the user's edits. It is multiplied by the edit's position (1
+/// for the oldest), so older edits are overridden first.
 constexpr std::int64_t kUndoCost = 1'000'000;
 
 struct PlanMove {
@@ -39,10 +40,12 @@ struct PlanMove {
   std::int64_t cost = 0;
 };
 
-/// Measures how invalid a plan is; the default value is that of a valid plan. The first two members
-/// take precedence, because check_plan() skips or misjudges other rules without a valid dp.
+/// Measures how far a plan is from being valid. A default-constructed value means valid.
+/// Comparisons consider `excess_factor` and `has_uneven_batch` before `problems`, because
+/// check_plan() skips or misjudges other rules without a valid dp.
 struct PlanViolations {
-  std::int64_t excess_factor = 1;  ///< the factor of tp * cp * pp that does not divide the GPUs
+  /// The factor by which tp * cp * pp must shrink to divide the GPU count.
+  std::int64_t excess_factor = 1;
   bool has_uneven_batch = false;
   std::size_t problems = 0;  ///< from check_plan()
   /// The problems from read_plan(), such as a bucket_size without buckets. They count last, since
@@ -80,13 +83,15 @@ std::vector<std::string> nearest_integers(std::int64_t number, std::int64_t leas
   return values;
 }
 
-/// Returns the default schedule, and the first one of the table that has virtual stages.
+/// Returns the default pipeline schedule, and the first schedule in schedule_table() that supports
+/// virtual stages.
 std::vector<std::string> plain_schedules() {
   const auto chunked = std::ranges::find_if(schedule_table(), takes_chunks, &Schedule::name);
   return {Plan().schedule, std::string(chunked->name)};
 }
 
-/// Returns the kinds of offload that move less to the host than `offload`, the nearest first.
+/// Returns the offload levels that move less state to the host than `offload` does, in decreasing
+/// order.
 std::vector<std::string> lesser_offloads(Offload offload) {
   std::vector<std::string> names;
   for (int level = static_cast<int>(offload) - 1; level >= 0; --level)
@@ -94,8 +99,8 @@ std::vector<std::string> lesser_offloads(Offload offload) {
   return names;
 }
 
-/// Returns the largest count, up to the scenario's GPUs, whose replicas divide the global batch. It
-/// is at least one replica.
+/// Returns the largest GPU count, at most scenario.num_gpus, for which the data-parallel size
+/// divides the global batch size. Never returns fewer GPUs than one model replica needs.
 std::int64_t fitting_gpu_count(const Scenario& scenario) {
   const std::int64_t replica = gpus_of_replica(scenario.plan);
   std::int64_t gpus = replica;
@@ -206,8 +211,9 @@ class PlanRepair {
     return attempt;
   }
 
-  /// Adjusts a valid plan that the scenario's framework cannot run. Only switches are changed: the
-  /// plan can be predicted anyway, so a larger change is not justified.
+  /// If the plan is valid but the scenario's framework cannot run it, tries to fix that by adding
+  /// changes to `followed`. Only the cheapest moves (kSwitchCost) are tried: the plan can be
+  /// predicted anyway, so a larger change is not justified.
   void suit_framework(PlanSettings& followed) {
     // An objection that the first plan also has is not caused by the edits, so it does not count.
     const auto is_new = [&](const Problem& problem) {
@@ -229,8 +235,9 @@ class PlanRepair {
     }
   }
 
-  /// Gives `scenario_` the edited plan with the settings `followed`, as its reader would, and
-  /// returns the violations. Loading the whole scenario for each candidate would be too slow.
+  /// Sets the plan of `scenario_` to the edited plan plus the settings `followed`, and returns its
+  /// violations. Repeats only the plan-related steps of scenario loading, because loading the whole
+  /// scenario for each candidate would be too slow.
   PlanViolations apply(const PlanSettings& followed) {
     std::map<std::string, JsonValue> values = edited_;
     for (const auto& [path, text] : followed)
@@ -260,7 +267,8 @@ class PlanRepair {
             .rejected_fields = problems.all().size()};
   }
 
-  /// Returns the moves that may follow the settings `followed`, the cheapest first.
+  /// Returns the moves that are allowed after applying the settings `followed`, sorted by
+  /// increasing cost.
   std::vector<PlanMove> moves_after(const PlanSettings& followed) {
     apply(followed);
     std::vector<PlanMove> allowed;
@@ -274,8 +282,8 @@ class PlanRepair {
     return allowed;
   }
 
-  /// Returns the moves from the plan of `scenario_`. Of two moves of one kind, the one that is
-  /// listed first is slightly cheaper.
+  /// Returns all candidate moves for the current plan of `scenario_`. Each move's index is added to
+  /// its cost, so ties go to the move that is listed first.
   std::vector<PlanMove> possible_moves() const {
     constexpr std::int64_t kMaxTriedChunks = 16;
     const Plan& plan = scenario_.plan;
@@ -325,7 +333,8 @@ class PlanRepair {
   const std::vector<Problem> first_objections_;  ///< why the framework cannot run `first_`
   const StageBalance stack_balance_;
   const std::vector<PlanEdit>& edits_;
-  std::map<std::string, JsonValue> edited_;  ///< the stated fields after the edits, by path
+  /// The file's plan fields and num_gpus with the user's edits applied, by path.
+  std::map<std::string, JsonValue> edited_;
   std::map<PlanSettings, PlanViolations> judged_;
 };
 
@@ -347,7 +356,7 @@ RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& e
         .run();
   } catch (const Error&) {
     if (edits.empty()) throw;
-    // An edit has an invalid value, which the prediction reports.
+    // An edit has an invalid value. Return no repairs, and let the prediction report the error.
     return repair_plan(file, {}, library);
   }
 }

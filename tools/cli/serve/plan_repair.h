@@ -1,8 +1,9 @@
-// Finds the settings that must follow the user's edits of a plan: with pp = 1, for example, a plan
-// loses its virtual stages and its interleaved schedule. Every candidate is judged by read_plan(),
-// check_plan() and the framework's rules, so a new rule needs no change here.
+// Finds the additional changes that keep a parallel plan valid after the user edits it. For
+// example, setting pp = 1 requires removing the virtual stages and the interleaved schedule.
+// Candidates are validated with read_plan(), check_plan() and the framework's rules, so a new rule
+// needs no change here.
 //
-// nearest_feasible_plan() does not suit an editor, since the nearest plan often undoes the edit.
+// nearest_feasible_plan() is not used, because the nearest valid plan often undoes the user's edit.
 #pragma once
 
 #include <map>
@@ -13,7 +14,8 @@
 
 namespace stepcast::cli {
 
-/// Values as --set takes them, by path: {"plan.tp": "2"}. The value "null" removes a field.
+/// Maps field paths to values in the syntax of --set, as in {"plan.tp": "2"}. The value "null"
+/// removes a field.
 using PlanSettings = std::map<std::string, std::string>;
 
 struct PlanEdit {
@@ -27,10 +29,11 @@ struct RepairedPlan {
   std::vector<std::string> idle_fields;
 };
 
-/// Repairs the plan of the scenario file `file` after `edits`, which are in the user's order. A
-/// repair never changes the last edit, and changes an earlier one only if nothing else helps. The
-/// result may still be invalid, which its prediction then reports. Throws the errors of
-/// load_scenario() if `file` is invalid without the edits.
+/// Applies `edits`, in the order the user made them, to the plan of the scenario file `file`, and
+/// returns the further changes that make the plan valid. Never overrides the last edit, and
+/// overrides an earlier edit only as a last resort. If no repair is found, the plan stays invalid
+/// and predicting it reports the error. Throws the errors of load_scenario() if `file` is invalid
+/// without the edits.
 RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& edits,
                          const Library& library);
 

@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::size_t kUploadIdDigits = 32;
 constexpr std::uint64_t kMaxUploadedBytes = std::uint64_t{256} << 20;
-/// A small file is counted with this size, which limits the number of files.
+/// Each uploaded chunk counts as at least this many bytes toward kMaxUploadedBytes, which also
+/// limits the number of files.
 constexpr std::uint64_t kDiskBlockBytes = 4096;
 
 [[noreturn]] void reject_upload(const std::string& message) {
@@ -51,7 +52,8 @@ void require_upload_name(const std::string& name) {
                   "(.capture.gz) and logs (.log, .out, .err, .txt), and no scripts.");
 }
 
-/// Throws if a text in `value` is a path that leads out of the folder of its file.
+/// Throws if a string in `value` could refer to a file outside the upload's folder, that is, if it
+/// is an absolute path or has a ".." component.
 void require_local_paths(const JsonValue& value) {
   if (value.is_array())
     for (const JsonValue& element : value.elements()) require_local_paths(element);

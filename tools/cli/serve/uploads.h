@@ -17,8 +17,8 @@ class Uploads {
   /// Appends base64 data to the file `name` of an upload that no command has used yet.
   void append(const std::string& id, const std::string& name, const std::string& base64);
 
-  /// Returns the folder of an upload, once it is known that no JSON file in it names a file
-  /// outside it. The upload cannot change afterwards.
+  /// Returns the folder of the upload `id`, after checking that none of its JSON files refers to a
+  /// file outside that folder. After this call, append() rejects the upload.
   std::string folder(const std::string& id);
 
   /// Returns the path of the only JSON file of an upload.

@@ -1,4 +1,5 @@
-// What `stepcast topology` shows of a cluster, and its forms as text and JSON.
+// The data that `stepcast topology` reports about a cluster, and functions that format it as text
+// or JSON.
 #pragma once
 
 #include <string>
@@ -29,11 +30,11 @@ struct ShownRoute {
 };
 
 struct TopologyView {
-  /// `route_ends` is the value of --route. Throws Error(kUsage) unless it is empty or names two of
-  /// the GPUs.
+  /// `route_ends` is the value of --route: the two GPUs between which to show the route, or empty.
+  /// Throws Error(kUsage) for any other value.
   TopologyView(Topology topology, std::int64_t gpus, const std::string& route_ends);
 
-  /// Returns the number of GPUs of each device, in rank order.
+  /// Returns each GPU model in the cluster with its number of GPUs, in rank order.
   std::vector<std::pair<std::string, std::int64_t>> devices() const;
   /// Returns the bisection bandwidth, divided by the number of GPUs in the smaller half.
   BytesPerSec bisection_per_gpu() const;
@@ -47,7 +48,8 @@ struct TopologyView {
 std::string view_text(const TopologyView& view);
 std::string view_json(const TopologyView& view);
 
-/// These return only the parts list of the first `gpus` GPUs, and its warnings.
+/// These functions format only the network's bill of materials for the first `gpus` GPUs, with its
+/// warnings.
 std::string parts_only_text(const Topology& topology, std::int64_t gpus, const PartsList& parts);
 std::string parts_only_json(const Topology& topology, std::int64_t gpus, const PartsList& parts);
 

@@ -106,7 +106,8 @@ void write_price_facts(JsonWriter& json, const Topology& topology) {
   json.end_object();
 }
 
-/// Writes the results of the fabric's analysis, with null for those that were not computed.
+/// Writes the fabric's connectivity, bisection bandwidth and diameter. Values that were not
+/// computed are written as null.
 void write_analysis(JsonWriter& json, const TopologyView& view) {
   const FabricReport& fabric = view.survey.report;
   const auto write = [&](std::string_view key, bool is_known, auto value) {

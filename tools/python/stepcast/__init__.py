@@ -57,7 +57,8 @@ _shared: Worker | None = None
 
 
 def _worker() -> Worker:
-    """Returns the worker shared by this module's functions, restarting it if it has died or its environment is old."""
+    """Returns the worker shared by this module's functions. Starts a new worker if the previous one has died, or if
+    os.environ has changed since it started."""
     global _shared
     with _lock:
         if _shared is not None and _shared.environment != os.environ:
@@ -104,8 +105,9 @@ def search(
 
 
 def explain(scenario: Scenario | None = None, **changes: Any) -> Explanation:
-    """Finds bottlenecks: returns the sensitivity of the step time to each hardware rate.
+    """Finds bottlenecks: returns the sensitivity of the step time to each hardware speed, such as FLOP/s or bandwidth.
 
-    For a captured script, `advice` has the edits that make it faster. `check=True` captures it again with them.
+    For a captured script, the result's `advice` lists edits that make the script faster. `check=True` captures the
+    script again with those edits applied.
     """
     return _worker().explain(scenario, **changes)

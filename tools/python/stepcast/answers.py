@@ -10,8 +10,9 @@ from typing import Any
 class Answer(dict[str, Any]):
     """A JSON object. answer.step_time_s is answer["step_time_s"]."""
 
-    assumed = ""  # the defaults that the program chose for this result
-    assumed_notes: Sequence[Answer] = ()  # the same defaults, each with its `code`, `fields` and `option`
+    assumed = ""  # a description of the default values that stepcast assumed for inputs that the query omitted
+    # The assumed defaults in structured form, each with a `code`, `fields` and `option`.
+    assumed_notes: Sequence[Answer] = ()
 
     def __getattr__(self, key: str) -> Any:
         try:
@@ -122,7 +123,7 @@ class Plans(Answer):
     def __init__(self, document: dict[str, Any]) -> None:
         super().__init__(document)
         for found in self["plans"]:
-            if "plan" in found:  # An offer that cannot run the job has none.
+            if "plan" in found:  # An offer that cannot run the job has no plan.
                 found["plan"] = Plan(found["plan"])
 
     @property
@@ -176,7 +177,7 @@ class Offers(Plans):
 
     @property
     def best(self) -> Answer:
-        """The recommendation or, without one, the first offer."""
+        """The recommended offer, or the first offer if there is no recommendation."""
         return self.get("recommendation") or super().best
 
     _HEADER = ("offer", "GPUs", "time", "cost", "plan")

@@ -6,7 +6,8 @@ import os
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-# These flags take paths relative to the caller's directory, although the program may run in the scenario's folder.
+# Flags whose values are paths. The paths are made absolute, because they are relative to the caller's working directory
+# while the query may run in the scenario's folder.
 PATHS = ("offers", "measured", "tokenizer", "report", "csv", "output", "trace", "freeze", "tensorboard")
 # These flags are repeated for each value, since their values may contain commas.
 REPEATED = ("set", "measured", "slow")
@@ -23,7 +24,8 @@ def _text(keyword: str, value: Any) -> str:
 
 
 def flag_words(keywords: Mapping[str, Any], known: Collection[str]) -> list[str]:
-    """Returns the arguments for `keywords`. True turns a switch on, and None omits a flag."""
+    """Converts `keywords` to command-line arguments. True gives the bare flag, False gives its --no- form if that is
+    among the `known` flags, and None omits the flag."""
     words: list[str] = []
     for keyword, given in keywords.items():
         flag, value = flag_of(keyword), given.tolist() if hasattr(given, "tolist") else given

@@ -9,7 +9,8 @@ from typing import Any
 
 from stepcast.answers import Plan
 
-# Fields that may be given without their object: tp=8 is plan={"tp": 8}.
+# Maps each field that can be passed as a top-level keyword to the scenario object that contains it. For example, tp=8
+# is short for plan={"tp": 8}.
 SHORTHANDS = {
     **dict.fromkeys(("tp", "pp", "dp", "cp", "ep", "virtual_stages", "micro_batch_size"), "plan"),
     **dict.fromkeys(("zero_stage", "recompute"), "plan"),
@@ -62,13 +63,14 @@ def _assignments(path: str, value: Any) -> Iterator[str]:
         for key, inner in value.items():
             yield from _assignments(f"{path}.{key}", inner)
     elif isinstance(value, str) and value.isidentifier() and value not in ("true", "false", "null"):
-        yield f"{path}={value}"  # The defaults of the command line recognize choices without quotes.
+        # Omit the JSON quotes, because the CLI code that chooses defaults expects enum values unquoted.
+        yield f"{path}={value}"
     else:
         yield f"{path}={to_json(value)}"
 
 
 def _derive_dp(scenario: dict[str, Any], changes: Mapping[str, Any]) -> None:
-    """Sets plan.dp to what fills the GPUs, if `changes` alter their number or a degree but do not give dp."""
+    """Sets plan.dp to num_gpus / (tp * pp * cp) if `changes` sets num_gpus, tp, pp or cp, but not dp."""
     plan, given = scenario.get("plan"), changes.get("plan") or {}
     if not isinstance(plan, Mapping) or not isinstance(given, Mapping) or "dp" in given or isinstance(given, Plan):
         return
@@ -80,12 +82,14 @@ def _derive_dp(scenario: dict[str, Any], changes: Mapping[str, Any]) -> None:
 
 
 def overridden(base: Mapping[str, Any], changes: Mapping[str, Any]) -> tuple[str, list[str]]:
-    """Returns the changed scenario as JSON, and the values of --set that change the files that it names."""
+    """Applies `changes` to the scenario `base`. Returns the new scenario as JSON, and a list of --set assignments for
+    the changes to a model or topology that the scenario refers to by name."""
     changes = _without_shorthands(changes)
     assignments: list[str] = []
     for key in ("topology", "model"):
         value = changes.get(key)
-        # A dict with a name, or a Hugging Face configuration, is complete and replaces the file.
+        # A partial dict overrides fields of the named file through --set. A dict with a "name", or a Hugging Face
+        # configuration ("model_type"), is a complete definition and replaces the file instead.
         if isinstance(base.get(key), str) and isinstance(value, Mapping) and not {"name", "model_type"} & set(value):
             assignments += _assignments(key, changes.pop(key))
     scenario = merged(base, changes)
@@ -94,7 +98,7 @@ def overridden(base: Mapping[str, Any], changes: Mapping[str, Any]) -> tuple[str
 
 
 def field_assignments(changes: Mapping[str, Any]) -> list[str]:
-    """Returns the values of --set for `changes` in a query without a scenario."""
+    """Converts `changes` to PATH=VALUE assignments for --set. Used for queries that have no base scenario."""
     assignments: list[str] = []
     for key, value in _without_shorthands(changes).items():
         is_whole = key in NAMED_PARTS or isinstance(value, Plan)

@@ -10,7 +10,7 @@ BUNDLED_PROGRAM = Path(__file__).resolve().parent / "bundle" / "bin" / "stepcast
 
 def main() -> None:
     """Replaces this process with the bundled program."""
-    # Python ignores these signals, and the program would inherit that.
+    # Restore the default handlers. Python ignores these signals, and they would stay ignored after execv().
     for ignored in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(ignored, signal.SIG_DFL)
     os.execv(BUNDLED_PROGRAM, ["stepcast", *sys.argv[1:]])

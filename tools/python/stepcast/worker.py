@@ -25,10 +25,12 @@ Kind = TypeVar("Kind", bound=Answer)
 
 
 class StepcastError(Exception):
-    """The command line's error message, with its exit code: 2 usage, 3 bad input, 4 infeasible plan,
-    5 I/O, 6 unsupported, 70 internal error. The code is None if the process ended unexpectedly.
-    If no cluster meets the limits of a search, `answer` is its result, with what comes closest.
-    `problems` has the `code`, `path` and `fields` of each error, which do not depend on the message's wording."""
+    """An error reported by the stepcast program.
+
+    `exit_code` is 2 for a usage error, 3 for bad input, 4 for an infeasible plan, 5 for an I/O error, 6 for an
+    unsupported feature, 70 for an internal error, or None if the process ended unexpectedly. If no cluster meets the
+    limits of a search, `answer` holds the search result with the closest candidates. `problems` lists the `code`,
+    `path` and `fields` of each error, which do not depend on the message's wording."""
 
     def __init__(self, message: str, exit_code: int | None = None, answer: Answer | None = None,
                  problems: Sequence[Answer] = ()) -> None:
@@ -39,8 +41,8 @@ class StepcastError(Exception):
 
 
 class StepcastWarning(UserWarning):
-    """A reason to doubt a result, as the command line prints it. The result lists all in `warnings`.
-    `code` and `fields` identify it in every release; the code is empty if the program states none."""
+    """A warning that a result may be unreliable, with the text that the CLI prints. It is also in the result's
+    `warnings`. `code` and `fields` are stable across releases; `code` is empty if the program provides none."""
 
     code = ""
     fields: Mapping[str, str] = {}
@@ -72,7 +74,7 @@ def find_program() -> str:
 
 
 def _is_field(keyword: str, value: Any) -> bool:
-    """Returns whether a keyword overrides a field of a scenario although a flag may have its name."""
+    """Returns whether a keyword is treated as a scenario field even if a command-line flag has the same name."""
     if keyword == "measured":
         return value is None or isinstance(value, Mapping)
     return keyword in SHORTHANDS or keyword in NAMED_PARTS
@@ -86,7 +88,7 @@ class Worker:
     """
 
     def __init__(self, program: str | None = None) -> None:
-        self.environment = dict(os.environ)  # as the process has inherited it
+        self.environment = dict(os.environ)  # a snapshot of the environment that the worker process inherits
         self._turn = threading.Lock()
         self._known_flags: dict[str, set[str]] = {}
         self._messages = tempfile.TemporaryFile(buffering=0)
@@ -119,7 +121,8 @@ class Worker:
             self._messages.close()
 
     def ask(self, words: Sequence[str], folder: str | None = None) -> str:
-        """Returns the output of `stepcast WORDS`. Paths are relative to `folder` (default: the current one)."""
+        """Runs stepcast with the arguments `words`, and returns its output. Relative paths are resolved against
+        `folder` (default: the working directory). Raises StepcastError on failure."""
         response = self._response(words, folder)
         if response.exit_code != 0:
             raise _error_of(response)
@@ -190,7 +193,8 @@ class Worker:
             sets = flag_words({"set": assignments}, known)
             return [command, "--json", *sets, *flag_words({**options, **flags}, known)]
 
-        # Keywords that spell out a complete scenario mean the same as its file.
+        # If the keywords may form a complete scenario, run them like a scenario file, without the CLI's defaults. If a
+        # required field turns out to be missing, fall through and pass them as flags instead.
         if scenario is not None or ("stack" in fields and set(flags) <= {"set", "measured"}):
             text, assignments, folder = self._scenario(scenario, fields)
             try:
@@ -204,7 +208,8 @@ class Worker:
         return self._run(kind, words(field_assignments(fields)))
 
     def _scenario(self, scenario: Scenario | None, changes: Mapping[str, Any]) -> tuple[str, list[str], str | None]:
-        """Returns the argument that names or contains the scenario, values for --set, and the folder of its paths."""
+        """Applies `changes` to the scenario. Returns the scenario's command-line argument (a name, a path or JSON
+        text), the --set assignments, and the folder against which relative paths in the scenario are resolved."""
         if scenario is None or isinstance(scenario, Mapping):
             return *overridden(scenario or {}, changes), None
         name = os.fspath(scenario)

@@ -7,7 +7,8 @@ def main() -> None:
     if sys.version_info < (3, 10):
         print(f"capture: {sys.executable} is older than Python 3.10; use a later one", file=sys.stderr)
         sys.exit(6)
-    # The package is found beside this file, and its modules must not hide those of the script.
+    # Add the package's parent folder to sys.path for the imports below. Remove the package's own folder, if Python
+    # added it, so that the recorder's modules do not shadow the script's.
     own = not getattr(sys.flags, "safe_path", sys.flags.isolated)
     sys.path[:] = [os.path.dirname(os.path.dirname(__file__)), *sys.path[own:]]
     from stepcast_capture.caches import keep_bytecode

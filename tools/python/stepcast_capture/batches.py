@@ -1,4 +1,4 @@
-"""Counts the batch of a step from two sources: the inputs of the model, and the samples that data loaders have read."""
+"""Determines a step's batch size from the model's inputs and from the number of samples that data loaders read."""
 from __future__ import annotations
 
 import collections
@@ -21,11 +21,11 @@ MAX_LEVELS = 4  # how deeply an input may be nested in lists and dicts
 
 @dataclasses.dataclass
 class Batch:
-    """One rank's inputs in one step."""
+    """The number of samples and tokens that one rank processes in one step."""
     samples: int = 0
     tokens: int = 0
     seq_len: int = 0
-    source: str = ""  # a text for the user on how the batch was counted
+    source: str = ""  # tells the user how the batch size was determined
     doubt: str = ""  # why the count may be wrong
 
     def __add__(self, other: Batch) -> Batch:
@@ -43,14 +43,14 @@ class ModelCall:
     is_integer: bool
     is_training: bool
     has_gradients: bool = False
-    # The integer inputs are categorical features, not tokens: they go to an EmbeddingBag, or their columns go to
-    # different embedding tables.
+    # True if the integer inputs are categorical features instead of tokens. This is assumed if they are passed to an
+    # EmbeddingBag, or if their columns index different embedding tables.
     has_features: bool = False
     # The addresses of the embedding tables that look up single columns of the input.
     column_tables: set[tuple[int, int]] = dataclasses.field(default_factory=set)
-    # The size of each integer input, by its address. The first input holds the batch.
+    # Maps the address (storage, offset) of each integer input to its element count. The batch input comes first.
     elements: dict[tuple[int, int], int] = dataclasses.field(default_factory=dict)
-    # The address of the embedding table that looked up each integer input.
+    # Maps the address of each tensor of indices to the address of the embedding table that it indexed.
     tables: dict[tuple[int, int], tuple[int, int]] = dataclasses.field(default_factory=dict)
 
     def add_lookup(self, table: Tensor, ids: Tensor) -> None:
@@ -60,7 +60,8 @@ class ModelCall:
             self.has_features |= len(self.column_tables) > 1
 
     def texts(self) -> list[int]:
-        """Returns the token count of the batch, and of each other input that the same embedding table reads."""
+        """Returns the token counts of the batch input and of every other input that indexes the same embedding
+        table."""
         first = next(iter(self.elements))
         return [count for place, count in self.elements.items()
                 if place == first or first in self.tables and self.tables.get(place) == self.tables[first]]
@@ -90,13 +91,14 @@ class Batches:
         self._models = models
         self._calls: list[ModelCall] = []  # the calls in the current step
         self._current: ModelCall | None = None
-        # A model that gets NumPy arrays uploads them itself. This holds the model, its line and their shapes.
+        # The model, source line and array shapes of a model call whose inputs are NumPy arrays. The call is counted
+        # later, when the model copies an array of such a shape to the GPU.
         self._awaits_upload: tuple[Any, str, list[tuple[int, ...]]] | None = None
         self._backward_passes: set[int] = set()
         self._has_attention = False
-        self._drawn = [0]  # the samples that loaders have drawn, by step
-        self._loader_size = 0  # the samples in the largest loader batch of this step, or else of an earlier step
-        self._rows = 0  # the total batch size of the model's inputs in all steps
+        self._drawn = [0]  # the number of samples that data loaders have fetched in each step
+        self._loader_size = 0  # the size of the largest data loader batch in the latest step that fetched any
+        self._rows = 0  # the sum, over all steps so far, of the batch sizes of the model's inputs
         self._count_drawn_samples()
 
     def add_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
@@ -133,7 +135,7 @@ class Batches:
                 self._current.add_lookup(*inputs)
 
     def inference_lines(self) -> list[str]:
-        """Returns the line of each call in this step that ran a trained model without gradients."""
+        """Returns the source line of each call in this step that ran a trainable model without gradients."""
         return [call.line for call in self._calls if not call.has_gradients]
 
     def finish_step(self) -> Batch:
@@ -153,12 +155,13 @@ class Batches:
                                                               len(call.shape) == 1 and self._has_attention)
 
     def _calls_of_main_model(self) -> list[ModelCall]:
-        """Returns this step's calls of the model whose inputs define the batch: preferably one that reads text, and
-        then the largest. Calls without gradients count only if there are no others, since they read no new data."""
+        """Returns this step's calls of the main model, whose inputs define the batch size. A model with token inputs is
+        preferred, and then the model with the most trainable parameters. Calls without gradients are assumed to read no
+        new data, so they count only if no call has gradients."""
         calls = [call for call in self._calls if call.has_gradients] or \
             [call for call in self._calls if call.is_training]
         in_training = {call.model for call in calls if call.is_training}
-        # A model's calls in eval mode are validation if it is also called in training mode.
+        # If a model is also called in training mode, treat its calls in eval mode as validation and drop them.
         calls = [call for call in calls if call.is_training or call.model not in in_training]
         main = max(calls, key=lambda call: (self._is_text(call), call.trained), default=None)
         return [call for call in calls if main and call.model == main.model]
@@ -176,7 +179,8 @@ class Batches:
         batch, size, shape = self._of_model(calls), self._loader_size, calls[-1].shape
         self._rows += batch.samples
         if not size:
-            # Also count the calls of other models of the same size, such as NeRF's coarse and fine networks.
+            # More model calls than backward passes suggest that samples were counted twice. Also check other models
+            # with the same parameter count, as with NeRF's coarse and fine networks.
             peers = collections.Counter(call.model for call in self._calls
                                         if call.has_gradients and call.is_training and call.trained == calls[0].trained)
             if max([len(calls), *peers.values()]) > len(self._backward_passes):
@@ -184,7 +188,8 @@ class Batches:
             elif calls[-1].is_integer and not batch.tokens and shape[0] > 1 and shape[1:] in ((), (1,)):
                 batch.doubt = "the model gets IDs, and no data loader shows how many of them make a sample"
             return batch
-        # A loader may read ahead, or read for several microbatches or ranks, but it never reads less than is used.
+        # Keep the count from the model's inputs if it is consistent with the loader's. A loader may prefetch, or fetch
+        # for several microbatches or ranks at once, but it never fetches fewer samples than the model uses.
         is_whole = all(call.shape[0] <= size and size % call.shape[0] == 0 for call in calls)
         is_packed = batch.tokens and (len(shape) == 1 or shape[0] == 1) and self._drawn[-1] > batch.samples and size > 1
         if batch.samples == self._drawn[-1] or is_whole and not is_packed and sum(self._drawn) >= self._rows:
@@ -192,10 +197,10 @@ class Batches:
         steady = self._drawn[1:] or self._drawn
         mean_batches = max(round(sum(steady) / len(steady) / size), 1)
         samples = self._drawn[-1] if len(set(steady[-2:])) == 1 else size * mean_batches
-        if not samples:  # The loader was read before the training, or is not the source of its data.
+        if not samples:  # Ignore the loader: it was read before training began, or does not supply the training data.
             return batch
-        # The counts may differ for a good reason: the model may get each sample several times, packed, as nodes of a
-        # graph, or with the sequence dimension first.
+        # Use the loader's count, and warn unless the mismatch has a known cause: the model may receive each sample
+        # several times, packed, as nodes of a graph, or with the sequence dimension first.
         is_explained = batch.samples > samples or is_packed or shape[1:2] == (size,)
         source = f"{samples} samples of the data loader, as {self._of_model(calls, 'rows').source}"
         return Batch(samples, batch.tokens, batch.tokens // samples if shape[1:2] == (size,) else batch.seq_len, source,
@@ -205,7 +210,7 @@ class Batches:
         from torch.utils.data._utils import fetch
 
         def counted(call: Call, self_of_fetcher: Any, indices: Any) -> Any:
-            batch = call()  # The end of an iterable data set raises StopIteration.
+            batch = call()  # Fetch before counting, since an exhausted iterable dataset raises StopIteration.
             if self_of_fetcher.auto_collation:
                 self._loader_size = max(len(indices), self._loader_size if self._drawn[-1] else 0)
                 self._drawn[-1] += len(indices)

@@ -11,7 +11,8 @@ from stepcast_capture.patching import Call, after_import, replaces
 
 
 def install(folder: str) -> None:
-    """Disables Xet downloads, and makes safetensors write through `folder`, whose files are not redirected."""
+    """If writes are being redirected, disables Hugging Face's Xet downloads, and makes safetensors write each file to
+    `folder` first and then move it into place. Writes to `folder` need no redirection."""
     if os.environ.get("STEPCAST_CHANGES"):
         os.environ["HF_HUB_DISABLE_XET"] = "1"
         after_import("safetensors", lambda module: _serialize_in(folder, module))

@@ -6,7 +6,7 @@ import os
 import sys
 from importlib.machinery import SourceFileLoader
 
-# This avoids importing typing, since every Python process of the command compiles and runs this file.
+# Defined here to save the time of importing `typing`, since every Python process of a captured command loads this file.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
@@ -32,7 +32,8 @@ def keep_bytecode(cache: str) -> None:
         set_data(self, kept(path) or path, *args, **kwargs)
 
     def read_stats(self: Any, path: str) -> Any:
-        """Opens the source file, so that stepcast sees it as an input. Python skips a source that has bytecode."""
+        """Wraps path_stats() to open the source file, so that stepcast records the file as an input of the capture.
+        Python does not open a source file whose bytecode is cached."""
         os.close(os.open(path, os.O_RDONLY))
         return path_stats(self, path)
 
@@ -40,8 +41,8 @@ def keep_bytecode(cache: str) -> None:
 
 
 def keep_downloads(cache: str, module: Any) -> None:
-    """Caches the downloads of `module`, huggingface_hub.file_download, by their ETag, which is a hash of the
-    contents."""
+    """Patches `module` (huggingface_hub.file_download) to store its downloads in `cache` and reuse them. Files are
+    keyed by ETag, which is a hash of their contents."""
     import hashlib
     import inspect
     import shutil

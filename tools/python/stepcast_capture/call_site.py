@@ -1,4 +1,5 @@
-"""Finds from the Python stack where an operator was called. Hooks on modules would be traced by torch.compile."""
+"""Determines the training phase, module and source line of an operator call by walking the Python stack. Module hooks
+are not used, because torch.compile would trace them."""
 from __future__ import annotations
 
 import dataclasses
@@ -15,9 +16,11 @@ from stepcast_capture.source_files import shown_file
 
 MODULE_CALL = torch.nn.Module._call_impl.__code__
 RUN_BACKWARD = torch.autograd.graph._engine_run_backward.__code__
-# DDP, torch.compile, FSDP1 and activation checkpointing hold a module under these names.
+# The attribute names under which DDP, torch.compile, FSDP1 and activation checkpointing store the module they wrap.
 WRAPPED = ("module", "_orig_mod", "_fsdp_wrapped_module", "_checkpoint_wrapped_module")
-LIBRARY_MARK = " (in "  # Part of the record format: it precedes the library's line in a source line.
+# Separates the user's location from the library's, as in "train.py:12 (in lib.py:34)". The record format depends on
+# this text.
+LIBRARY_MARK = " (in "
 # A key that marks a frame as visited. f_locals keeps keys that name no variable (PEP 667).
 SEEN = "__seen_by_stepcast__"
 
@@ -26,11 +29,12 @@ SEEN = "__seen_by_stepcast__"
 class CallSite:
     phase: str  # setup, forward, recompute, backward or update
     module: str  # the path of the innermost module, such as "layers.3.mlp"
-    source: str  # "model.py:120"
+    source: str  # the source location, such as "model.py:120"
 
 
 def source_line(start: FrameType | None = None) -> str:
-    """Returns the innermost line of the user's code, and of the library that it has called, if any."""
+    """Returns "file:line" of the innermost stack frame in the user's code. If that frame called into a library, the
+    library's location is appended, as in "train.py:12 (in lib.py:34)"."""
     frame: FrameType | None = start or sys._getframe(1)
     library = ""
     while frame:
@@ -53,12 +57,13 @@ def _creates_graph() -> bool:
 
 class CallSites:
     def __init__(self, on_model_call: Callable[[Any, tuple[Any, ...], dict[str, Any], str], None]) -> None:
-        """`on_model_call` gets each call of an outermost module, with its arguments and its line."""
+        """`on_model_call(module, args, kwargs, source_line)` is invoked once for each call of an outermost module."""
         self.has_begun = False  # set by the first call of an outermost module
         self.updates_under_way = 0
         self.has_double_backward = False
-        self.model_has_weights = False  # The latest outermost module has weights, unlike a loss module.
-        self.in_model_with_gradients = False  # The latest call site was inside a module, with gradients on.
+        # Whether the most recently called outermost module has parameters; a loss module has none.
+        self.model_has_weights = False
+        self.in_model_with_gradients = False  # whether the latest operator ran inside a module with gradients enabled
         self._on_model_call = on_model_call
         self._paths: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()
         self._site = functools.cache(CallSite)
@@ -70,11 +75,13 @@ class CallSites:
         while frame:
             if frame.f_code is MODULE_CALL:
                 innermost, outermost = innermost or frame, frame
-            elif not has_gradients and frame.f_code.co_name == "forward":  # A compiled graph is an autograd.Function.
+            # A compiled graph runs inside an autograd.Function, where grad mode is off, so detect it by its frame.
+            elif not has_gradients and frame.f_code.co_name == "forward":
                 has_gradients = frame.f_code.co_filename.endswith("runtime_wrappers.py")
             frame = frame.f_back
         in_backward = torch._C._current_graph_task_id() != -1
-        # Report each model call once. Mark its frame, since a reference to the frame would keep its tensors alive.
+        # Report each model call only once. Store a marker in the frame instead of remembering the frame, because a
+        # reference to it would keep its tensors alive.
         if outermost and not in_backward and SEEN not in outermost.f_locals:
             outermost.f_locals[SEEN] = True
             self._enter_model(outermost.f_locals, source_line(outermost))
@@ -110,5 +117,5 @@ class CallSites:
 
 
 def plain_path(path: str) -> str:
-    """Returns the path of a module or a parameter without its wrappers."""
+    """Removes wrapper components such as "module" and "_orig_mod" from the dotted name of a module or parameter."""
     return ".".join(name for name in path.split(".") if name not in WRAPPED)

@@ -1,4 +1,4 @@
-"""Describes the call of an operator so exactly that `stepcast profile` can repeat it (capture-format.md)."""
+"""Serializes an operator call in enough detail for `stepcast profile` to replay it (capture-format.md)."""
 from __future__ import annotations
 
 import dataclasses
@@ -15,7 +15,8 @@ Tensor = Any
 class Call:
     """One call of an operator. Calls that differ only in their tensors' storages have the same description."""
     description: dict[str, Any]
-    places: list[int] = dataclasses.field(default_factory=list)  # the storage and the offset of each tensor in it
+    # A flat list with the storage ID and the storage offset of each tensor in `description`.
+    places: list[int] = dataclasses.field(default_factory=list)
 
     def line(self) -> str:
         text = json.dumps(self.description, separators=(",", ":"))

@@ -1,6 +1,6 @@
-"""Lets the script save tensors that have no values, and load them again, without the time and space of their data.
+"""Lets the script save and load checkpoints of fake tensors without spending time or disk space on tensor data.
 
-The files never outlast the capture, since its writes are isolated (tools/manual/isolation.md).
+The files are discarded after the capture, because the script's writes are isolated (tools/manual/isolation.md).
 """
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def install() -> None:
 
 
 def _values_of(tensor: Tensor) -> Tensor | None:
-    """Returns a plain tensor's values on the CPU, or None if only real training would know them."""
+    """Returns the tensor's values as a CPU tensor, or None if the capture has not computed them."""
     gpu = stand_in.gpu
     if is_fake(tensor):
         return gpu.values.get(tensor).clone() if gpu.values.knows([tensor]) else None
@@ -46,14 +46,15 @@ def _values_of(tensor: Tensor) -> Tensor | None:
 
 
 def _without_values(shape: tuple[int, ...], dtype: Any) -> Tensor:
-    """Returns a tensor on the CPU as a copy from the GPU would: with ones, or with untouched pages if it is large."""
+    """Returns a placeholder CPU tensor, like the result of copying a fake GPU tensor to the host. A small tensor is
+    filled with ones; a large one is left unwritten, so that it uses no physical memory."""
     tensor, gpu = torch.empty(shape, dtype=dtype, device="cpu"), stand_in.gpu
     return gpu.host.without_values(tensor) if gpu and gpu.host.is_large(tensor) else tensor.fill_(1)
 
 
 def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
              is_parameter: bool) -> Tensor:
-    """Rebuilds a tensor when a checkpoint is loaded. Pickles name this function in place of the tensor."""
+    """Rebuilds a tensor when a checkpoint is loaded. Fake tensors are pickled as calls of this function."""
     tensor, target = _without_values(shape, dtype) if values is None else values, _map_location.get()
     if was_on_gpu if target is None else "cuda" in str(target):
         tensor = tensor.cuda()
@@ -100,7 +101,8 @@ def _save_safetensors_with_holes(module: Any) -> None:
             header[name] = {"dtype": names[tensor.dtype], "shape": list(tensor.shape), "data_offsets": [begin, end]}
         text = json.dumps(header).encode()
         text += b" " * (-len(text) % 8)
-        unfinished = f"{os.fspath(filename)}.{os.getpid()}"  # Loaded weights may be mapped from the old file.
+        # Write a temporary file and rename it, since loaded weights may be memory-mapped from the old file.
+        unfinished = f"{os.fspath(filename)}.{os.getpid()}"
         with open(unfinished, "wb") as file, _disable_current_modes():
             start = file.write(struct.pack("<Q", len(text)) + text)
             for name, tensor in tensors.items():
@@ -115,7 +117,8 @@ def _save_safetensors_with_holes(module: Any) -> None:
 
 
 def _save_without_other_ranks(module: Any) -> None:
-    """The other ranks do not exist, so this one saves every distributed tensor in its full shape."""
+    """Patches torch.distributed.checkpoint to save every distributed tensor unsharded from this rank, because the other
+    ranks are not running during a capture."""
     save = module.save
 
     def unsharded(tensor: Tensor) -> Tensor:

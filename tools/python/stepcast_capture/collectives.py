@@ -1,4 +1,5 @@
-"""Process groups without other processes. Collectives are recorded, and all ranks are taken to hold equal values."""
+"""Fakes process groups, so that a rank runs without its peers. Collectives are recorded instead of executed, and their
+results are computed as if all ranks held the same values."""
 from __future__ import annotations
 
 import dataclasses
@@ -22,12 +23,13 @@ from stepcast_capture.settings import UNSUPPORTED, Settings, fail
 from stepcast_capture.values import tensors_in
 
 Tensor = Any
-# The first pattern that an operator's name matches gives its kind. A scatter or gather costs about as much as a
-# broadcast or reduce of all its parts.
+# Pairs of (operator name pattern, collective kind); the first match wins. A scatter is recorded as a broadcast and a
+# gather as a reduce, since they cost about the same for the same total size.
 KINDS = (("all_?gather", "all_gather"), ("reduce_scatter", "reduce_scatter"), ("all_?reduce|barrier", "all_reduce"),
          ("all_?to_?all", "all_to_all"), ("broadcast|scatter", "broadcast"), ("^(reduce|gather)_", "reduce"),
          ("send", "send"), ("^i?recv_?$", "recv"))
-# The role of a process group, by patterns in the description that DeviceMesh or Megatron-LM gives it.
+# Pairs of (pattern, role) that infer which kind of parallelism a process group serves. The patterns are matched against
+# the description that DeviceMesh or Megatron-LM gives the group.
 ROLES = ((r"dp|fsdp|data|replicate|shard|loss|batch", "data"), (r"(^|_)e?tp($|_)|tensor", "tensor"),
          (r"(^|_)ep($|_)|expert", "experts"), (r"(^|_)cp($|_)|context", "context"),
          (r"(^|_)pp($|_)|pipeline", "pipeline"))
@@ -48,10 +50,11 @@ class Collectives:
     def __init__(self, recorder: Recorder, settings: Settings) -> None:
         self.groups: dict[str, Group] = {}
         self.mailbox = Mailbox(settings, recorder.values)
-        self.has_joined = False  # The script has initialized a process group.
+        self.has_joined = False  # whether the script has called init_process_group()
         self._recorder, self._settings = recorder, settings
         self._count = 0
-        self._writers: dict[int, int] = {}  # by storage: the collective that writes it, until that is awaited
+        # Maps an allocation's number to the number of the collective that writes it; wait_tensor removes the entry.
+        self._writers: dict[int, int] = {}
         self._install()
 
     def size_of_role(self, role: str) -> int:
@@ -63,7 +66,8 @@ class Collectives:
             allocation = self._recorder.log.allocation_of(args[0])
             self._join(self._writers.pop(allocation.number, 0) if allocation else 0)
             return args[0]
-        # Wrap the input directly: the fake kernel would return a new tensor, and lose its values and pending wait.
+        # Wrap the input directly. The fake kernel would return a new tensor, which would have neither the input's known
+        # values nor its link to the pending collective.
         if name == "_wrap_tensor_autograd":
             return AsyncCollectiveTensor(args[0])
         kind = next((kind for pattern, kind in KINDS if re.search(pattern, name)), None)
@@ -92,7 +96,8 @@ class Collectives:
                   named: Keywords) -> int:
         """Records a collective or a message, and returns its number, or 0 if it moves nothing between GPUs."""
         group, log, peer = self._group_of(process_group), self._recorder.log, -1
-        # DeviceMesh reuses the experts' group for FSDP over the same ranks, whose collectives have their own streams.
+        # DeviceMesh reuses the expert-parallel group for FSDP over the same ranks. FSDP's collectives run on side
+        # streams, so record all-gathers and reduce-scatters on such streams in a separate data-parallel group.
         if group.role == "experts" and kind in ("all_gather", "reduce_scatter") and log.stream != 0:
             group = self.groups.setdefault(f"{process_group.group_name}:data",
                                            Group(len(self.groups), group.ranks, "data", True))
@@ -107,12 +112,14 @@ class Collectives:
         written = list(filter(None, (log.track(t.untyped_storage(), site, kind) for t in outputs)))
         size = max(bytes_of(inputs), bytes_of(outputs))
         is_in_model = site.phase == "forward" and site.module and self._recorder.sites.model_has_weights
-        # An all-reduce outside autograd, as of a codebook's statistics, does not indicate tensor parallelism. Inside an
-        # autograd.Function, forward-mode AD is off, which reveals a differentiated one.
+        # An all-reduce indicates tensor parallelism only if it takes part in autograd; an all-reduce of codebook
+        # statistics, for example, does not. A call inside an autograd.Function is detected by forward-mode AD being
+        # off.
         is_differentiated = inputs[0].requires_grad or not torch._C._is_fwd_grad_enabled() or kind != "all_reduce"
         if not group.is_described and is_in_model and is_differentiated and size >= LEAST_ACTIVATION_BYTES:
             group.role = ROLES_IN_FORWARD.get(kind, group.role)
-        # FSDP reduces gradients on a stream of its own, which tensor parallelism does not have.
+        # A backward reduce-scatter on a side stream is FSDP's gradient reduction, since tensor parallelism uses no such
+        # stream. Correct the group's guessed role to data parallelism.
         if not group.is_described and group.role == "tensor" and site.phase == "backward" and log.stream != 0 and \
                 kind == "reduce_scatter":
             group.role, group.is_described = "data", True
@@ -175,8 +182,8 @@ class Collectives:
             call.original("fake", store=dist.HashStore(), rank=self._settings.rank, world_size=self._settings.gpus)
 
         def reduce_bucket(group: Any, bucket: Any) -> Any:
-            """A DDP communication hook. DDP's built-in reduction needs a future with a value, which a fake group does
-            not return."""
+            """A DDP communication hook that all-reduces a bucket. It replaces DDP's built-in reduction, which needs a
+            future that holds the result; a fake process group does not return such a future."""
             dist.all_reduce(bucket.buffer(), group=group, async_op=True)
             return _finished(bucket.buffer())
 
@@ -194,9 +201,10 @@ class Collectives:
             replace(module, init_process_group=c10d.init_process_group)
         for module in (dist, c10d):
             replace(module, is_nccl_available=returning(True))
-        # The original refers to ProcessGroupNCCL, which a CPU build lacks.
+        # Disable _set_pg_timeout(), which refers to ProcessGroupNCCL. CPU builds of PyTorch lack that class.
         replace_if_present(c10d, _set_pg_timeout=returning(None))
-        replace(dist.Logger, set_runtime_stats_and_log=returning(None))  # DDP would time itself with CUDA events.
+        # Disable DDP's runtime statistics, which it would measure with CUDA events.
+        replace(dist.Logger, set_runtime_stats_and_log=returning(None))
         for work in (dist.Work, FakeWork):
             replace(work, wait=lambda work, timeout=None: self._join(getattr(work, "seq_id", 0)),
                     get_future=lambda work: _finished(None))

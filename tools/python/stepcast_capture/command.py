@@ -1,4 +1,4 @@
-"""Reads and runs the program that follows Python's own options."""
+"""Parses and runs the script, -m module or -c code that follows the interpreter's options on a Python command line."""
 from __future__ import annotations
 
 import dataclasses
@@ -41,7 +41,8 @@ class Program:
             exec(compile(self.text, INLINE_FILE, "exec", dont_inherit=True), vars(main))
         elif not self.is_module:
             runpy.run_path(os.path.abspath(self.name), run_name="__main__")
-        elif self.is_launcher:  # runpy would run a copy of the module, without the changes of launchers.py.
+        # Import launchers normally. runpy would run a fresh copy of the module, without the patches from launchers.py.
+        elif self.is_launcher:
             importlib.import_module(self.name).main()
         else:
             runpy.run_module(self.name, run_name="__main__", alter_sys=True)
@@ -52,8 +53,8 @@ def reads_standard_input(words: list[str]) -> bool:
 
 
 def program_of(words: list[str], standard_input: str = "") -> Program:
-    """Returns the program that Python's arguments `words` name. For `python -`, `standard_input` is the file in which
-    the first process has saved the program."""
+    """Parses `words`, the Python arguments after the interpreter's options. For `python -`, the source is read from the
+    file `standard_input`, where the parent process has saved it, or from stdin if no file is given."""
     if reads_standard_input(words):
         with open(standard_input or 0, encoding="utf-8", closefd=bool(standard_input)) as file:
             return Program("-", words[1:], text=file.read())

@@ -1,4 +1,5 @@
-"""Answers the script's questions about its GPU, and chooses the kernels for which PyTorch would ask the driver."""
+"""Patches PyTorch's device queries to report the simulated GPU, and replaces the kernel selection code that would query
+the CUDA driver."""
 from __future__ import annotations
 
 import collections
@@ -36,8 +37,8 @@ def install(settings: Settings) -> None:
 
 
 def _keep_fused_operators() -> None:
-    """Keeps fused operators whole. A CPU build would decompose operators such as silu_backward on "cuda", where a CUDA
-    build has one kernel."""
+    """Registers dummy CUDA kernels for fused operators such as silu_backward, so that each is recorded as one kernel,
+    as it runs in a CUDA build. A CPU build of PyTorch would otherwise decompose them on "cuda"."""
     composite, on_cpu = (set(torch._C._dispatch_get_registrations_for_dispatch_key(key))
                          for key in ("CompositeImplicitAutograd", "CPU"))
     for name in sorted(composite & on_cpu | {"aten::_fused_rms_norm"}):
@@ -67,7 +68,8 @@ def _describe_gpu(settings: Settings) -> None:
             is_current_stream_capturing=returning(False))
     replace(torch.accelerator, is_available=returning(True), set_device_index=returning(None),
             current_device_index=returning(0), current_accelerator=returning(torch.device("cuda")))
-    for module in (torch.cuda, torch.accelerator):  # A launcher may still change the number of GPUs.
+    # Compute device_count() on each call, since a launcher may change settings.gpus later.
+    for module in (torch.cuda, torch.accelerator):
         replace(module, device_count=lambda: min(settings.gpus, settings.gpus_per_node))
     replace(torch.cuda.nvtx, range_push=returning(0), range_pop=returning(0), mark=returning(None),
             range=lambda *args, **kwargs: contextlib.nullcontext())

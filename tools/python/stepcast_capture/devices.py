@@ -42,8 +42,8 @@ def require_cores(count: int) -> None:
 
 
 def require_gpus(name: str, count: int) -> None:
-    """Raises LookupError if there are fewer than `count` GPUs. A child process counts the GPUs, since the driver reads
-    CUDA_VISIBLE_DEVICES only once in a process."""
+    """Raises LookupError if there are fewer than `count` GPUs. The GPUs are counted in a child process, so that this
+    process can still change CUDA_VISIBLE_DEVICES, which the driver reads only once."""
     import torch
     child, found = os.fork(), 0
     if child == 0:
@@ -52,7 +52,8 @@ def require_gpus(name: str, count: int) -> None:
         finally:
             os._exit(found)
     found = max(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 0)
-    # Count here too, since a forked child cannot use a driver that its parent has initialized.
+    # If the child found too few GPUs, count again in this process: a forked child cannot use a driver that its parent
+    # has already initialized.
     if found < count and (found := torch.cuda.device_count()) < count:
         raise LookupError(f"this needs {count} x {name}, but PyTorch finds {found} GPUs here; run it on such a "
                           "machine, or try it on CPUs with a capture for --topology cpu-2")

@@ -45,7 +45,7 @@ class FakeGpu(Recorder):
         super().__init__(log, sites, findings)
         self.fake = FakeTensorMode(allow_non_fake_inputs=True, allow_fallback_kernels=False)
         self.host = HostWeights()
-        self._lock = threading.RLock()  # FakeTensorMode is not thread-safe while an operator runs.
+        self._lock = threading.RLock()  # serializes operators, because FakeTensorMode is not thread-safe
         log.on_release = self.values.forget
 
     def run_unrecorded(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
@@ -67,21 +67,26 @@ class FakeGpu(Recorder):
         if any(map(dispatches_itself, types)):
             return NotImplemented  # A subclass, such as DTensor, dispatches again with its local tensors.
         if torch._C._get_dispatch_mode(torch._C._TorchDispatchModeKey.FAKE):
-            return func(*args, **kwargs)  # DTensor is inferring a shape.
+            # Do not record calls under an active FakeTensorMode, which DTensor uses to infer shapes.
+            return func(*args, **kwargs)
         if isinstance(func, torch._ops.HigherOrderOperator):
             return self._higher_order(func, types, args, kwargs)
         if "c10d" in func.namespace and self.run_collective:
             return self.run_collective(func, args, kwargs)
-        if _is_composite(func):  # With autograd off, a composite operator arrives here undecomposed.
+        # Decompose composite operators. With autograd off, PyTorch passes them here undecomposed.
+        if _is_composite(func):
             with self:
                 return func._op_dk(torch._C.DispatchKey.CompositeImplicitAutograd, *args, **kwargs)
-        # Under inference_mode(), the call bypasses the choice of a kernel in attention.py.
+        # Under inference_mode(), SDPA arrives here without having passed the backend selection in attention.py, so
+        # redispatch it explicitly.
         if func is aten.scaled_dot_product_attention.default:
             with self:
                 key = torch._C.DispatchKey.CUDA if is_fake(args[0]) else torch._C.DispatchKey.CompositeImplicitAutograd
                 return func._op_dk(key, *args, **kwargs)
         if func._opname in ("is_pinned", "_pin_memory"):
-            pinned.pin(args[0])  # pin_memory() first asks is_pinned(), and returns a pinned tensor unchanged.
+            # Mark the tensor as pinned in place. Tensor.pin_memory() calls is_pinned() first, and returns the same
+            # tensor if the result is True.
+            pinned.pin(args[0])
             return args[0] if func._opname == "_pin_memory" else True
         if kwargs.get("pin_memory"):
             return pinned.pin(self._on_its_device(func, args, {**kwargs, "pin_memory": False}))
@@ -154,7 +159,8 @@ class FakeGpu(Recorder):
              "operator there", UNSUPPORTED)
 
     def _with_shapes_from_values(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
-        """Runs nonzero, unique or indexing by a mask on the CPU. On a GPU, the CPU would wait for their sizes."""
+        """Runs an operator whose output shape depends on its input values (nonzero, unique, indexing by a mask) on the
+        CPU to find that shape. Records a stream sync, since a real run would wait for the GPU to report the size."""
         self.log.add("sync", self.log.stream)
         if not self.values.knows(inputs[1:] or inputs):
             self.findings.guessed("set the size of a tensor", "1 in every element, so that a mask selects all")
@@ -163,7 +169,8 @@ class FakeGpu(Recorder):
 
     def _download(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         name, sources = func._opname, [tensor for tensor in inputs if is_fake(tensor)]
-        # Any other operator uses only the shape or dtype of the GPU tensor.
+        # Operators other than copies, comparisons and scalar reads use only the GPU tensor's shape or dtype, so they
+        # record no transfer or sync.
         if name not in (*COMPARES_OR_READS, "_to_copy", "copy_"):
             return func(*tree_map_only(FakeTensor, self.values.get, args), **kwargs)
         blocks = _blocks(args, kwargs)
@@ -193,7 +200,7 @@ class FakeGpu(Recorder):
         layout = kwargs.get("memory_format") or torch.preserve_format
         result = args[0] if name == "copy_" else self.empty(
             torch.empty_like(source, device="meta", memory_format=layout), kwargs.get("dtype"))
-        if result.numel():  # CUDA neither copies an empty tensor nor waits for it.
+        if result.numel():  # Record nothing for an empty tensor, which causes neither a copy nor a sync on a GPU.
             self.record("host_to_device", [], [result], pinned.copy_arguments(source, _blocks(args, kwargs)))
             if _blocks(args, kwargs):
                 self.log.add("sync", self.log.stream)

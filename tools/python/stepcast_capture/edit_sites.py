@@ -1,4 +1,5 @@
-"""Notes where a script calls its models and builds its data loaders, for the edits that `stepcast explain` lists."""
+"""Records the source lines at which a script calls its models and creates its data loaders. `stepcast explain` cites
+these lines in the edits that it suggests."""
 from __future__ import annotations
 
 import dataclasses
@@ -24,7 +25,8 @@ class _CallingLine:
 
 
 def _direct_call_of_forward() -> str:
-    """Returns the line that calls model.forward() itself, whose submodules then seem to be the models, or ""."""
+    """Returns the source line that calls model.forward() directly instead of model(), or "" if there is none. Such a
+    call bypasses Module.__call__, so the model's submodules appear to be the outermost modules."""
     found = None
     frame: FrameType | None = sys._getframe(1)
     while frame:
@@ -41,7 +43,7 @@ class EditSites:
     def __init__(self, values: KnownValues) -> None:
         self._values = values
         self._model_calls: dict[str, _CallingLine] = {}
-        self._loaders: dict[str, int] = {}  # the workers of the loader that each line builds
+        self._loaders: dict[str, int] = {}  # maps the source line that creates a DataLoader to its num_workers
         self._positions = self._tokens = 0
         self._lacks_sdpa = False
 

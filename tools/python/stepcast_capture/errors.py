@@ -7,7 +7,7 @@ import traceback
 
 from stepcast_capture.source_files import shown_file
 
-# The recorder, the launchers and the dispatcher's plumbing are no part of the user's program.
+# Files whose frames are removed from tracebacks: the recorder, the launchers and PyTorch's dispatch internals.
 HIDDEN_FILES = re.compile("|".join([
     re.escape(os.path.dirname(__file__)), r"^<frozen ", r"/runpy\.py$", r"/torch/distributed/(run|launch)\.py$",
     r"/torch/distributed/(launcher|elastic)/", r"/accelerate/commands/", r"/deepspeed/launcher/", r"/bin/[\w-]+$",

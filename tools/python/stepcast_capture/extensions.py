@@ -1,5 +1,5 @@
-"""Reports a compiled extension that gets fake tensors. Its kernels bypass the dispatcher, so a record would lack
-them."""
+"""Stops the capture if a compiled extension is called with fake tensors. Its kernels bypass PyTorch's dispatcher, so
+they would be missing from the record."""
 from __future__ import annotations
 
 import ctypes
@@ -12,7 +12,7 @@ from stepcast_capture.patching import Call, after_import, replace, replaces, ret
 from stepcast_capture.stand_in import launch, unsupported
 from stepcast_capture.values import is_fake, tensors_in
 
-# Every library that handles PyTorch's tensors depends on c10, which defines this.
+# A symbol that PyTorch's c10 library defines. It identifies extensions that handle tensors, since they all link to c10.
 SYMBOL_OF_C10 = "_ZN3c1019UndefinedTensorImpl10_singletonE"
 
 
@@ -25,8 +25,8 @@ def _guard(module: Any, name: str) -> None:
 
 
 def _deepspeed_operators(builder: Any) -> None:
-    """Replaces the kernels that DeepSpeed would compile on first use. Below, `lists` has the gradients, weights and
-    moments."""
+    """Replaces the optimizer kernels that DeepSpeed would JIT-compile on first use. In update(), `lists` holds the
+    lists of gradients, weights and optimizer moments, in that order."""
     def update(chunk: int, flag: Any, lists: list[list[Any]], *others: Any) -> None:
         launch("deepspeed.optimizer_update", tensors_in(lists), tensors_in(lists[1:]))
 

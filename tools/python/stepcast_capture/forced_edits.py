@@ -16,7 +16,8 @@ from stepcast_capture.call_site import WRAPPED, plain_path
 from stepcast_capture.patching import Call, after_import, replace, replaces
 
 Module = Any
-VARIABLE = "STEPCAST_FORCED_EDITS"  # such as "autocast=bfloat16,compile"
+# The environment variable that lists the edits to apply, such as "autocast=bfloat16,compile".
+VARIABLE = "STEPCAST_FORCED_EDITS"
 
 
 def _blocks(model: Module, depth: int) -> list[Module]:
@@ -26,7 +27,8 @@ def _blocks(model: Module, depth: int) -> list[Module]:
     for path, module in model.named_modules():
         names = plain_path(path).split(".")
         if names[-1].isdigit() and sum(map(str.isdigit, names)) == depth and any(True for _ in module.children()):
-            found[tuple(names)] = module  # A wrapped module comes after its wrapper, and replaces it here.
+            # A wrapper and its module share a key. The inner module is visited last, so it is the one that is kept.
+            found[tuple(names)] = module
     # A ModuleList has no forward(), so its members are the blocks.
     return [block for module in found.values()
             for block in (module if isinstance(module, torch.nn.ModuleList) else [module])]
@@ -65,8 +67,8 @@ def _skip_reductions(model: Module, microbatches: str) -> None:
 
 
 def _autocast(model: Module, dtype: str) -> None:
-    """Runs the model's forward pass under autocast. A loss outside the model gets its inputs in fp32, as under
-    Accelerate."""
+    """Runs the model's forward pass under autocast. As in Accelerate, the outputs are cast back to fp32 for a loss that
+    is computed outside the model."""
     forward, half = model.forward, getattr(torch, dtype)
 
     def in_half(*args: Any, **kwargs: Any) -> Any:
@@ -87,7 +89,7 @@ def _use_channels_last() -> None:
 
 
 def _fuse_optimizers() -> None:
-    for kind in (torch.optim.Adam, torch.optim.SGD):  # AdamW calls the constructor of Adam.
+    for kind in (torch.optim.Adam, torch.optim.SGD):  # This also covers AdamW, which calls Adam's constructor.
         replaces(kind, "__init__")(lambda call: call(foreach=None, fused=True))
 
 
@@ -133,7 +135,8 @@ ON_EACH_MODEL: dict[str, Callable[[Module, str], None]] = {
 
 
 def _before_first_calls(edit: Callable[[Module], None]) -> None:
-    """Calls `edit` with each outermost module that has weights. Dynamo sees the original Module.__call__."""
+    """Calls `edit` once for each outermost module with parameters, just before the module's first call. The original
+    Module.__call__ is restored while a module runs, so that Dynamo does not trace the patch."""
     original, seen = torch.nn.Module.__call__, weakref.WeakSet[Module]()
 
     def outermost_call(self: Module, *args: Any, **kwargs: Any) -> Any:

@@ -15,11 +15,12 @@ class Findings:
     MAX_LINES = 3
 
     def __init__(self) -> None:
-        self._lines: dict[tuple[str, str], list[str]] = {}  # by code and text
+        self._lines: dict[tuple[str, str], list[str]] = {}  # maps a warning's (code, text) to its source lines
         self._reports_guesses = True
 
     def warn(self, code: str, text: str, source: str | None = None) -> None:
-        """Adds a warning. Programs decide by `code`, which stays the same between releases."""
+        """Adds a warning at the line `source` (default: the script's current line). `code` is a machine-readable ID
+        that is stable across releases."""
         lines = self._lines.setdefault((code, text), [])
         source = source_line() if source is None else source
         if source and source not in lines and len(lines) < self.MAX_LINES:
@@ -33,7 +34,7 @@ class Findings:
 
     @contextlib.contextmanager
     def without_guesses(self) -> Iterator[None]:
-        """Reports no guesses inside a block whose caller knows the real values."""
+        """Suppresses warnings about guessed values within a `with` block, for callers that know the real values."""
         outer, self._reports_guesses = self._reports_guesses, False
         try:
             yield

@@ -13,9 +13,11 @@ LEAST_MAPPED_ZEROS = 1 << 24
 
 
 def _mapped_zeros(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Tensor | None:
-    """Returns a large vector of zeros on untouched pages, or None if the operator creates anything else.
+    """If the operator creates a large 1-D CPU tensor of zeros, returns such a tensor backed by an anonymous mapping,
+    which uses no memory until it is written. Otherwise returns None.
 
-    An offloaded optimizer creates such vectors for its gradients and moments, which together may exceed the memory.
+    A CPU-offloaded optimizer creates such tensors for its gradients and moments, which together may exceed this
+    machine's memory.
     """
     if name == "zeros_like" and args[0].layout == torch.strided:
         shape, dtype, device = args[0].shape, args[0].dtype, args[0].device
@@ -45,7 +47,8 @@ class HostWeights:
         return tensor
 
     def run(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor]) -> Any:
-        """Runs an operator on CPU tensors, unless it initializes, changes or copies large weights."""
+        """Runs an operator on CPU tensors. To save memory, skips the random initialization of large tensors, as well as
+        later in-place updates and copies of those tensors."""
         if (zeros := _mapped_zeros(func._opname, args, kwargs)) is not None:
             return zeros
         if not inputs or func.is_view or inputs[0].device.type != "cpu" or not self.is_large(inputs[0]):

@@ -51,7 +51,8 @@ def install(gpu: FakeGpu) -> None:
 
 
 def install_on_cpus(recorder: Recorder) -> None:
-    """Records compiled kernels on CPU ranks, where they are really compiled and run."""
+    """Records Inductor's kernels for ranks that train on CPUs. Unlike GPU kernels, they are actually compiled and
+    run."""
     def record_kernels(module: Any) -> None:
         @replaces(module.AsyncCompile, "cpp_pybinding")
         def recorded_kernel(call: Call, argtypes: list[str], source_code: str) -> Callable[..., None]:
@@ -95,8 +96,8 @@ def _adapt_dynamo() -> None:
     from torch._dynamo.device_interface import CudaInterface
     from torch._dynamo.output_graph import OutputGraph
     from torch._functorch import config
-    # Compile the backward pass at once, or its compilation would be recorded. Graph-safe RNG needs a real CUDA
-    # generator.
+    # Compile the backward graph together with the forward graph, while recording is suspended; a lazy compilation would
+    # be recorded as part of the step. Disable graph-safe RNG, which needs a real CUDA generator.
     replace(config, force_non_lazy_backward_lowering=True, graphsafe_rng_functionalization=False)
     for name in ("current_device set_device device_count stream current_stream set_stream synchronize "
                  "get_device_properties memory_allocated is_bf16_supported").split():
@@ -117,7 +118,8 @@ def _adapt_dynamo() -> None:
 
 
 def _configure(config: Any) -> None:
-    """Turns off whatever runs or times kernels while compiling, and keeps the user's caches free of fake kernels."""
+    """Disables the Inductor features that run or benchmark kernels during compilation. Also disables Inductor's caches,
+    so that fake kernels never enter the user's cache."""
     replace(config, force_disable_caches=True, compile_threads=1, shape_padding=False, size_asserts=False,
             alignment_asserts=False, joint_graph_constant_folding=False, use_static_cuda_launcher=False)
     replace(config, **{"cpp.vec_isa_ok": False})
@@ -150,7 +152,7 @@ def _replace_kernels(gpu: FakeGpu) -> None:
         lambda call, kernel_name, source_code: RecordedKernel(gpu, kernel_name, source_code))
     replaces(select_algorithm.AlgorithmSelectorCache, "__call__")(lambda call, choices: call(choices=choices[:1]))
     replace(torch._C._dynamo.guards, _reinterpret_tensor=reinterpreted, _empty_strided_cuda=allocated)
-    supply(torch._C, _cuda_getCurrentRawStream=returning(0))  # A CPU build lacks it.
+    supply(torch._C, _cuda_getCurrentRawStream=returning(0))  # CPU builds of PyTorch lack this function.
     replaces(CoordescTuner, "autotune_single_field")(lambda call, init_val: init_val)
     replace(compile_fx, cudagraphify=without_graph)
     # The generated code must not import Triton, which a CPU build lacks.

@@ -1,4 +1,5 @@
-"""Lets launchers read their own options and set their variables, and then runs one rank in their process."""
+"""Patches launchers (torchrun, Accelerate, DeepSpeed) to run one rank in their own process instead of spawning all
+ranks. They still parse their options and set their environment variables."""
 from __future__ import annotations
 
 import multiprocessing.context
@@ -13,7 +14,8 @@ from stepcast_capture.settings import USAGE, Settings, fail, say
 
 
 def local_rank(settings: Settings) -> int:
-    """Returns the local rank. It is 0 unless the script really trains, since there is only one fake GPU."""
+    """Returns the value of LOCAL_RANK. It is always 0 during a capture, which has only one fake GPU, and the actual
+    local rank in a measured run on real devices."""
     return settings.rank % settings.gpus_per_node if settings.measured_steps else 0
 
 
@@ -27,7 +29,8 @@ def _set_variables(settings: Settings) -> None:
 
 
 def _take_count(settings: Settings, starter: str, nodes: int, per_node: int) -> None:
-    """Takes the number of ranks from the command, unless --gpus states it."""
+    """Sets the world size to the launcher's `nodes` * `per_node`, unless the user passed --gpus, and exports torchrun's
+    environment variables."""
     count = nodes * per_node
     if not settings.gpus_are_stated:
         settings.gpus = count
@@ -59,7 +62,7 @@ def _torchrun(settings: Settings, api: Any) -> None:
 
 
 def _accelerate(settings: Settings, launch: Any) -> None:
-    """Patches Accelerate's launchers. Those for several GPUs call torchrun, which is patched already."""
+    """Patches Accelerate's single-process launcher. Its multi-GPU launchers call torchrun, which is already patched."""
     def simple_launcher(args: Any) -> None:
         words, variables = launch.prepare_simple_launcher_cmd_env(args)
         os.environ.update(variables)
@@ -95,7 +98,8 @@ def _own_ranks(settings: Settings, multiprocessing_of_torch: Any) -> None:
         fn(settings.rank % nprocs, *args)
 
     replace(multiprocessing_of_torch, spawn=run_own_rank, start_processes=run_own_rank)
-    os.register_at_fork(after_in_child=lambda: sys.modules["torch"].set_num_threads(1))  # OpenMP would hang.
+    # Use one thread in forked children, because OpenMP would hang after a fork.
+    os.register_at_fork(after_in_child=lambda: sys.modules["torch"].set_num_threads(1))
 
 
 def join(settings: Settings, rank: Any, size: Any, source: str) -> None:
@@ -115,8 +119,8 @@ def install(settings: Settings, program: Program) -> None:
         settings.gpus = settings.gpus_per_node  # By default, launchers use every GPU of the node.
     elif settings.gpus > 1 and not program.is_launcher:
         _set_variables(settings)
-    # Replace spawn by fork, which keeps the recorder's fake tensors. A real run cannot, since a forked process could
-    # not use the GPU.
+    # During a capture, replace multiprocessing's spawn with fork, so that children inherit the recorder and its fake
+    # tensors. A measured run keeps spawn, since a forked process cannot use the real GPU.
     if not settings.measured_steps:
         replace(multiprocessing.context.SpawnProcess, _Popen=staticmethod(multiprocessing.context.ForkProcess._Popen))
     after_import("torch.multiprocessing", lambda module: _own_ranks(settings, module))

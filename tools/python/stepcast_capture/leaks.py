@@ -1,4 +1,4 @@
-"""Finds memory that grows with every step, as when a script adds up a loss together with its graph."""
+"""Detects memory that grows with every step, as when a script accumulates losses without detaching their graphs."""
 from __future__ import annotations
 
 import collections
@@ -6,8 +6,10 @@ import dataclasses
 
 from stepcast_capture.log import Allocation, Log
 
-LEAST_GROWTH = 1 << 20  # bytes in a step
-GROWING_STEPS = 3  # Memory must grow for this many steps. A buffer of the last one or two results is full by then.
+LEAST_GROWTH = 1 << 20  # the minimum growth in bytes per step that counts as a leak
+# A leak must grow for this many consecutive steps. This excludes buffers that hold only the last one or two results,
+# which stop growing sooner.
+GROWING_STEPS = 3
 CONTEXT_BYTES = 1_500_000_000
 
 
@@ -21,8 +23,8 @@ class Leak:
 class Leaks:
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._alive: list[int] = []  # the bytes at the end of each step
-        self._newest: list[int] = []  # the number of the last allocation of each step
+        self._alive: list[int] = []  # the bytes still allocated at the end of each step
+        self._newest: list[int] = []  # the ID of the newest allocation that is alive at the end of each step
 
     def finish_step(self) -> None:
         alive = self._log.alive()
@@ -30,8 +32,8 @@ class Leaks:
         self._newest.append(max((allocation.number for allocation in alive), default=0))
 
     def growing_steps(self) -> int:
-        """Returns how many of the latest steps each ended with more memory allocated. The first two steps are warm-up,
-        and do not count."""
+        """Returns the number of consecutive steps, up to the latest, in which allocated memory grew by at least
+        LEAST_GROWTH. The first two steps are warm-up, and do not count."""
         count = 0
         while count < len(self._alive) - 2 and self._alive[-count - 1] - self._alive[-count - 2] >= LEAST_GROWTH:
             count += 1
@@ -41,7 +43,7 @@ class Leaks:
         if self.growing_steps() < GROWING_STEPS:
             return None
         growth = min(self._alive[-step] - self._alive[-step - 1] for step in range(1, GROWING_STEPS + 1))
-        # Only what an earlier step has allocated is certain to be kept for longer than one step.
+        # Ignore the latest step's allocations, since the next step might still free them.
         kept = self._allocated_between(self._newest[-GROWING_STEPS - 1], self._newest[-2])
         by_line: collections.Counter[str] = collections.Counter()
         for allocation in kept:

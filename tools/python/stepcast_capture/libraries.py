@@ -1,4 +1,4 @@
-"""Changes libraries that would load weights, or launch kernels that the dispatcher does not see."""
+"""Patches libraries that would load pretrained weights, or launch kernels that bypass PyTorch's dispatcher."""
 from __future__ import annotations
 
 import contextlib
@@ -20,7 +20,8 @@ def install(gpu: FakeGpu) -> None:
     _unfuse_recurrent_layers(gpu)
     _synchronize_batch_norms(gpu)
     _scatter_to_one_gpu()
-    # The inference path of nn.Transformer needs nested tensors, and hides its GEMMs in one operator.
+    # Disable the inference fast path of nn.Transformer, which needs nested tensors and hides its GEMMs inside a single
+    # operator.
     torch.backends.mha.set_fastpath_enabled(False)
     after_import("triton.runtime", lambda module: _record_triton_launches(gpu, module))
     after_import("triton.backends.nvidia.driver", _describe_gpu_to_triton)
@@ -43,11 +44,11 @@ def skip_downloads() -> None:
 
 class _SkippedWeights(dict[str, Any]):
     def __missing__(self, key: str) -> Any:
-        return self  # Some files have their weights under a key such as "model".
+        return self  # Accept any key, since some checkpoints nest their weights under one such as "model".
 
 
 def _quantize(model: Any, config: Any) -> None:
-    """Replaces the linear layers as Transformers does for bitsandbytes."""
+    """Replaces the model's linear layers with bitsandbytes' Linear4bit, as Transformers does for load_in_4bit."""
     from transformers.pytorch_utils import Conv1D
     from transformers.quantizers import AutoHfQuantizer
     quantizer = AutoHfQuantizer.from_config(config, pre_quantized=False)
@@ -88,12 +89,13 @@ def _transformers_without_weights(module: Any) -> None:
             if not cls.config_class.get_config_dict(config or name, **place)[0]:
                 fail(f"{source_line()}: {name} has no config.json for {cls.__name__}; add it")
             config = cls.config_class.from_pretrained(config or name, **options)
-        if dtype is None and hasattr(module, "PreTrainedConfig") or dtype == "auto":  # "auto" is the default from 5.0.
+        # From Transformers 5.0 on, which is detected by PreTrainedConfig, dtype defaults to "auto".
+        if dtype is None and hasattr(module, "PreTrainedConfig") or dtype == "auto":
             dtype = config.dtype
         config.name_or_path = str(name)
         model = cls._from_config(config, dtype=getattr(torch, dtype) if isinstance(dtype, str) else dtype,
                                  attn_implementation=attention or config._attn_implementation).eval()
-        if model.can_generate():  # Scripts read Whisper's languages from the generation config.
+        if model.can_generate():  # Load the generation config too, since scripts read Whisper's language list from it.
             with contextlib.suppress(OSError):
                 model.generation_config = type(model.generation_config).from_pretrained(
                     name, **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
@@ -134,7 +136,8 @@ def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
 def _synchronize_batch_norms(gpu: FakeGpu) -> None:
     @replaces(torch.nn.modules._functions.SyncBatchNorm, "forward")
     def with_samples_on_all_ranks(call: Call) -> Any:
-        """SyncBatchNorm masks out ranks without samples. Every rank has samples, so that mask is not a guess."""
+        """Suppresses the warning about guessed values. SyncBatchNorm masks out ranks without samples; the capture
+        assumes an all-true mask, which is correct because every rank has samples."""
         with gpu.findings.without_guesses():
             return call()
 
@@ -142,7 +145,7 @@ def _synchronize_batch_norms(gpu: FakeGpu) -> None:
 def _scatter_to_one_gpu() -> None:
     @replaces(torch.nn.parallel.comm, "scatter")
     def scatter(call: Call, tensor: Any, devices: Any) -> tuple[Any]:
-        """nn.DataParallel distributes its inputs with this function, which the CPU build lacks."""
+        """Implements the scatter of nn.DataParallel's inputs for one GPU. CPU builds of PyTorch lack it."""
         if len(devices or ()) != 1:
             fail(f"{source_line()}: capture does not support nn.DataParallel on several GPUs; use "
                  "DistributedDataParallel, or give the script one GPU and capture with --gpus 1", UNSUPPORTED)
@@ -154,11 +157,12 @@ def _scatter_to_one_gpu() -> None:
 
 
 def _describe_gpu_to_triton(driver: Any) -> None:
-    """Gives Triton the fake GPU's properties, which it would read through a C module that needs the CUDA driver. It
-    already gets the compute capability from torch.cuda."""
+    """Gives Triton the fake GPU's properties, which Triton would otherwise read through a C module that needs the CUDA
+    driver. The compute capability needs no patch, since Triton gets it from torch.cuda."""
     def properties(device: int) -> dict[str, int]:
         gpu = torch.cuda.get_device_properties(device)
-        # The clock rates, in kHz, and the bus width are an H100's. Only estimates of speed read them.
+        # The clock rates (in kHz) and the bus width are fixed at an H100's values. They are used only for performance
+        # estimates.
         return {"max_shared_mem": gpu.shared_memory_per_block_optin, "max_num_regs": gpu.regs_per_multiprocessor,
                 "multiprocessor_count": gpu.multi_processor_count, "warpSize": gpu.warp_size,
                 "sm_clock_rate": 1_980_000, "mem_clock_rate": 2_619_000, "mem_bus_width": 5120}

@@ -1,4 +1,5 @@
-"""Runs each DataLoader in the rank's own process. If it had workers, its data set sees worker 0 of 1."""
+"""Runs each DataLoader in the rank's own process, without worker processes. If the script asked for workers,
+get_worker_info() tells the dataset that it is worker 0 of 1."""
 from __future__ import annotations
 
 import contextlib
@@ -45,7 +46,7 @@ def install() -> None:
     stack = collate.default_collate_fn_map[torch.Tensor]
 
     def stack_in_private_memory(*args: Any, **kwargs: Any) -> Any:
-        """Collates a batch as the main process does. A worker would allocate it in shared memory."""
+        """Collates tensors with the worker info cleared. Otherwise PyTorch would put the batch in shared memory."""
         with _as_worker(None):
             return stack(*args, **kwargs)
 

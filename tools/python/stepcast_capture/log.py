@@ -1,4 +1,4 @@
-"""What one rank does, in the order of issue: storages, operators, events and collectives."""
+"""The in-memory log of one rank's allocations, operators, CUDA events and collectives, in the order of issue."""
 from __future__ import annotations
 
 import dataclasses
@@ -13,7 +13,8 @@ from stepcast_capture.call_site import CallSite, source_line
 from stepcast_capture.calls import Call
 
 Tensor = Any
-# A tensor in a record: its storage (0 for one on the host), dtype, shape, distinct bytes and layout.
+# Describes a tensor in a record: its allocation ID (0 for a host tensor), dtype, shape, size in bytes without broadcast
+# dimensions, and layout (see _layout_of).
 TensorFacts = tuple[int, str, tuple[int, ...], int, str]
 CATEGORY_OF_PHASE = {"setup": "parameters", "forward": "activations", "recompute": "activations",
                      "backward": "workspace", "update": "workspace"}
@@ -27,7 +28,8 @@ class Allocation:
     category: str
     site: CallSite
     operator: str
-    is_reduced: bool = False  # Its values come from a reduction over the replicas in this step.
+    # Whether its values derive from a reduction across data-parallel replicas in the current step.
+    is_reduced: bool = False
 
 
 @dataclasses.dataclass
@@ -42,12 +44,14 @@ class Operator:
 
 
 class SourcedWords(tuple[Any, ...]):
-    """A log entry for a wait of the CPU, a collective or empty_cache, with the source line that has caused it."""
+    """A log entry that also stores the source line that caused it. Used for host synchronizations, collectives and
+    empty_cache()."""
     KINDS = ("sync", "sync_event", "sync_device", "collective", "empty_cache")
     source = ""
 
 
-# Any other entry is a tuple with the fields of its line in the record, such as ("free", 12).
+# A log entry. Entries other than allocations and operators are tuples of the fields of a record line, such as ("free",
+# 12).
 Entry = Allocation | Operator | tuple[Any, ...]
 
 
@@ -82,7 +86,8 @@ class Log:
         self._of_thread = threading.local()
         self.on_release: Callable[[int], None] = lambda key: None
         self.is_on_device = is_on_device
-        self._live: dict[int, Allocation | None] = {}  # by the address of the storage; None if it has no bytes
+        # Maps the address of each live storage to its allocation, or to None if the storage is empty.
+        self._live: dict[int, Allocation | None] = {}
         self._watches: dict[int, Any] = {}
         self._count = 0
 
@@ -98,7 +103,8 @@ class Log:
         return threading.get_ident() != self.training_thread
 
     def add(self, *words: Any) -> None:
-        """Appends an entry. The waits and events of other threads do not delay the step, and are left out."""
+        """Appends an entry with the fields `words`. Calls from threads other than the training thread are ignored,
+        since their waits and events do not delay the step."""
         if self.is_in_other_thread():
             return
         if words[0] in SourcedWords.KINDS:

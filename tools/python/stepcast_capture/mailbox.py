@@ -1,4 +1,5 @@
-"""Passes the values of messages between captured ranks. Pipeline stages learn their input shapes in this way."""
+"""Passes the contents of send/recv messages between captured ranks through files. Pipeline stages need these contents
+to learn their input shapes."""
 from __future__ import annotations
 
 import collections
@@ -41,8 +42,9 @@ class Mailbox:
             self._values.put(tensors[0], value.view(tensors[0].shape))
 
     def _next_file(self, peer: int, way: tuple[int, int], tensor: Tensor) -> pathlib.Path | None:
-        """Requests that rank `peer` be started, and returns the file for the next message. Returns None for activations
-        and gradients, whose values are not known."""
+        """Requests that rank `peer` be captured too, and returns the file for the next message in the direction `way`
+        (sender, receiver). Returns None for floating-point tensors: they are activations or gradients, whose values are
+        unknown."""
         if peer not in self.peers:
             self.peers.add(peer)
             self._settings.file(f"{peer}.wanted").touch()

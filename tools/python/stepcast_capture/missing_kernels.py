@@ -1,4 +1,4 @@
-"""The results of operators that fake tensors cannot run, because PyTorch has no shape function for them."""
+"""Shape functions for operators that cannot run on fake tensors because PyTorch has no meta kernel for them."""
 from __future__ import annotations
 
 from collections.abc import Callable
@@ -11,7 +11,8 @@ aten = torch.ops.aten
 
 
 def _statistics(x: Tensor, *others: Any) -> tuple[Tensor, Tensor]:
-    """Returns a mean and a deviation for each channel. They are in fp32 for 16-bit inputs."""
+    """Returns the two per-channel statistics of a batch norm (mean and inverse standard deviation) as empty tensors.
+    They are fp32 for 16-bit inputs."""
     dtype = torch.promote_types(x.dtype, torch.float32)
     return x.new_empty(x.shape[1], dtype=dtype), x.new_empty(x.shape[1], dtype=dtype)
 
@@ -40,7 +41,8 @@ def _like_first(x: Tensor, *others: Any) -> Tensor:
     return torch.empty_like(x)
 
 
-# PyTorch's own modules and functions choose these operators on a GPU. All but the first exist only there.
+# Maps an operator to a function that builds its fake results. PyTorch's own modules and functions call these operators
+# on a GPU. All except _sparse_addmm are GPU-only.
 RESULTS: dict[Any, Callable[..., Any]] = {
     aten._sparse_addmm.default: lambda bias, sparse, dense, **scales: dense.new_empty(sparse.shape[0], dense.shape[1]),
     aten.batch_norm_stats.default: _statistics,
@@ -60,11 +62,13 @@ MAX_BYTES_ON_THE_CPU = 1 << 30
 
 
 def changes_only_its_arguments(func: Any) -> bool:
-    """Returns whether the operator, such as a fused optimizer, returns nothing or its first argument."""
+    """Returns whether the operator works in place and returns either nothing or its first argument, as a fused
+    optimizer does."""
     return bool(func._schema.is_mutable and (not func._schema.returns or func._opname.endswith("_")))
 
 
 def runs_on_the_cpu(func: Any, inputs: list[Tensor]) -> bool:
-    """Returns whether the CPU's kernel can show the shapes of the results."""
+    """Returns whether the output shapes can be found by running the operator on the CPU, which requires a CPU kernel
+    and small enough inputs."""
     return bool(torch._C._dispatch_has_kernel_for_dispatch_key(func.name(), "CPU") and
                 sum(tensor.numel() * tensor.element_size() for tensor in inputs) <= MAX_BYTES_ON_THE_CPU)

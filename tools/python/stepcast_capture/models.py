@@ -1,4 +1,5 @@
-"""What the script's modules and optimizers say about its weights and their state."""
+"""Inspects the script's modules and optimizers to count parameters, and to classify allocations as weights, gradients
+or optimizer state."""
 from __future__ import annotations
 
 import dataclasses
@@ -14,7 +15,7 @@ from stepcast_capture.log import Allocation, Log
 from stepcast_capture.sparse import dense_parts
 
 Tensor = Any
-# The name of an EMA copy of the model, which takes memory but does not count as parameters.
+# Matches the parameter names of an EMA copy of the model, which uses memory but is excluded from the parameter count.
 MOVING_AVERAGE = re.compile(r"(^|[._])ema[._]")
 
 
@@ -31,18 +32,20 @@ def local_tensors(value: Any) -> Iterator[Tensor]:
 
 
 def _elements(weight: Tensor) -> int:
-    if torch.nn.parameter.is_lazy(weight):  # It gets its shape later in the model's first call.
+    # A lazy parameter has no shape until its module first runs, so use a placeholder count.
+    if torch.nn.parameter.is_lazy(weight):
         return 1
     # ZeRO-3 and quantized layers store a smaller tensor, with the full element count as an attribute.
     return int(getattr(weight, "ds_numel", 0) or getattr(weight, "unquantized_elements", weight.numel()))
 
 
 def _unsharded_sizes(model: Any) -> dict[int, tuple[int, bool]]:
-    """Returns the elements of each weight over all shards, and whether it is trained."""
+    """Maps an ID of each of the model's weights to (element count over all shards, whether it is trainable)."""
     sizes = {id(p): (_elements(p), p.requires_grad) for name, p in model.named_parameters()
              if not hasattr(p, "_fsdp_flattened") and not MOVING_AVERAGE.search(name)}
     for module in model.modules():
-        if handle := vars(module).get("_handle"):  # FSDP1 flattens its weights.
+        # For FSDP1, count the original weights instead of the sharded flat parameter.
+        if handle := vars(module).get("_handle"):
             flat = handle.flat_param
             sizes.pop(id(flat), None)
             for index, size in enumerate(flat._numels):
@@ -60,8 +63,10 @@ class Models:
         self._log = log
         # The number of trainable parameters of each outermost module.
         self._trained: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
-        self._watched: set[int] = set()  # the IDs of the optimizers' weights that belong to no called model
-        self._loose: dict[int, int] = {}  # the size of each watched weight that has received a gradient
+        # The id() of each weight that an optimizer holds, but that belongs to no module the script has called.
+        self._watched: set[int] = set()
+        # Maps each id() in _watched to the weight's element count, once the weight has received a gradient.
+        self._loose: dict[int, int] = {}
 
     def trained_elements(self, model: Any) -> int:
         """Returns the number of trainable parameters of `model`, and registers it as one of the script's models."""
@@ -73,12 +78,13 @@ class Models:
         sizes = {key: size for model in self._trained for key, size in _unsharded_sizes(model).items()}
         held = {id(weight) for model in self._trained for weight in model.parameters()}
         sizes.update({key: (size, True) for key, size in self._loose.items() if key not in held})
-        # Megatron-LM marks the plain tensors that are shards of tensor and expert parallelism.
+        # Scale Megatron-LM's shards up to their full size. They are plain tensors, marked with
+        # tensor_model_parallel=True for tensor parallelism and allreduce=False for expert parallelism.
         for weight in {weight for model in self._trained for weight in model.parameters() if id(weight) in sizes}:
             shards = (tp if getattr(weight, "tensor_model_parallel", False) else 1) * (
                 1 if getattr(weight, "allreduce", True) else ep)
             sizes[id(weight)] = sizes[id(weight)][0] * shards, sizes[id(weight)][1]
-        # Hand-written parallelism does not say which weights are shards.
+        # Hand-written model parallelism does not mark its shards, so its parameter counts are reported as per rank.
         knows_shards = any(hasattr(weight, mark) for model in self._trained for weight in model.parameters()
                            for mark in ("placements", "tensor_model_parallel", "allreduce"))
         largest = max(self._trained, key=self._trained.__getitem__, default=None)
@@ -91,7 +97,7 @@ class Models:
         return [weight for model in self._trained for weight in model.parameters() if weight.requires_grad]
 
     def label(self, optimizer: Any) -> None:
-        """Gives the storages of weights, gradients and optimizer state their category and their module."""
+        """Labels the allocations of weights, gradients and optimizer state with their memory category and module."""
         paths = {}
         for model in self._trained:
             for name, tensor in (*model.named_parameters(), *model.named_buffers()):
@@ -107,11 +113,11 @@ class Models:
             self._relabel(optimizer.state.get(weight), "optimizer_state", path)
 
     def unreduced(self, optimizer: Any) -> tuple[list[Allocation], int]:
-        """Returns the weights that `optimizer` has updated from this rank's gradient alone, and the number of weights
-        that were checked."""
+        """Returns the allocations of the weights that `optimizer` has updated with a local gradient that was never
+        reduced across ranks, and the number of weights checked."""
         found, count = [], 0
         for weight in self._weights_of(optimizer):
-            # A weight that no other rank holds, such as an expert, has nothing to be reduced with.
+            # Do not report a weight that no other rank holds, such as an expert's, since it needs no reduction.
             is_own = all(not p.is_replicate() for p in weight.placements) if hasattr(weight, "placements") else \
                 getattr(weight, "allreduce", True) is False
             own = list(filter(None, map(self._log.allocation_of, local_tensors([weight, weight.grad]))))

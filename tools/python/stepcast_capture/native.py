@@ -1,5 +1,5 @@
-"""Loads the native library without which autograd refuses "cuda" tensors on a machine that has no GPU, and
-hides the GPUs of a machine that has some."""
+"""Loads the native stub library that lets autograd accept "cuda" tensors without a GPU, and hides any real GPUs from
+the script."""
 from __future__ import annotations
 
 import ctypes
@@ -28,9 +28,10 @@ def _is_cuda_build(package: pathlib.Path) -> bool:
 
 
 def hide_gpus(settings: Settings) -> None:
-    """Keeps other libraries and programs off real GPUs, under whatever name they load the driver. The driver reads a
-    CUDA_VISIBLE_DEVICES without GPUs, while os.environ keeps the script's own value."""
-    if os.environ.get(VISIBLE) == NO_GPU:  # The parent process is captured too, and has hidden the GPUs.
+    """Hides real GPUs from other libraries and child processes, however they load the CUDA driver. Sets
+    CUDA_VISIBLE_DEVICES=-1 in the C-level environment, while os.environ still shows the script's own value."""
+    # A captured parent process has already hidden the GPUs. Restore the script's own value in os.environ.
+    if os.environ.get(VISIBLE) == NO_GPU:
         del os.environ[VISIBLE]
         if SCRIPTS_VISIBLE in os.environ:
             os.environ[VISIBLE] = os.environ[SCRIPTS_VISIBLE]
@@ -50,7 +51,8 @@ def hide_gpus(settings: Settings) -> None:
 
 
 def load(settings: Settings) -> None:
-    """Loads the null driver, or the device guard for a CPU build. It must run before PyTorch's own module code."""
+    """Loads the stub CUDA driver (null_driver.cpp) for a CUDA build of PyTorch, or the stub device guard
+    (null_guard.cpp) for a CPU build. Must be called before torch/__init__.py runs."""
     package = pathlib.Path(str(sys.modules["torch"].__file__)).parent
     ctypes.CDLL(settings.null_driver if _is_cuda_build(package) else
                 _compiled_guard(package, _roots_of(package), settings.cache), ctypes.RTLD_GLOBAL)

@@ -18,7 +18,7 @@ int cudaDeviceGetStreamPriorityRange(int* lowest, int* highest) {
 int cudaStreamIsCapturing(void*, int* status) { return *status = 0, 0; }
 int cudaStreamWaitEvent(void*, void*, unsigned) { return 0; }
 
-/// Any handle but null will do.
+/// Returns a dummy event handle, which only has to be non-null.
 int cudaEventCreateWithFlags(void** event, unsigned) {
   return *event = static_cast<void*>(event), 0;
 }

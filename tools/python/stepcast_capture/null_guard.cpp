@@ -1,6 +1,7 @@
-// Lets a CPU build of PyTorch run autograd on fake "cuda" tensors. The engine asks a device guard
-// for streams and events, and the CUDA hooks whether CUDA was built. native.py compiles this file
-// against the user's PyTorch.
+// Lets a CPU build of PyTorch run autograd on fake "cuda" tensors. It registers stubs for two
+// things that the autograd engine queries: a CUDA device guard, for streams and events, and the
+// CUDA hooks, for whether CUDA is built in. native.py compiles this file against the user's
+// PyTorch.
 #include <ATen/detail/CUDAHooksInterface.h>
 #include <c10/core/impl/DeviceGuardImplInterface.h>
 
@@ -13,7 +14,7 @@ Stream only_stream() { return Stream(Stream::DEFAULT, kOnlyGpu); }
 
 }  // namespace
 
-/// One device with one stream, whose events have all happened.
+/// A device guard that reports one GPU with one stream, and every event as completed.
 struct OneIdleGpu final : c10::impl::NoOpDeviceGuardImpl<kCUDA> {
   Device getDevice() const override { return kOnlyGpu; }
   Device exchangeDevice(Device) const override { return kOnlyGpu; }

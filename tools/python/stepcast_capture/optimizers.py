@@ -1,4 +1,5 @@
-"""Tracks the optimizers that the script has built. Some step rarely, such as that of a GAN's generator."""
+"""Tracks the script's optimizers and the steps in which each one updates. An optimizer may update only every few steps,
+as that of a GAN's generator does."""
 from __future__ import annotations
 
 import dataclasses
@@ -17,7 +18,8 @@ from stepcast_capture.settings import printable
 @dataclasses.dataclass
 class _Built:
     line: str
-    steps: list[int] = dataclasses.field(default_factory=list)  # the captured steps in which it has stepped
+    # The indices of the captured steps in which the optimizer ran.
+    steps: list[int] = dataclasses.field(default_factory=list)
 
 
 def _trained(optimizer: Any) -> set[int]:
@@ -26,7 +28,7 @@ def _trained(optimizer: Any) -> set[int]:
 
 
 def _constructor_line(optimizer: Any) -> str:
-    """Returns the line that calls the outermost constructor, which may be that of the user's own subclass."""
+    """Returns the source line that creates `optimizer`, skipping the __init__ frames of any user-defined subclass."""
     caller: FrameType | None = sys._getframe(1)
     frame = caller
     while frame:
@@ -59,8 +61,9 @@ class Optimizers:
             built.steps.append(step)
 
     def awaited(self, weights: set[int]) -> list[str]:
-        """Returns the source lines of the optimizers that have not yet stepped twice, and are the only ones to train
-        some of `weights`. Two updates are needed, since the first allocates the state."""
+        """Returns the source lines that created the optimizers which the capture must still wait for. Such an optimizer
+        has stepped fewer than twice, and trains one of `weights` that no optimizer with two updates trains. Two updates
+        are needed because the first one allocates the optimizer state."""
         covered = set().union(*(_trained(each) for each, built in self._built.items() if len(built.steps) > 1))
         return [built.line for each, built in self._built.items()
                 if len(built.steps) < 2 and _trained(each) & weights - covered]
@@ -71,6 +74,6 @@ class Optimizers:
                 for each, built in self._built.items() if built.steps]
 
     def period(self) -> int:
-        """Returns the most steps between the last two updates of any optimizer."""
+        """Returns the longest update interval of any optimizer in steps, measured between its last two updates."""
         return max((built.steps[-1] - built.steps[-2] for built in self._built.values() if len(built.steps) > 1),
                    default=1)

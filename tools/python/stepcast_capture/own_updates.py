@@ -1,4 +1,4 @@
-"""Finds the steps of a script that has no torch.optim.Optimizer, and changes its weights itself."""
+"""Detects the step boundaries of a script that updates its weights manually, without a torch.optim.Optimizer."""
 from __future__ import annotations
 
 import types

@@ -1,7 +1,8 @@
-"""The recorder's boundary with PyTorch and other libraries: every member of theirs is replaced through this module.
+"""Monkey-patching helpers. The recorder replaces members of PyTorch and other libraries through this module.
 
-A member that is missing ends the capture with its name and the library's release. A replacement accepts every call
-that its original accepts, which tests/capture/scripts/replacements.py checks for all of REPLACED.
+If a member is missing, the capture fails with a message that names the member and the library's version. A replacement
+must accept every call that its original accepts; tests/capture/scripts/replacements.py checks this for each entry of
+REPLACED.
 """
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ from typing import Any, NoReturn
 
 from stepcast_capture.settings import UNSUPPORTED, fail
 
-REPLACED: list[tuple[str, Any, Any]] = []  # the full name, the original and its replacement
+REPLACED: list[tuple[str, Any, Any]] = []  # (qualified name, original, replacement) of each patched member
 
 
 def _name_of(owner: Any) -> str:
@@ -37,7 +38,7 @@ def member(owner: Any, name: str) -> Any:
 
 
 def supply(owner: Any, **members: Any) -> None:
-    """Sets members that some supported releases or builds lack, and that the recorder needs in all of them."""
+    """Sets attributes of `owner` whether or not they exist. Use it for members that some releases or builds lack."""
     for name, new in members.items():
         # Copy each lambda. Dynamo looks up its tracing rules by function object, so two names must not share one.
         if getattr(new, "__name__", "") == "<lambda>":
@@ -48,19 +49,21 @@ def supply(owner: Any, **members: Any) -> None:
 
 
 def replace(owner: Any, **members: Any) -> None:
-    """Replaces members that must exist. A function must have the parameters of its original, under their names."""
+    """Replaces existing attributes of `owner`, and ends the capture if one is missing. A replacement function must have
+    the same parameter names as the original."""
     for name in members:
         member(owner, name)
     supply(owner, **members)
 
 
 def replace_if_present(owner: Any, **members: Any) -> None:
-    """Replaces members that only some supported releases have."""
+    """Replaces the attributes that `owner` has, and skips the rest. Use it for members that vary between releases."""
     supply(owner, **{name: new for name, new in members.items() if hasattr(owner, name)})
 
 
 class Call:
-    """The call of a replaced function. Calling it runs the original, with the given arguments changed."""
+    """An intercepted call of a patched function. Calling this object runs the original function with the intercepted
+    arguments; keyword arguments override them by name."""
 
     def __init__(self, original: Any, positions: dict[str, int], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self.original, self._positions, self.args, self.kwargs = original, positions, args, kwargs
@@ -80,9 +83,10 @@ class Call:
 
 
 def replaces(owner: Any, name: str) -> Callable[[Any], Any]:
-    """Replaces a function or a method, and keeps its signature.
+    """Returns a decorator that replaces the function or method `owner.name`, and keeps its signature.
 
-    The decorated function gets the Call, and then those arguments of the original that its other parameters name:
+    The decorated function receives a Call first. Each further parameter receives the original function's argument of
+    the same name:
 
         @replaces(torch, "load")
         def load_on_the_cpu(call, map_location):
@@ -104,7 +108,7 @@ def replaces(owner: Any, name: str) -> Callable[[Any], Any]:
             call = Call(original, positions, args, kwargs)
             return handler(call, *[call.argument(key, default) for key, default in defaults])
 
-        # Dynamo limits the recompilations of a code object, so replacements must not share one.
+        # Give each replacement its own code object, because Dynamo's recompilation limit applies per code object.
         replacement.__code__ = replacement.__code__.replace(co_name=name)
         functools.update_wrapper(replacement, original, updated=())
         is_static = isinstance(inspect.getattr_static(owner, name, None), staticmethod)
@@ -134,7 +138,7 @@ class _AfterImport(importlib.abc.MetaPathFinder):
             execute = spec.loader.exec_module
 
             def execute_and_change(module: ModuleType) -> None:
-                if module.__name__ != name:  # The loader serves other modules too.
+                if module.__name__ != name:  # The loader may be shared, so run other modules unpatched.
                     return execute(module)
                 self._before()
                 execute(module)
@@ -145,15 +149,15 @@ class _AfterImport(importlib.abc.MetaPathFinder):
 
 
 def _when_finished(module: ModuleType, change: Callable[[ModuleType], None]) -> None:
-    """Calls `change` once `module` has finished its import. A module that imports PyTorch is still running when the
-    session starts, and would overwrite earlier patches. The importer signals the end by clearing a flag of the module's
-    spec."""
+    """Calls `change` once `module` has finished importing. The recorder starts during `import torch`, when the module
+    with that statement is still executing and would overwrite any patch. The end of the import is detected when
+    importlib clears the `_initializing` flag of the module's spec."""
     class Watched(importlib.machinery.ModuleSpec):
         def __setattr__(self, name: str, value: Any) -> None:
             super().__setattr__(name, value)
             if name == "_initializing" and not value:
                 self.__class__ = kind  # type: ignore[assignment]
-                if sys.modules.get(self.name) is module:  # Otherwise, its import has failed.
+                if sys.modules.get(self.name) is module:  # Skip the patch if the import has failed.
                     change(module)
 
     spec: Any = module.__spec__

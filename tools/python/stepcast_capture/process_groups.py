@@ -27,7 +27,7 @@ def _refused(name: str) -> Any:
 
 
 class Backends:
-    """Every group has the fake backend, but reports the one that the script has asked for."""
+    """Creates every process group with the fake backend, while get_backend() reports the backend that was requested."""
 
     def __init__(self, default: str) -> None:
         self.of_world = default
@@ -53,7 +53,8 @@ class Backends:
             return dist.new_subgroups_by_enumeration([[ranks[index] for index in split] for split in split_ranks],
                                                      group_desc=options.get("group_desc"))[0]
 
-        # Replace these two only in torch.distributed. PyTorch itself calls them in c10d, and must see the fake backend.
+        # Patch these two functions only in torch.distributed, not in distributed_c10d. PyTorch's internal calls go
+        # through distributed_c10d, and must see the fake backend.
         replace_if_present(dist, get_backend=get_backend, get_backend_config=get_backend_config)
         for module in (dist, c10d):
             replace_if_present(module, monitored_barrier=returning(None), scatter_object_list=_scatter_object_list,

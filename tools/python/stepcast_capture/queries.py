@@ -1,4 +1,5 @@
-"""The rest of torch.cuda and torch.accelerator. A query gets a constant answer, and other features are refused."""
+"""Stubs for the less common functions of torch.cuda and torch.accelerator, which device.py and streams.py do not cover.
+Queries return constants, and unsupported features, such as custom allocators, stop the capture with an error."""
 from __future__ import annotations
 
 import contextlib
@@ -61,7 +62,7 @@ def _refusing(name: str, original: Any) -> Any:
     def refuse(*args: Any, **kwargs: Any) -> NoReturn:
         fail(f"{source_line()}: capture does not support torch.cuda.{name}; {REFUSED[name]}", UNSUPPORTED)
 
-    # A class must stay a class, since libraries derive from it and name it in annotations.
+    # Replace a class with a class instead of a function, since libraries subclass it and use it in annotations.
     methods = {"__init__": refuse, "create": staticmethod(refuse)}
     return type(name, (), methods) if isinstance(original, type) else refuse
 

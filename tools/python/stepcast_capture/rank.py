@@ -27,7 +27,8 @@ class Rank:
             from stepcast_capture.real_run import RealRun
             session = RealRun(self._settings)
         else:
-            warning = releases.warning_about(torch.__version__)  # An old release would fail the next import.
+            # Check the PyTorch version first, since the import below would fail on an old release.
+            warning = releases.warning_about(torch.__version__)
             from stepcast_capture.session import Session
             session = Session(self._settings, warning)
             session.mode.__enter__()
@@ -55,18 +56,19 @@ class Rank:
     def run(self) -> None:
         settings, program = self._settings, program_of(sys.argv[1:], self._settings.standard_input)
         settings.standard_input = ""
-        os.environ.update(settings.variables())  # A child Python process has its own standard input.
+        # Export the settings without the saved stdin file, since a child Python process must read its own stdin.
+        os.environ.update(settings.variables())
         faulthandler.enable()
-        if isinstance(sys.stdout, io.TextIOWrapper):  # stepcast reads it through a pipe.
+        if isinstance(sys.stdout, io.TextIOWrapper):  # Flush every line, since stepcast reads stdout through a pipe.
             sys.stdout.reconfigure(line_buffering=True)
         random.seed(0)
         launchers.install(settings, program)
         trackers.turn_off(settings.folder)
         bypasses.install(settings.folder)
-        # With an empty cache, Inductor compiles its kernels anew, which the recorder must see.
+        # Use an empty cache, so that Inductor generates its kernels again and the recorder can intercept them.
         os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{settings.folder}/torchinductor"
         after_import("huggingface_hub.file_download", lambda module: caches.keep_downloads(settings.cache, module))
-        if settings.on_cpus:  # A rank is one core.
+        if settings.on_cpus:  # Each CPU rank represents one core, so limit it to one thread.
             os.environ.update(CUDA_VISIBLE_DEVICES="", OMP_NUM_THREADS="1", MKL_NUM_THREADS="1")
         is_fake = not settings.measured_steps and not settings.on_cpus
         if is_fake:
@@ -79,7 +81,8 @@ class Rank:
             if ended.code:
                 raise
         except Exception as error:
-            # A shell script may test for a package with `python -c`, and go on without it.
+            # Let an error in inline code propagate normally if no training has begun. A shell script may be testing for
+            # a package with `python -c`, and continue without it.
             if program.text is not None and not (self._session and self._session.has_begun):
                 raise
             self._on_error(error)

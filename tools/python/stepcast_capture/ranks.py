@@ -1,4 +1,4 @@
-"""Starts a process for rank 0 and for each rank that a started one asks for, and joins their results."""
+"""Starts a process for rank 0 and for each further rank that a running rank requests, and merges their results."""
 from __future__ import annotations
 
 import dataclasses
@@ -39,8 +39,9 @@ def _free_port() -> int:
 
 
 def _on_exit(settings: Settings, rank: int, code: int) -> NoReturn:
-    """Handles a rank's process that has exited. A rank that has trained waits instead, so an exit of rank 0 means that
-    this was some other Python program of a shell script, which then continues."""
+    """Handles the exit of a rank's process. A rank that has trained waits to be stopped and never exits itself. So if
+    rank 0 exits, it was some other Python program in a shell script; its exit code is passed on, so that the shell
+    script can continue. A signal, or the exit of another rank, fails the capture."""
     if code < 0:
         fail(f"rank {rank} was ended by {signal.Signals(-code).name}" + (
             "; it may have run out of memory" if code == -signal.SIGKILL else
@@ -73,7 +74,7 @@ def _results(settings: Settings) -> list[bytes]:
 def run(settings: Settings) -> NoReturn:
     if settings.measured_steps:
         settings.port = _free_port()
-    if reads_standard_input(sys.argv[1:]):  # Every rank needs the program.
+    if reads_standard_input(sys.argv[1:]):  # Save a program from stdin to a file, so that every rank can read it.
         settings.standard_input = str(settings.file(f"{os.getpid()}.input"))
         write_at_once(pathlib.Path(settings.standard_input), sys.stdin.buffer.read())
     results = _results(settings)

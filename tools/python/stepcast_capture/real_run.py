@@ -1,4 +1,5 @@
-"""`capture --measure`: lets the script really train on this machine, times its steps, and then traces a few."""
+"""Implements `capture --measure`: runs the script on this machine's real devices, times its steps, and then traces a
+few more steps with PyTorch's profiler."""
 from __future__ import annotations
 
 import contextlib
@@ -24,7 +25,7 @@ from stepcast_capture.timing.step import read_steps
 
 WARM_UP_STEPS = 4
 TRACED_STEPS = 3
-OPERATORS_IN_A_TRACE = 30_000  # A step with more is traced only once.
+OPERATORS_IN_A_TRACE = 30_000  # If TRACED_STEPS steps would exceed this many operators, only one step is traced.
 SECONDS_TO_START_TRACING = 120
 MAX_PASSES_IN_A_STEP = 4096
 
@@ -83,8 +84,8 @@ class RealRun:
 
     @torch._disable_dynamo
     def _begin(self) -> None:
-        """Checks the GPU and plans the timing. This runs at the first backward pass, when the script has chosen its
-        GPU."""
+        """Checks that the GPU matches the captured one, and decides which steps to time and to trace. Runs at the first
+        backward pass, by which time the script has selected its GPU."""
         settings = self._settings
         if not settings.on_cpus:
             if not torch.cuda.is_initialized():
@@ -93,18 +94,20 @@ class RealRun:
                 devices.require_same_gpu(devices.Gpu(settings.gpu_name, settings.num_sms, settings.memory_bytes))
         step = read_steps(settings.record)[0]
         self._recorded_names = {entry.name for entry in step.entries}
-        # The predicted step is a whole period of optimizer steps.
+        # A predicted step may span a repeating cycle of `period` optimizer steps, so time whole cycles.
         self._period = step.header.get("period", 1)
         self._last_timed = WARM_UP_STEPS + math.ceil(settings.measured_steps / self._period) * self._period
         self._traced_periods = 1 if TRACED_STEPS * len(step.entries) > OPERATORS_IN_A_TRACE else TRACED_STEPS
 
     def _untimed(self, save: Call) -> Any:
-        """Runs the checkpoint call `save`, and excludes its time from the step, since predicted steps save nothing."""
+        """Runs the checkpoint call `save`, and excludes its duration from the step time, since the prediction does not
+        include checkpointing."""
         if self._ends and not self._settings.on_cpus:
             torch.cuda.synchronize()
         before, start = self._seconds_saving, time.perf_counter()
         result = save()
-        self._seconds_saving = before + time.perf_counter() - start  # One save may call another.
+        # Add to the value from before the call, so that a nested save is not counted twice.
+        self._seconds_saving = before + time.perf_counter() - start
         return result
 
     @property
@@ -121,7 +124,8 @@ class RealRun:
             return
         self._backward_passes, self._first_optimizer = 0, id(optimizer)
         step, last_traced = len(self._ends) + 1, self._last_timed + self._traced_periods * self._period
-        # A synchronization in every step would keep the CPU from running ahead.
+        # Synchronize only where timing or tracing starts or ends. Doing so in every step would keep the CPU from
+        # running ahead of the GPU.
         if not self._settings.on_cpus and step in (WARM_UP_STEPS, self._last_timed, last_traced):
             torch.cuda.synchronize()
         self._ends.append(time.perf_counter() - self._seconds_saving)
@@ -176,7 +180,7 @@ class RealRun:
 
     def end_early(self) -> None:
         if self._measured:
-            if self._settings.rank > 0:  # Rank 0 may still be in its last timed step.
+            if self._settings.rank > 0:  # Wait instead of exiting, since rank 0 may still be in its last timed step.
                 self._write("result")
                 wait_for_the_end()
             os._exit(0)

@@ -10,7 +10,7 @@ from stepcast_capture.log import Allocation, Entry, Operator, SourcedWords, Tens
 from stepcast_capture.settings import printable
 from stepcast_capture.steps import Step
 
-# Outside the predicted step, only what decides the allocator's state is kept.
+# The entry kinds that are also written outside the predicted step, because they are needed to replay the allocator.
 MEMORY_LINES = ("free", "used", "empty_cache", "step")
 
 
@@ -47,7 +47,8 @@ def _entry_lines(entries: list[Entry], predicted: Step, texts: _Texts, calls: _T
         if index == predicted.begin:
             yield "predicted"
         is_inside = predicted.begin <= index < predicted.end
-        if is_inside and entry == ("step",) and index < predicted.end - 1:  # A period counts as one step.
+        # Drop step markers inside the predicted range, so that a cycle of several optimizer steps counts as one.
+        if is_inside and entry == ("step",) and index < predicted.end - 1:
             continue
         if not is_inside and isinstance(entry, tuple) and entry[0].startswith("sync"):
             if not was_sync:
@@ -61,7 +62,8 @@ def _entry_lines(entries: list[Entry], predicted: Step, texts: _Texts, calls: _T
 def rank_text(header: dict[str, Any], groups: Iterable[Group], entries: list[Entry], predicted: Step) -> str:
     texts, calls = _Texts({"": 0}), _Texts()
     lines = list(_entry_lines(entries, predicted, texts, calls))
-    # Source lines go into the header: readers of format 1 ignore new header keys, but reject new fields on other lines.
+    # Store the source lines of syncs and collectives in the header instead of on their own lines. Readers of format
+    # version 1 ignore unknown header keys, but reject unknown fields on other lines.
     sources = [texts[each.source] for each in entries[predicted.begin:predicted.end] if isinstance(each, SourcedWords)]
     head = ["rank " + json.dumps({**header, "sources": " ".join(map(str, sources))})]
     head += [f"group {group.role} " + " ".join(map(str, group.ranks)) for group in groups]

@@ -1,4 +1,4 @@
-"""The dispatch modes that see every operator: what they share, and the one for ranks on CPUs."""
+"""Defines Recorder, the base of the dispatch modes that record every operator, and its subclass for CPU ranks."""
 from __future__ import annotations
 
 import functools
@@ -25,7 +25,8 @@ Tensor = Any
 Arguments = tuple[Any, ...]
 Keywords = dict[str, Any]
 LAUNCHES_NOTHING = ("_unsafe_view", "unsafe_split", "lift_fresh")
-# A reduced gradient still counts as reduced after it is copied, cast or scaled, but not after these operators.
+# Operators that do not propagate Allocation.is_reduced to their outputs. All others do, so an all-reduced gradient
+# still counts as reduced after it is copied, cast or scaled.
 MIXES_VALUES = re.compile(r"mm|convolution|attention")
 
 
@@ -37,7 +38,8 @@ def _schema_of(func: Any) -> tuple[list[str], list[str]]:
 
 
 def dispatches_itself(kind: Any) -> bool:
-    """Returns whether a class of tensors handles its own operators, as DTensor does and a lazy parameter does not."""
+    """Returns whether the tensor subclass `kind` has its own __torch_dispatch__, as DTensor does. Returns False for
+    FakeTensor and for lazy parameters."""
     return kind is not FakeTensor and kind.__torch_dispatch__ is not torch.Tensor.__torch_dispatch__
 
 
@@ -70,7 +72,7 @@ class Recorder(TorchDispatchMode):
         self.run_collective: Callable[[Any, Arguments, Keywords], Any] | None = None
         self.on_operator: Callable[[Operator, list[Tensor], list[Tensor]], None] = lambda *operator: None
         self._other_threads = OtherThreads()
-        self.workspaces: Workspaces | None = None  # Only a GPU has them.
+        self.workspaces: Workspaces | None = None  # tracks the workspace memory of GPU libraries; None on CPU ranks
         hide_from_dynamo(type(self).__torch_dispatch__)
 
     @classmethod
@@ -78,7 +80,7 @@ class Recorder(TorchDispatchMode):
         return True
 
     def run_unrecorded(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
-        """Returns the result of an operator on the device."""
+        """Runs an operator on this recorder's device without recording it, and returns its result."""
         return func(*args, **kwargs)
 
     def record(self, name: str, inputs: list[Tensor], outputs: list[Tensor], arguments: Keywords,
@@ -147,8 +149,8 @@ def is_plain_cpu_tensor(tensor: Tensor) -> bool:
 
 
 class RealCpu(Recorder):
-    """The recorder for CPU ranks. Operators really run, since the device does not distinguish the model's tensors from
-    data. Only the other ranks are faked."""
+    """The recorder for CPU ranks. It executes every operator, since the model's tensors cannot be told apart from input
+    data when both are on the CPU. Only the other ranks are faked."""
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Arguments = (), kwargs: Keywords | None = None) -> Any:
         kwargs = kwargs or {}

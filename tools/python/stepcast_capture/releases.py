@@ -1,4 +1,4 @@
-"""The releases of PyTorch that capture supports. It relies on private interfaces, which change between them."""
+"""Checks that the PyTorch release is supported. Capture relies on private APIs, which change between releases."""
 from __future__ import annotations
 
 from stepcast_capture.settings import UNSUPPORTED, fail

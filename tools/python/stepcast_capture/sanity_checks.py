@@ -1,4 +1,5 @@
-"""Recognizes a script's checks of its values, such as `assert not (x < 0).any()`. A run that trains passes them."""
+"""Recognizes a script's sanity checks on tensor values, such as `assert not (x < 0).any()`, from their bytecode. The
+capture assumes that such checks pass, as they do in a working training run."""
 from __future__ import annotations
 
 import dis
@@ -33,8 +34,8 @@ def _passing_value(code: CodeType, offset: int) -> bool | None:
 
 
 def passing_value(frame: FrameType) -> bool | None:
-    """Returns the value of the condition that `frame` is testing with which it raises no exception.
+    """Returns the truth value that the condition being tested in `frame` must have to avoid an exception.
 
-    Returns None unless exactly one of the two branches raises.
+    Returns None if both branches raise, or if neither does.
     """
     return _passing_value(frame.f_code, frame.f_lasti)

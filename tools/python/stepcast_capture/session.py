@@ -31,7 +31,8 @@ from stepcast_capture.steps import FEWEST_STEPS, MAX_OPERATORS, MAX_UPDATES_WITH
 from stepcast_capture.values import is_fake
 from stepcast_capture.workspaces import Workspaces
 
-USUAL_STEPS = 6  # This is the default of --steps, which ends early if two steps agree.
+# The default of --steps. With this limit or a lower one, the capture stops early once two consecutive steps match.
+USUAL_STEPS = 6
 MAX_STEPS_FOR_AN_OPTIMIZER = 21  # enough to see two updates of an optimizer that steps every tenth time
 # A script is rejected if its memory growth exhausts the GPU within this many steps. Slower growth may be a bounded pool
 # of samples, or be released after each epoch.
@@ -69,7 +70,7 @@ class Session:
         loaders.install()
         libraries.skip_downloads()
         forced_edits.install()
-        # A compiled optimizer must not trace the hooks.
+        # Hide the hooks from Dynamo, so that a torch.compile'd optimizer does not trace them.
         register_optimizer_step_pre_hook(torch._disable_dynamo(lambda optimizer, *call: self._before_update(*call)))
         register_optimizer_step_post_hook(torch._disable_dynamo(lambda optimizer, *args: self._after_update(optimizer)))
 
@@ -108,7 +109,8 @@ class Session:
             self._before_update((), {})
             self._after_update(optimizer)
         trained_elements = self._models.trained_elements(model)
-        if self.steps.finished:  # Earlier calls may evaluate the model, or print its summary.
+        # Ignore calls before the first step has ended, which may only evaluate the model or print its summary.
+        if self.steps.finished:
             with _disable_current_modes():
                 self._edit_sites.add_model_call(model, line, trained_elements, kwargs, len(self.steps.finished))
         self._batches.add_call(model, args, kwargs, line)
@@ -131,8 +133,8 @@ class Session:
                 ("" if self.steps.has_backward else "; if this is evaluation or a rollout, shorten it or turn it off"))
 
     def _before_update(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any]:
-        """Marks the start of an optimizer step, and returns the arguments for step(). Lightning runs the forward and
-        backward passes in the step's closure, which must not count as the update."""
+        """Marks the start of an optimizer step, and returns the arguments for step(). Wraps the closure, if any, so
+        that its work does not count as the update: Lightning runs the forward and backward passes in it."""
         self._sites.updates_under_way += 1
         closure: Any = kwargs.get("closure") or (args[1] if len(args) > 1 else None)
         if not callable(closure):
@@ -151,7 +153,8 @@ class Session:
         self._sites.updates_under_way -= 1
         self._models.label(optimizer)
         self._optimizers.add_update(optimizer, len(self.steps.finished))
-        if self._sites.updates_under_way:  # One optimizer has called another.
+        # This step() was nested in another optimizer's step(); only the outermost call can end a step.
+        if self._sites.updates_under_way:
             return
         if self.steps.has_backward:
             self._first_optimizer = self._first_optimizer or id(optimizer)
@@ -161,7 +164,8 @@ class Session:
                 fail(f"{source_line()}: {self._why_no_step()}")
         if self.steps.finished:
             self._check_reduction(optimizer)
-        # DeepSpeed calls its optimizer once for each group of weights, after one backward pass.
+        # End the step only if a backward pass has run since the last one ended, because DeepSpeed calls its optimizer
+        # once for each parameter group after a single backward pass.
         if self.steps.has_backward and id(optimizer) == self._first_optimizer:
             self._finish_step()
 
@@ -197,7 +201,8 @@ class Session:
 
     def _has_seen_enough(self) -> bool:
         done, most = len(self.steps.finished), self._settings.max_steps
-        if done < FEWEST_STEPS or self._collectives.mailbox.peers:  # The ranks of a pipeline end with the same step.
+        # Pipeline ranks always stop at FEWEST_STEPS, since they must all stop after the same step.
+        if done < FEWEST_STEPS or self._collectives.mailbox.peers:
             return done >= FEWEST_STEPS
         if self._awaited_optimizers():
             return done >= max(most, MAX_STEPS_FOR_AN_OPTIMIZER)
@@ -248,7 +253,8 @@ class Session:
     def end_early(self) -> None:
         """Writes the record of a script that ended before the recorder stopped it. A program that has not trained is
         not an error, since a later program of the command may train."""
-        if self._settings.file(f"{self._settings.rank}.result").exists():  # A forked process has trained.
+        # A forked child has already trained and written this rank's result.
+        if self._settings.file(f"{self._settings.rank}.result").exists():
             wait_for_the_end()
         if not self.steps.finished and not self.steps.has_backward:
             write_at_once(self._settings.file("no-step"), self._why_no_step().encode())

@@ -1,4 +1,4 @@
-"""What `stepcast capture` asks of the recorder, and how a capture ends."""
+"""The settings that `stepcast capture` passes to the recorder, and the functions that report a capture's outcome."""
 from __future__ import annotations
 
 import dataclasses
@@ -19,7 +19,7 @@ VARIABLE = "STEPCAST_SETTINGS"
 @dataclasses.dataclass
 class Settings:
     command: str  # the user's command line as the record shows it, without secrets
-    folder: str  # shared by the processes of one capture
+    folder: str  # a temporary folder that all processes of one capture share
     cache: str  # the only folder whose files outlast the capture
     owner: int  # the process ID of stepcast
     gpus: int
@@ -27,7 +27,7 @@ class Settings:
     gpus_per_node: int
     gpu_name: str
     generation: str
-    compute_capability: int  # 90 is sm_90
+    compute_capability: int  # the GPU's compute capability; 90 means sm_90
     memory_bytes: int
     num_sms: int
     null_driver: str  # the library that stands in for the CUDA runtime
@@ -36,10 +36,11 @@ class Settings:
     force: bool
     measured_steps: int  # If positive, the script really trains, and this many steps are timed.
     record: str = ""  # with `measured_steps`: the path of the script's record
-    has_own_capability: bool = False  # The device file overrides the default, so the record must state the value.
+    # True if the device file overrides its generation's default compute capability, which the record must then include.
+    has_own_capability: bool = False
     port: int = 29500
-    standard_input: str = ""  # the file with the program of `python -`, once that has been read
-    rank: int = -1  # -1 is the process that starts the ranks.
+    standard_input: str = ""  # for `python -`, the file in which the program from stdin has been saved
+    rank: int = -1  # this process's rank, or -1 in the parent process that starts the ranks
 
     @property
     def on_cpus(self) -> bool:
@@ -58,7 +59,8 @@ class Settings:
 
 
 def printable(text: str) -> str:
-    """Returns `text` for one line of a record. A file's name may have any byte."""
+    """Replaces unprintable characters with spaces, so that `text` fits on one line of a record. File names, for
+    example, may contain any byte."""
     return "".join(letter if letter.isprintable() else " " for letter in text)
 
 
@@ -86,11 +88,12 @@ def wait_for_the_end() -> NoReturn:
 
 
 def conclude(**outcome: Any) -> NoReturn:
-    """Tells stepcast how the capture has ended (tools/cli/capture/recorder.cpp). The script cannot catch this."""
+    """Sends the capture's outcome to stepcast (tools/cli/capture/recorder.cpp), and blocks until the process is
+    stopped. No exception is raised, so the script cannot intercept this."""
     sys.stdout.flush()
     sys.stderr.flush()
     with open(Settings.from_environment().file("outcome"), "w") as pipe:
-        fcntl.flock(pipe, fcntl.LOCK_EX)  # Several ranks may fail at once.
+        fcntl.flock(pipe, fcntl.LOCK_EX)  # Lock the pipe, since several ranks may report a failure at once.
         print(json.dumps(outcome), file=pipe, flush=True)
         wait_for_the_end()
 

@@ -14,7 +14,8 @@ PYTHON_FOLDER = sysconfig.get_path("stdlib")
 
 @functools.cache
 def shown_file(file: str, function: str) -> tuple[str, bool]:
-    """Returns the path under which a record shows the file of a function, or "", and whether the user wrote it."""
+    """Returns (display path, whether it is the user's code) for a stack frame's file. The path is "" for frames that
+    are hidden: those of PyTorch, the recorder, the standard library and generated code."""
     if file == INLINE_FILE:
         return file, True
     frameworks = (__file__, getattr(sys.modules.get("torch"), "__file__", __file__))

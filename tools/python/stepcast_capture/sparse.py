@@ -1,4 +1,4 @@
-"""Describes sparse tensors, such as the gradient of a large embedding, by the dense tensors that hold them."""
+"""Represents sparse COO tensors, such as a large embedding's gradient, by their dense index and value tensors."""
 from __future__ import annotations
 
 from typing import Any
@@ -16,9 +16,10 @@ def with_entries(shape: Any, indices: Tensor, values: Tensor, is_coalesced: bool
 
 
 def sparse_result(name: str, inputs: list[Tensor]) -> Tensor | None:
-    """Returns the result of an operator whose fake kernel would lose the entries, and None for any other.
+    """Builds the sparse result of an operator whose fake kernel would lose the number of nonzero entries. Returns None
+    for other operators.
 
-    It assumes that no index is repeated, which gives the largest result.
+    Assumes that no index is repeated, which gives the largest result.
     """
     sparse = [tensor for tensor in inputs if tensor.is_sparse]
     first = sparse[0]
@@ -39,8 +40,8 @@ def dense_parts(tensors: list[Tensor]) -> list[Tensor]:
 
 
 def touched_parts(inputs: list[Tensor], outputs: list[Tensor]) -> tuple[list[Tensor], list[Tensor]]:
-    """Returns the tensors that an operator with a sparse operand reads and writes. A dense tensor that it changes in
-    place counts with only as many rows as the sparse operand has."""
+    """Returns the dense tensors that an operator with a sparse operand reads and writes. A dense tensor that is updated
+    in place is sliced to the sparse operand's number of rows, since only that many are accessed."""
     rows = max(tensor._values().shape[0] for tensor in (*inputs, *outputs) if tensor.is_sparse)
     changed = [tensor for tensor in outputs if not tensor.is_sparse and tensor.dim() and
                any(tensor is each for each in inputs)]

@@ -25,25 +25,27 @@ from stepcast_capture.settings import UNSUPPORTED, USAGE, fail
 
 Tensor = Any
 SHIPPED = {path.stem: path for path in sorted(pathlib.Path(__file__).with_name("stand_ins").glob("[a-z]*"))}
-# Liger's kernels are Triton's, which the recorder sees. So the real package is used if it is there.
+# Packages whose stand-in is not enabled automatically when they are installed. Liger's kernels are written in Triton,
+# and the recorder intercepts Triton launches, so the real package works.
 RUNS_IF_INSTALLED = ("liger_kernel",)
 TRANSFORMER_ENGINE = (
     "Transformer Engine has no stand-in. Predict the job from its launch script with `stepcast import auto SCRIPT`, or "
     "capture it with PyTorch's layers, which Megatron-LM selects with `--transformer-impl local`")
-gpu: Any = None  # The session sets it to its FakeGpu.
+gpu: Any = None  # the active FakeGpu, set when the Session starts
 _files: dict[str, pathlib.Path] = {}
 used: list[str] = []
 
 
 def launch(name: str, reads: Iterable[Tensor], writes: Iterable[Tensor]) -> None:
-    """Records one kernel, which is timed by the bytes of its tensors. Those that are None are left out."""
+    """Records one kernel, whose time is predicted from the bytes that it reads and writes. None entries are skipped."""
     inputs, outputs = ([tensor for tensor in tensors if tensor is not None] for tensors in (reads, writes))
     gpu.record(f"stand_in.{name}", inputs, outputs, {})
     gpu.values.drop(outputs)
 
 
 def known_values(tensor: Tensor) -> list[Any] | None:
-    """Returns the values of a small tensor, such as lengths, without a synchronization in the record."""
+    """Returns the values of a small tensor, such as sequence lengths, or None if they are unknown. Unlike
+    tensor.tolist(), this records no synchronization."""
     return gpu.values.get(tensor).tolist() if gpu.values.knows([tensor]) else None
 
 
@@ -60,7 +62,7 @@ def _main_file(path: pathlib.Path) -> pathlib.Path:
 
 
 def _constant(path: pathlib.Path, name: str, otherwise: str) -> str:
-    """Reads a constant without an import of the file, which would import PyTorch."""
+    """Reads the string constant `name` from a stand-in's source text. Importing the file would import PyTorch."""
     found = re.search(rf'^{name} = "(.*)"', _main_file(path).read_text(), re.M)
     return found[1] if found else otherwise
 
@@ -79,7 +81,8 @@ class _Distribution(importlib.metadata.Distribution):
 
 
 class _Uncovered(type):
-    """A member without a stand-in. A script may import it, derive from it and test for it, but not call it."""
+    """The metaclass of placeholders for package members that have no stand-in. A script may import a placeholder,
+    subclass it and test for it, but calling it ends the capture."""
 
     def __call__(cls, *args: Any, **kwargs: Any) -> Any:
         unsupported(cls._full_name)
@@ -97,7 +100,7 @@ def _uncovered(name: str) -> _Uncovered:
 
 
 def _lister(name: str, constant: str) -> str:
-    """Returns the enclosing module that lists the dotted `name` in `constant`, or ""."""
+    """Returns the name of the parent module whose `constant` (SUBMODULES or UNCOVERED) lists `name`, or ""."""
     parts = name.split(".")
     for split in range(1, len(parts)):
         owner = ".".join(parts[:split])
@@ -111,7 +114,7 @@ def _is_uncovered(name: str) -> bool:
 
 
 def _source_of(name: str) -> pathlib.Path | None:
-    """Returns the file or the folder of a stand-in's module, if it has its own."""
+    """Returns the file or folder that implements the stand-in module `name`, or None if there is none."""
     package, *parts = name.split(".")
     path = _files[package].joinpath(*parts)
     return next((each for each in (path, path.with_suffix(".py")) if each.exists()), None)
@@ -164,8 +167,8 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
 
 
 def install(requested: list[str]) -> None:
-    """Enables the stand-ins whose packages are installed or requested. For other packages, the script takes its own
-    fallback path."""
+    """Enables the stand-ins for packages that are installed or listed in `requested`. Imports of other packages fail as
+    usual, so the script uses its own fallback."""
     for name, file in SHIPPED.items():
         if name not in RUNS_IF_INSTALLED and importlib.util.find_spec(name):
             _files[name] = file
@@ -184,7 +187,8 @@ def _with_causes(error: BaseException | None) -> Iterator[BaseException]:
 
 
 def missed_by(error: BaseException | None) -> str:
-    """Returns the shipped stand-in, not yet in use, whose package the message of `error` or of its causes names."""
+    """Searches the messages of `error` and its causes for a package that has a shipped stand-in which is not yet
+    enabled. Returns the package's name, or ""."""
     for each in _with_causes(error):
         text = re.sub(r"flash[-_ ]?attention", "flash_attn", str(each).lower()).replace("-", "_")
         for name in SHIPPED:
@@ -199,7 +203,8 @@ def _needs_transformer_engine(error: BaseException) -> bool:
     files = [pathlib.Path(frame.f_code.co_filename) for frame, _ in traceback.walk_tb(error.__traceback__)]
     if any("transformer_engine" in file.with_suffix("").parts for file in files):
         return True
-    # Without the package, Megatron-LM sets its layers to None, or leaves their names undefined.
+    # Also recognize Megatron-LM's indirect errors: if Transformer Engine is missing, it sets the TE layer classes to
+    # None or leaves them undefined.
     is_absent = "'NoneType' object is not callable" in str(error) or str(error).startswith("name 'TE")
     is_local = re.search(r"--transformer-impl[ =]local", " ".join(sys.argv))
     return is_absent and not is_local and bool(files) and "megatron" in files[-1].parts

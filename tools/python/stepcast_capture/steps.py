@@ -1,4 +1,4 @@
-"""Finds the training steps in the log, and chooses one step, or one period of steps, that stands for the run."""
+"""Splits the log into training steps, and selects a representative step, or repeating cycle of steps, to predict."""
 from __future__ import annotations
 
 import dataclasses
@@ -13,19 +13,20 @@ MAX_OPERATORS = 2_000_000
 MAX_UPDATES_WITHOUT_BACKWARD = 20
 TOLERANCE = 0.01
 NOTABLE_EXCESS = 1.1
-# This many model calls without gradients suggest an RL rollout or an evaluation. Fewer only check the model, or find
-# its shapes.
+# The minimum number of model calls without gradients that suggests an RL rollout or an evaluation. Fewer calls are
+# assumed to be sanity checks or shape inference.
 FEWEST_ROLLOUT_CALLS = 8
 
 
 @dataclasses.dataclass
 class Step:
-    """One training step: the log entries between two updates of the same optimizer that each follow a backward pass."""
+    """One training step: the range [begin, end) of log entries between two updates of the same optimizer. Only updates
+    that follow a backward pass count."""
     begin: int
     end: int = 0
     batch: Batch = dataclasses.field(default_factory=Batch)
     operators: int = 0
-    traffic: int = 0  # the bytes of the tensors of the step's operators
+    traffic: int = 0  # the total bytes that the step's operators read and write
     period: int = 1  # the number of optimizer steps that this object covers
     # The source line of each model call without gradients.
     inference_lines: list[str] = dataclasses.field(default_factory=list)
@@ -69,17 +70,18 @@ class Steps:
                                                              later[(len(later) > 2 * period) + period:]))), 0)
 
     def last(self, period: int) -> Step:
-        """Returns the last `period` steps as one."""
+        """Returns a single Step that spans the last `period` steps."""
         steps = self.finished[-period:]
         return Step(steps[0].begin, steps[-1].end, sum((step.batch for step in steps), Batch()), period=period)
 
     def typical(self) -> Step:
-        """Returns the step with the median memory traffic, apart from the first."""
+        """Returns the step with the median memory traffic, ignoring the first step, which is warm-up."""
         steps = sorted(self.finished[1:], key=lambda step: step.traffic)
         return steps[len(steps) // 2]
 
     def difference(self) -> tuple[str, str]:
-        """Returns a sentence on how the steps differ, and the source line where the last two first do."""
+        """Returns a warning that describes how much the steps differ, and the source line of the first operator that
+        differs between the last two steps."""
         sizes, typical = [step.traffic for step in self.finished[1:]], self.typical().traffic
         text = (f"the steps differ: {len(sizes)} of them move {min(sizes) / typical:.2f} to {max(sizes) / typical:.2f} "
                 "times the bytes of the predicted one, and a later one may need more memory")
@@ -89,7 +91,7 @@ class Steps:
         return text, ""
 
     def outlier(self) -> str:
-        """Returns a sentence on an earlier step that did much more than the last one, or ""."""
+        """Returns a warning if a step after the warm-up has much more memory traffic than the last step, or else ""."""
         number, step = max(enumerate(self.finished[2:], 3), key=lambda pair: pair[1].traffic)
         if step.traffic <= NOTABLE_EXCESS * self.finished[-1].traffic:
             return ""

@@ -1,4 +1,5 @@
-"""Streams and events that write to the log, so that overlap needs no rule for each framework."""
+"""Replacements for CUDA streams and events that log every record, wait and sync. The overlap of computation and
+communication then follows from the log, without framework-specific rules."""
 from __future__ import annotations
 
 import contextlib

@@ -74,9 +74,10 @@ def _move_in_place() -> None:
 
     @replaces(torch.utils, "swap_tensors")
     def swap_unless_unmoved(call: Call, t1: Tensor, t2: Tensor) -> None:
-        """Skips the swap for a parameter that is on the GPU already, since it would detach DDP's hooks."""
+        """Replaces swap_tensors(), which Module.to() uses to move parameters. A parameter that is already on the GPU
+        gets its data assigned instead, since a swap would detach DDP's hooks."""
         old, new = t1, t2
-        if is_lazy(old):  # It has no data yet, and stays on the CPU until it is materialized.
+        if is_lazy(old):  # A lazy parameter has no data yet. Remember the target, and move it when it is materialized.
             old.__dict__[LAZY_TARGET] = new.device, new.dtype
         elif is_fake(old) and is_fake(new):
             assign(old, new)
@@ -94,7 +95,8 @@ def _move_in_place() -> None:
 
     @replaces(torch.jit.RecursiveScriptModule, "_apply")
     def apply_and_store(call: Call) -> Any:
-        """Stores the moved weights in a TorchScript module, which holds them in C++ where a swap does not reach."""
+        """Writes the moved weights back into a TorchScript module. It stores its weights in C++, so swapping the Python
+        tensors does not update them."""
         module = call.args[0]
         weights = list(module._parameters.items())
         call()
@@ -118,7 +120,7 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         if passing is None:
             return bool(item(tensor))
         with gpu.findings.without_guesses():
-            item(tensor)  # The CPU still waits for the GPU.
+            item(tensor)  # Read the value anyway, to record the synchronization that a real run would have.
         return passing
 
     def to_numpy(tensor: Tensor, *, force: bool = False) -> Any:
@@ -145,8 +147,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return int((tensor.untyped_storage()._cdata << 9) + tensor.storage_offset() * tensor.element_size())
 
     def address_of_storage(storage: Any) -> int:
-        """Returns a distinct address for each storage. Every fake storage has the address 0, but FSDP1 and Transformers
-        compare addresses."""
+        """Returns a distinct dummy data_ptr() for each fake storage. By default they all report 0, which breaks the
+        address comparisons in FSDP1 and Transformers."""
         return int(storage._cdata << 9 if gpu.log.is_allocated(storage) else torch._C.StorageBase.data_ptr(storage))
 
     def only_for_ours(name: str, ours: Callable[..., Any]) -> Callable[..., Any]:
@@ -168,8 +170,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
 
 
 def _to_the_only_gpu(tensor: Tensor, *args: Any, **kwargs: Any) -> Tensor:
-    """Replaces Tensor.to(). A tensor that was sent to "cuda:3" is on the only fake GPU, and a second move there must
-    not copy it."""
+    """Replaces Tensor.to(), and maps every "cuda:N" to the single fake GPU. Otherwise, a tensor that was already moved
+    to "cuda:3" would be copied again by a second .to("cuda:3")."""
     def own(value: Any) -> Any:
         return "cuda" if isinstance(value, (str, torch.device)) and str(value).startswith("cuda:") else value
 
@@ -177,8 +179,8 @@ def _to_the_only_gpu(tensor: Tensor, *args: Any, **kwargs: Any) -> Tensor:
 
 
 def _index_of(gpu: FakeGpu, tensor: Tensor) -> int:
-    """Replaces Tensor.__index__(). torch.tensor() reads a list of GPU scalars through this method, with all dispatch
-    modes off."""
+    """Replaces Tensor.__index__() to read the tracked value directly. torch.tensor() calls this method on a list of GPU
+    scalars with all dispatch modes off, so the recorder's mode cannot supply the value."""
     if not tensor.is_floating_point() and not gpu.values.knows([tensor]):
         gpu.findings.guessed("was read as a count or an index")
     return int(gpu.values.read(tensor).__index__())

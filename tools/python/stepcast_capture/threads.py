@@ -1,7 +1,7 @@
-"""Lets other threads use the fake GPU, such as one that uploads the next batch.
+"""Lets background threads use the fake GPU, such as a thread that uploads the next batch.
 
-When such a thread runs is a matter of chance. Its operators therefore enter the record when the training thread first
-uses a result of theirs, so that the record is the same each time.
+Thread scheduling is nondeterministic. To keep the record reproducible, a background thread's operators are recorded
+only when the training thread first uses one of their results.
 """
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class OtherThreads:
         queue.append(_Waiting(_storages(outputs), record))
 
     def catch_up(self, inputs: list[Tensor]) -> None:
-        """Records each thread's operators up to the last one that writes one of `inputs`."""
+        """Records the deferred operators of each background thread, up to the last one that writes any of `inputs`."""
         if not self._waiting:
             return
         needed = _storages(inputs)
@@ -54,7 +54,8 @@ class OtherThreads:
 
 def prepare_thread() -> None:
     """Sets PyTorch's thread-local state for the current thread."""
-    torch._C._set_only_lift_cpu_tensors(True)  # torch.tensor(..., device="cuda") then copies through the dispatcher.
+    # Make torch.tensor(..., device="cuda") build a CPU tensor and copy it through the dispatcher.
+    torch._C._set_only_lift_cpu_tensors(True)
     torch._C._set_multithreading_enabled(False)
 
 

@@ -1,4 +1,4 @@
-"""The older interface that names a device and a dtype together, as torch.cuda.FloatTensor does."""
+"""Supports PyTorch's legacy tensor types, such as torch.cuda.FloatTensor, on the fake GPU."""
 from __future__ import annotations
 
 import numbers
@@ -13,7 +13,7 @@ Tensor = Any
 
 
 class _TypedTensor(type):
-    """The metaclass of the stand-ins for torch.cuda.FloatTensor and its like, which would ask the driver."""
+    """The metaclass of the stand-ins for torch.cuda.FloatTensor and similar types. The real ones need a driver."""
     dtype: Any
 
     def __call__(cls, *args: Any, device: Any = None) -> Tensor:
@@ -24,14 +24,14 @@ class _TypedTensor(type):
 
 
 def _on_the_gpu(args: tuple[Any, ...], dtype: Any) -> Tensor:
-    """Returns a tensor from the arguments of a constructor, which are either its sizes or its data."""
+    """Creates a fake GPU tensor from the arguments of a legacy constructor, which are either sizes or data."""
     if all(isinstance(size, numbers.Integral) for size in args) or isinstance(args[0], torch.Size):
         return torch.empty(*args or (0,), dtype=dtype, device="cuda")
     return torch.as_tensor(args[0], dtype=dtype, device="cuda")
 
 
 def _gpu_dtype(kind: Any) -> Any:
-    """Returns the dtype of a GPU's tensor type or of its name, and None for anything else."""
+    """Returns the dtype of a type such as torch.cuda.FloatTensor, given as a class or a string; otherwise None."""
     if isinstance(kind, str) and kind.startswith("torch.cuda."):
         kind = getattr(torch.cuda, kind.rpartition(".")[2])
     return kind.dtype if isinstance(kind, _TypedTensor) else None
@@ -41,7 +41,8 @@ def _follow_the_default_type() -> None:
     construct, is_on_gpu = torch.Tensor.__new__, False
 
     def of_default_type(cls: type, *args: Any, **kwargs: Any) -> Tensor:
-        """Replaces torch.Tensor(), which follows the default type but ignores the default device."""
+        """Makes torch.Tensor() create a GPU tensor while the default tensor type is a CUDA type. That default is
+        emulated with set_default_device(), which the original constructor ignores."""
         if is_on_gpu and cls is torch.Tensor:
             return _on_the_gpu(args, torch.get_default_dtype())
         return construct(cls, *args, **kwargs)

@@ -16,11 +16,12 @@ from torch.utils._pytree import tree_map_only
 Tensor = Any
 MAX_INTEGERS, MAX_FLOATS = 1 << 21, 1 << 10
 OVERWRITES = ("copy_", "fill_", "zero_")
-# These GradScaler operators leave known values unchanged, since no gradient is assumed to be infinite.
+# GradScaler operators that are treated as leaving all known values unchanged, since all gradients are assumed finite.
 KEEPS_VALUES = ("_amp_foreach_non_finite_check_and_unscale_", "_amp_update_scale_")
 # The operators with which an MoE router chooses experts, and the position of their argument `dim`.
 CHOOSES = {"topk": 2, "max": 1, "min": 1, "argmax": 1, "argmin": 1}
-# These operators carry the result of a test for infinite gradients to the flag that the script reads.
+# Operators through which _follow_flags() propagates constant values. Scripts use them to reduce the results of isinf()
+# or isnan() on gradients to a single flag.
 COMBINES_FLAGS = re.compile(r"_to_copy|logical_\w+|bitwise_\w+|mul|add|max|any|all|sum")
 
 
@@ -49,7 +50,8 @@ def _is_small(tensor: Tensor) -> bool:
 
 
 def _tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
-    """isfinite() and isinf() reach the dispatcher as comparisons of a tensor with itself or with infinity."""
+    """Returns whether an operator tests for infinity or NaN. This includes comparisons of a tensor with itself or with
+    infinity, which is how isfinite() and isinf() reach the dispatcher."""
     if name in ("eq", "ne"):
         return args[1] is args[0] or isinstance(args[1], float) and math.isinf(args[1])
     return name in ("isnan", "isinf")
@@ -57,10 +59,11 @@ def _tests_finiteness(name: str, args: tuple[Any, ...]) -> bool:
 
 class KnownValues:
     def __init__(self, on_even_routing: Callable[[], None], is_in_model: Callable[[], bool]) -> None:
-        self._storages: dict[int, Any] = {}  # real storages, by the address of the fake one
+        self._storages: dict[int, Any] = {}  # maps the address of a fake storage to a real CPU storage with its values
         self._on_even_routing, self._is_in_model = on_even_routing, is_in_model
         self._routed: set[int] = set()  # the storages whose values follow from an assumed MoE routing
-        self._flags: dict[int, Any] = {}  # for each large tensor whose elements are all equal: that value
+        # Maps the storage address of a tensor whose elements are all equal to their value; see _follow_flags().
+        self._flags: dict[int, Any] = {}
 
     def forget(self, key: int) -> None:
         self._storages.pop(key, None)
@@ -83,7 +86,7 @@ class KnownValues:
     def read(self, tensor: Tensor) -> Tensor:
         """Like get(), for a value that the script itself reads. Warns if the value depends on an assumed MoE
         routing."""
-        # A floating-point value, such as an accuracy, does not change the step's work.
+        # Do not warn for a floating-point value, such as an accuracy, since it does not change the step's work.
         if is_fake(tensor) and _key(tensor) in self._routed and not tensor.is_floating_point():
             self._on_even_routing()
         return self.get(tensor)
@@ -103,17 +106,20 @@ class KnownValues:
 
     def follow(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor],
                outputs: list[Tensor]) -> None:
-        """Computes the `outputs` of an operator on the CPU if its inputs are known, and otherwise forgets them."""
+        """Updates the known values after an operator. If its inputs are known and its outputs are small, computes the
+        outputs on the CPU. Otherwise marks them as unknown."""
         name = func._opname
         if name in KEEPS_VALUES:
             return
-        # Inside a model, these operators route tokens. Outside, they only compute an accuracy.
+        # Inside a model, treat topk or argmax of unknown scores as MoE routing, and spread the tokens evenly over the
+        # experts. Outside a model, such operators are assumed only to compute an accuracy.
         if name in CHOOSES and outputs[-1].dtype == torch.int64 and not self.knows(inputs) and self._is_in_model():
             self._route_evenly(name, args, kwargs, outputs)
             return
         if self._follow_flags(func, args, kwargs, inputs, outputs[0]):
             return
-        # Counts are often cast to floats before they are added up.
+        # Keep the values of a cast of a small integer tensor even if the result exceeds the size limit for floats,
+        # since counts are often cast to float before they are summed.
         is_cast = name == "_to_copy" and not args[0].is_floating_point() and _is_small(args[0])
         needed = inputs[1:] if name in OVERWRITES else [] if name.startswith("new_") or "_like" in name else inputs
         if "empty" in name or name.startswith(("_foreach", "_fused")) or not self.knows(needed) or not (
@@ -169,9 +175,9 @@ class KnownValues:
         kwargs.pop("generator", None)
         if "device" in kwargs:
             kwargs["device"] = torch.device("cpu")
-        if func._opname == "histc":  # The CPU's kernel takes only floats.
+        if func._opname == "histc":  # Convert to double, since the CPU kernel of histc takes only floats.
             args = (args[0].double(), *args[1:])
         try:
             return tensors_in([func(*args, **kwargs)]) or None
-        except (RuntimeError, IndexError):  # The CPU has no such kernel.
+        except (RuntimeError, IndexError):  # The operator cannot run on the CPU, so its outputs stay unknown.
             return None

@@ -1,6 +1,6 @@
-"""Records memory that CUDA operators take from the caching allocator although it is not among their results.
+"""Records the workspace memory that CUDA operators take from the caching allocator in addition to their outputs.
 
-The sizes are those of PyTorch 2.10. tests/oracles/null_runtime compares them with its CUDA build.
+The sizes are those of PyTorch 2.10. tests/oracles/null_runtime checks them against PyTorch's CUDA build.
 """
 from __future__ import annotations
 
@@ -19,17 +19,19 @@ CUBLASLT_BYTES = 1 << 20
 
 
 def _cublas_bytes(compute_capability: int) -> int:
-    """Returns the size that CUBLAS_WORKSPACE_CONFIG sets with pairs of :KIB:COUNT, or PyTorch's default."""
+    """Returns the cuBLAS workspace size in bytes: the total of the :KIB:COUNT pairs in CUBLAS_WORKSPACE_CONFIG, or else
+    PyTorch's default."""
     pairs = re.findall(r":(\d+):(\d+)", os.environ.get("CUBLAS_WORKSPACE_CONFIG", ""))
     default = (32 << 20) if compute_capability == 90 else (8 << 20) + (128 << 10)
     return sum(int(kib) * int(count) << 10 for kib, count in pairs) if pairs else default
 
 
 def _column_sum_bytes(rows: int, columns: int, vector: int, num_sms: int, threads_per_sm: int) -> int:
-    """Returns the buffer in which the thread blocks of a sum over rows, such as a bias gradient, combine their sums.
+    """Returns the size in bytes of the buffer in which thread blocks combine their partial sums, for a sum over rows
+    such as a bias gradient.
 
-    It follows setReduceConfig() and global_memory_size() in ATen's Reduce.cuh, for accumulators of 4 bytes. A thread
-    loads `vector` adjacent columns at once.
+    Follows setReduceConfig() and global_memory_size() in ATen's Reduce.cuh, for 4-byte accumulators. Each thread loads
+    `vector` adjacent columns at once.
     """
     def power_of_two_up_to(limit: int) -> int:
         return 1 << limit.bit_length() - 1
@@ -56,22 +58,23 @@ class Workspaces:
         """Records the workspaces of the operator that was recorded last."""
         if name in GEMMS:
             self._allocate_once("cublas_workspace", _cublas_bytes(self._settings.compute_capability), site)
-            if name == "aten.addmm" and inputs[0].dim() == 1:  # cuBLASLt adds the bias.
+            # A GEMM with a bias vector runs in cuBLASLt, which has its own workspace.
+            if name == "aten.addmm" and inputs[0].dim() == 1:
                 self._allocate_once("cublaslt_workspace", CUBLASLT_BYTES, site)
         elif name == "aten.sum" and (size := self._sum_bytes(inputs[0], outputs[0], arguments.get("dim", ()))):
             self._log.free(self._log.allocate(size, "workspace", site, "sum_workspace"))
 
     def _allocate_once(self, name: str, size: int, site: CallSite) -> None:
-        """Records a workspace when it is first needed. Each thread keeps a workspace for each stream, and autograd runs
-        backward passes in a second thread."""
+        """Records a persistent workspace on first use. PyTorch keeps one per thread and stream. Autograd runs the
+        backward pass in a separate thread, so that pass gets its own workspace."""
         key = (name, site.phase in ("backward", "recompute"), self._log.stream)
         if size and key not in self._allocated:
             self._allocated.add(key)
             self._log.allocate(size, "workspace", CallSite(site.phase, "", site.source), name)
 
     def _sum_bytes(self, source: Tensor, result: Tensor, dims: Any) -> int:
-        """Returns the workspace of a sum over `dims`. A sum that includes the innermost dimension has a negligible
-        buffer."""
+        """Returns the workspace size in bytes of a sum over `dims`. Returns 0 if the innermost dimension is reduced,
+        since the buffer is negligible in that case."""
         kept = [dim for dim in range(source.dim()) if dim not in dims and dim - source.dim() not in dims]
         if not dims or not source.numel() or not any(source.stride(dim) == 1 < source.shape[dim] for dim in kept):
             return 0

@@ -1,29 +1,31 @@
-// Keeps the page in step with its address. The part after "#" holds the question's fields, and:
-//   ask      "search" or "predict": the command that gives the first plan
-//   quote    a price of the user, as "cluster=price"
-//   searched the same for the prices of the search; `compared` lists the clusters of that comparison
-//   row      the number of the opened row, as --row takes it
-//   edit     the changes of the shown plan
-//   plan     the changes of a plan that is kept for comparison, once for each
+// Keeps the page in sync with its URL. The URL fragment (after "#") holds the form's fields and these parameters:
+//   ask      "search" or "predict": the command that produces the initial plan
+//   quote    a price that the user entered, as "cluster=price"
+//   searched a user price with which the search was run, as "cluster=price"
+//   compared a cluster to include in a search with user prices
+//   row      the number of the opened result row, as passed to --row
+//   edit     the user's edits to the displayed plan
+//   plan     the edits of a plan that is kept for comparison; repeated for each such plan
 //   view     "search", "plan" or "launch"
 
 const currentState = () => new URLSearchParams(location.hash.slice(1));
 let work = new AbortController();
 
-// Cancels the work for the previous answer, and returns the signal for the next one.
+// Aborts any pending commands, and returns a new AbortSignal for the next ones.
 function restartWork() {
   work.abort();
   work = new AbortController();
   return work.signal;
 }
 
-// Moves the access key from the address to the tab's storage, so that the address can be shared.
+// Moves the access key from the URL to sessionStorage, so that the URL can be shared. Returns whether the URL had a
+// key.
 function takeKey() {
   const state = currentState();
   if (!state.has("key")) return false;
   sessionStorage.setItem("key", state.get("key"));
   state.delete("key");
-  // If the address had only the key, restore the bookmark that was opened earlier without one.
+  // If the URL contained only the key, restore the state of a URL that this tab earlier failed to load without a key.
   history.replaceState(null, "", `#${String(state) || (sessionStorage.getItem("bookmark") ?? "")}`);
   sessionStorage.removeItem("bookmark");
   return true;
@@ -42,7 +44,7 @@ function navigate(changes, state) {
   refresh();
 }
 
-// Keeps the user's prices in the address, and shows the answer at them.
+// Stores the user's prices in the URL, and updates the displayed results to use these prices.
 function followQuotes() {
   history.replaceState(null, "", addressWith({ quote: quoteTexts(), ...shownOffers && { row: [], plan: [], edit: [] } }));
   if (shownOffers) showPrices();
@@ -51,14 +53,15 @@ function followQuotes() {
 
 const asksRl = (state) => state.get("job")?.startsWith("rl") ?? false;
 
-// Predicts and shows every plan of `state`. Returns the result of the shown one, and its request.
+// Predicts and displays the unedited plan, the plans kept for comparison and the currently edited plan. Returns the
+// request and the result for the currently edited plan.
 async function comparePlans(state, source, name, run) {
   const kept = state.getAll("plan"), shown = state.get("edit") ?? "", plans = [];
   const { signal } = work;
   for (const edits of new Set(["", ...kept, shown])) {
     const { followed } = edits ? await repairOf(plans[0].result, edits) : NO_REPAIR;
     const request = { ...source, do: "predict", fields: { ...source.fields, ...editFields(edits), ...followed } };
-    // A plan that does not fit still shows its memory.
+    // Pass ignore-memory, so that the memory breakdown is available even for a plan that does not fit.
     const result = await run("Simulating the plan", { ...request, report: true, fields: { ...request.fields, "ignore-memory": "on" } });
     const repair = await repairOf(plans[0]?.result ?? result, edits);
     plans.push({ edits, repair, label: editsLabel(edits, repair) || name, request, result });
@@ -73,8 +76,8 @@ async function comparePlans(state, source, name, run) {
   return plan;
 }
 
-// Predicts the plan of the request `source`, and returns the command results that `view` shows. The title has the
-// `verdict`, such as "Recommended", only if the user has not edited the plan.
+// Predicts the plan of the request `source`, and returns the command results to display in `view`. The title is
+// prefixed with `verdict`, such as "Recommended", unless the user has edited the plan.
 async function planResults(state, view, source, { name, verdict }, run) {
   const title = verdict ? `${verdict}: ${name}` : name;
   byId("opened").textContent = state.has("edit") ? `${name}, with your changes` : title;
@@ -90,15 +93,16 @@ async function planResults(state, view, source, { name, verdict }, run) {
 // `asked`, or else the default that `predict` chooses.
 async function givenPlanResults(state, view, asked, run) {
   if (asked.served || asked.uploaded) return planResults(state, view, asked, { name: asked.served ? "Scenario" : "Captured step" }, run);
-  // Edits start from a saved plan, since the command chooses none once a field of the plan is set.
+  // Have `predict` choose and save a complete plan first, and apply the user's edits to that plan. `predict` does not
+  // choose a plan once any plan field is set.
   const chosen = await run("Choosing a plan", { ...asked, do: "choose-plan" });
   if (!chosen.ok) return chosen.exit_code === 4 ? planResults(state, view, asked, { name: "Default plan" }, run) : [chosen];
   const name = chosen.notes.some(({ code }) => code === "simplest_fitting_plan") ? "Simplest plan that fits" : "Default plan";
   return [chosen, ...await planResults(state, view, { after: chosen.job, fields: {} }, { name }, run)];
 }
 
-// Returns the result of the search `request`, ranked at the user's prices. It searches again if the server has ended the
-// process of an earlier search.
+// Returns the result of the search `request`, re-ranked with the user's prices. Re-ranking needs the search's worker
+// process, so the search is repeated if the server has already terminated that process.
 async function rankedSearch(activity, request, run) {
   const { signal } = work;
   for (let attempt = 0; attempt < 2; ++attempt) {
@@ -110,7 +114,7 @@ async function rankedSearch(activity, request, run) {
   throw new Error("The server could not apply your prices. Ask the question again.");
 }
 
-// Runs the commands that lead to `view`, and returns their results up to the first failure.
+// Runs the commands needed to display `view`, and returns their results. Stops at the first command that fails.
 async function resultsFor(state, view, run) {
   const asked = questionRequest(await withCatalogRows(state, run));
   if (state.get("ask") !== "search") return givenPlanResults(state, view, asked, run);
@@ -144,7 +148,7 @@ function setBusy(isBusy, status) {
   byId("status").textContent = status;
 }
 
-// Shows the answer for the address, and cancels the work for the previous one.
+// Cancels any pending commands, then computes and displays the results for the current URL.
 async function refresh() {
   const signal = restartWork(), state = currentState();
   const view = state.get("view") ?? (state.get("ask") === "predict" ? "plan" : "search");

@@ -1,4 +1,5 @@
-// The rows of a search: clusters, networks, plans or RL settings. Each row opens into its plan and its script.
+// The result rows of a search: clusters, networks, plans or RL settings. Each row links to its plan and its launch
+// script.
 
 const isOffers = (answer) => answer.schema === "stepcast.offers/1";
 const settingsOf = (row) => Object.fromEntries((row.settings ?? []).map((setting) => setting.trim().split(/=(.*)/s, 2)));
@@ -11,7 +12,8 @@ function rowsOf(answer) {
     .sort((a, b) => (b.row === answer.plans[0].row) - (a.row === answer.plans[0].row));
 }
 
-// Returns the row with the `number` of the address, or the recommended one.
+// Returns the result row with the given `number`, or the recommended row if `number` is 0. Adds a `name` and a
+// `verdict` for the title.
 function openedRow(rows, number) {
   const row = number ? rows.find((other) => other.row === number) ?? { row: number } : rows[0] ?? {};
   const isFirst = !number || row === rows[0];
@@ -27,11 +29,13 @@ function isRentedAlike(a, b) {
 }
 
 // Returns the overrides that turn the search's saved scenario into the scenario of `row`, or null if the search must
-// run again with --row. They omit dp, which the command derives, so that later edits need not update it.
+// run again with --row. The overrides omit plan.dp, so that stepcast derives it from the GPU count and later edits need
+// not update it.
 function rowFields(answer, row) {
   const saved = answer.plans?.[0] ?? rowsOf(answer)[0] ?? {}, fields = {};
   if (row.row === saved.row) return fields;
-  // The saved row may need memory savings, such as a chunked loss, whose defaults only the command knows.
+  // The saved scenario may have memory-saving settings, such as a chunked loss, that `row` does not use. The page does
+  // not know their defaults and cannot undo them, so in that case return null.
   const inheritsSavings = Object.keys(settingsOf(saved)).some(
     (path) => path.startsWith("training.") && (row.row === answer.own?.row || !(path in settingsOf(row))));
   if (!answer.plans || !row.plan || inheritsSavings || (isOffers(answer) && !isRentedAlike(saved, row))) return null;
@@ -59,7 +63,8 @@ function slotted(host, node, name) {
   return element("slot", { name });
 }
 
-// Adds a button that asks the question again with the largest saving, if the form has a control for each of its flags.
+// Adds a "Try this" button that reruns the search with the flags of the largest suggested cost saving. The button is
+// omitted if any of these flags has no enabled control in the form.
 function addSavingButton(host, answer) {
   const flags = [...answer.saving_flags[0]?.matchAll(/--(\S+)(?: (?!--)(\S+))?/g) ?? []];
   const applies = ([, name]) => question.elements[name]?.disabled === false;
@@ -71,7 +76,7 @@ function addSavingButton(host, answer) {
   host.shadowRoot.querySelector(".saving p").append(slotted(host, linkButton("Try this", askAgain), "saving"));
 }
 
-// Makes the rows of the report in `host` open, and their prices editable.
+// Adds "Plan" and "Script" links to each result row of the report in `host`, and makes the prices editable.
 function addChoices(host, result) {
   const table = host.shadowRoot.querySelector(".ranking table, table:has(.chosen)"), answer = JSON.parse(result.output);
   if (!table) return;
@@ -80,11 +85,14 @@ function addChoices(host, result) {
     addPrices(host, table, result, answer);
   }
   const { rows } = result, hasScripts = currentState().get("model") !== CAPTURED;
-  table.className = "";  // The page measures this table, which is now wider than the report has estimated.
+  // Remove the layout class that the report chose from an estimated width. The added column widens the table, so the
+  // page measures the table itself.
+  table.className = "";
   table.tHead.rows[0].append(element("th", { className: "t" }, isOffers(answer) ? "Open" : "open"));
   for (const line of table.tBodies[0].rows) {
     const shown = line.sectionRowIndex + 1, cell = line.insertCell();
-    if (answer.networks && shown > rows.length) continue;  // The last rows are networks that cannot run the job.
+    // Add no links to the last rows, which are networks that cannot run the job.
+    if (answer.networks && shown > rows.length) continue;
     const row = isOffers(answer) ? rows[shown - 1] : rows.find((other) => other.row === shown) ?? (line.classList.contains("chosen") ? {} : { row: shown });
     const link = (label, view) => Object.assign(linkButton(label, () => openRow(row.row, view)),
                                                 { value: view, ariaLabel: `${label} of ${row.label ?? `row ${shown}`}` });

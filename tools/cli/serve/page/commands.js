@@ -5,7 +5,7 @@ async function post(request) {
     method: "POST",
     headers: { "Content-Type": "application/json", "X-Stepcast-Key": sessionStorage.getItem("key") ?? "" },
     body: JSON.stringify(request),
-    keepalive: request.do === "cancel",  // The tab may be closing.
+    keepalive: request.do === "cancel",  // Deliver a cancel request even if the tab is closing.
   }).catch(() => {
     throw new Error("The server has stopped. Run stepcast serve again, and open the address that it prints.");
   });
@@ -36,7 +36,7 @@ async function runCommand(request, signal, onProgress) {
     if ("exit_code" in answer) {
       signal.removeEventListener("abort", cancel);
       const result = { ...answer, job, command, action: request.do, ok: answer.exit_code === 0 };
-      // A failure of the machine, such as a full disk, may not happen again.
+      // Do not cache exit codes above 4, since such failures (a full disk, for example) may be transient.
       if (result.exit_code <= 4) finishedCommands.set(key, result);
       return result;
     }

@@ -1,4 +1,4 @@
-// Writes figures as the commands do (sim/base/text). A no-break space keeps a number with its unit.
+// Formats numbers in the same way as the command line (sim/base/text). A no-break space joins each number to its unit.
 
 const withUnit = (number, unit) => `${number}\u00a0${unit}`;
 const asShown = (number) => Number(number.toPrecision(3));
@@ -30,7 +30,8 @@ function durationText(seconds) {
 
 const priceText = (usd) => usd.toFixed(2);
 
-// Returns "2600000" for "$2.6M" or "2,600,000". Any other text stays, so that the command reports it.
+// Returns "2600000" for "$2.6M" or "2,600,000". Returns unrecognized text unchanged, so that stepcast reports the
+// error.
 function plainAmount(text) {
   const [, digits, suffix] = text.replace(/[$\s]|USD|,(?=\d{3}\b)/g, "").match(/^(\d*\.?\d+)([kKM]?)$/) ?? [];
   return digits ? String(Number(digits + ({ "": "", M: "e6" }[suffix] ?? "e3"))) : text;

@@ -6,10 +6,11 @@ function matchesQuery(text, query) {
   return plain(query).split(" ").every((word) => plain(text).replaceAll(" ", "").includes(word));
 }
 
-// Returns the server's description of a name that the command line takes, such as "20b" or "4090", or "".
+// Asks the server to describe the model or cluster `name`, such as "20b" or "4090". Resolves to "" for an unknown name.
 const describeName = (menu, name) => post({ do: menu.name, name }).then(({ description }) => description, () => "");
 
-// Returns the option of `menu` for a typed name, which may be a new one, or null.
+// Returns the option of `menu` with the typed `name`. If the menu lacks it but the server recognizes the name, returns
+// a new option. Otherwise returns null.
 async function optionNamed(menu, name) {
   const known = [...menu.options].find((option) => option.text === name && !option.disabled);
   if (known || !name) return known ?? null;
@@ -17,9 +18,10 @@ async function optionNamed(menu, name) {
   return title ? Object.assign(new Option(name), { title }) : null;
 }
 
-// Puts a combobox in front of the select `menu`, which stays in the form and keeps the value. The keys follow the ARIA
-// pattern "editable combobox with list autocomplete". Returns two functions: `showValue` shows the menu's value, and
-// `settle` takes the typed name, or makes the form invalid if nothing has that name.
+// Adds a searchable combobox for the <select> element `menu`, which stays in the form and holds the value. Keyboard
+// handling follows the ARIA pattern "editable combobox with list autocomplete". Returns two functions: `showValue`
+// copies the menu's value to the combobox, and `settle` selects the typed name, or marks the form invalid if the name
+// is unknown.
 function addPicker(menu) {
   const list = element("div", { id: `${menu.name}-choices`, className: "choices", role: "listbox", hidden: true,
                                 ariaLabel: menu.ariaLabel, tabIndex: -1 });
@@ -80,7 +82,7 @@ function addPicker(menu) {
   function showValue() {
     if (lookup && menu.value === shownValue) return;
     const [option] = menu.selectedOptions;
-    // An option that came from the address has no description yet.
+    // An option that was created from the URL has no description yet, so fetch one from the server.
     if (menu.value !== shownValue && option && !option.title && !option.value.startsWith("@"))
       describeName(menu, option.value).then((title) => {
         option.title = title;
@@ -96,7 +98,7 @@ function addPicker(menu) {
     settle();
   };
   input.oninput = (event) => {
-    event.stopPropagation();  // Searching does not change the question.
+    event.stopPropagation();  // Keep the form from treating search text as a changed input.
     const query = input.value.trim();
     complain("");
     open(query);
@@ -113,7 +115,7 @@ function addPicker(menu) {
     else return;
     event.preventDefault();
   };
-  list.onmousedown = (event) => event.preventDefault();  // The input keeps the focus.
+  list.onmousedown = (event) => event.preventDefault();  // Keep the focus in the text input.
   menu.form.addEventListener("reset", () => { lookup = null; });
   return { showValue, settle };
 }

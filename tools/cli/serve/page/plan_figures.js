@@ -1,8 +1,8 @@
-// The figures of edited plans: the headline, the memory bar, and the table that compares plans.
+// Displays the predictions for edited plans: the headline, the memory bar, and the table that compares plans.
 
 const MEMORY_PARTS = [["weights", "parameters"], ["gradients", "gradients"], ["optimizer", "optimizer_state"], ["activations", "activations"]];
 
-// "fit" is an enumeration of the JSON output (tools/manual/json-output.md).
+// "does not fit" is one of the fixed values of "fit" in the JSON output (tools/manual/json-output.md).
 const doesNotFit = (step) => step.fit === "does not fit";
 
 // Formats the reserved memory and the GPU's capacity, as in "17.5 of 23.5 GiB".
@@ -10,7 +10,7 @@ function memoryText({ reserved_memory_bytes: reserved, memory_capacity_bytes: ca
   return `${threeDigits(reserved / sizeUnit(capacity)[0])} of ${sizeText(capacity)}`;
 }
 
-// Draws the parts of the most loaded stage's memory against its capacity.
+// Draws a stacked bar of the memory breakdown for the pipeline stage that uses the largest share of its GPU memory.
 function showMemory(step) {
   byId("memory").hidden = !step?.stages?.length;
   if (byId("memory").hidden) return;
@@ -31,7 +31,8 @@ function showMemory(step) {
     ([name, bytes]) => entry(name, withUnit((bytes / unit[0]).toFixed(1), unit[1]))));
 }
 
-// Shows the headline of the prediction's report. A plan that cannot run has no time and no price.
+// Shows the prediction's headline and memory bar. If the plan is invalid or does not fit, the headline says so instead
+// of giving a time and a cost.
 function showSummary(result) {
   const step = result.ok ? JSON.parse(result.output) : null;
   byId("headline").className = step && !doesNotFit(step) ? "" : "bad";
@@ -52,7 +53,8 @@ function planCells(result) {
           run?.rent_usd ? noteCell(moneyText(run.rent_usd)) : noteCell("–", run?.ends ? "no price" : "")];
 }
 
-// Shows a row for each of `plans`, which have `edits`, a `label` and a `result`. `kept` lists the edits that stay listed.
+// Shows a table row for each of `plans`, which have `edits`, a `label` and a `result`. `shown` holds the edits of the
+// selected plan, and `kept` the edits of each plan that the user has kept for comparison.
 function showPlans(plans, shown, kept) {
   const body = byId("compared").querySelector("tbody"), hadFocus = body.contains(document.activeElement);
   body.replaceChildren(...plans.map(({ edits, label, result }) => {

@@ -1,5 +1,5 @@
-// The plan editor. Edits are a query string of paths and values, such as "plan.tp=2&num_gpus=16", with the latest one
-// last. The server repairs an edited plan (plan_repair.h).
+// The plan editor. Edits are stored as a query string of field paths and values, such as "plan.tp=2&num_gpus=16", with
+// the latest edit last. The server "repairs" an edited plan by adjusting other fields to keep it valid (plan_repair.h).
 
 const editor = byId("changes");
 const keyOf = (path) => path.split(".").at(-1);
@@ -12,7 +12,8 @@ const planDefaults = {};  // the program's defaults for the editor's plan fields
 // These keys of planValues() describe the job, and are not settings.
 const JOB_FACTS = ["is_captured", "node_gpus", "most_gpus"];
 
-// A control of the cluster is shown while its condition holds. The server names the plan's controls to hide.
+// The conditions under which the cluster controls are visible. Plan controls are not listed, because the server reports
+// which of them to hide (idle_fields).
 const CONTROL_CONDITIONS = {
   num_gpus: (plan) => plan.most_gpus !== 1,
   nic_bandwidth: (plan) => Boolean(plan.nic_bandwidth) && plan.num_gpus > plan.node_gpus,
@@ -32,7 +33,8 @@ function planValues(result) {
 const NO_REPAIR = { followed: {}, idle_fields: [] };
 const knownRepairs = new Map();
 
-// Returns the server's repair of `edits` to the plan of the prediction `first`.
+// Asks the server to apply `edits` to the plan of the prediction `first`. Returns `followed`, the other changes needed
+// to keep the plan valid, and `idle_fields`, the fields that do not apply to the plan.
 async function repairOf(first, edits) {
   if (!first.ok) return NO_REPAIR;
   const key = `${first.job} ${edits}`;
@@ -46,7 +48,8 @@ function editsLabel(edits, { followed }) {
   return capitalized([...new URLSearchParams(edits)].map(([path, value]) => settingWords(path, followed[path] ?? value)).join(", "));
 }
 
-// Shows the values of an edited plan, whose prediction is `result`. `first` has the values of the first plan.
+// Fills the editor with the values of an edited plan, whose prediction is `result`. `first` holds the values of the
+// unedited plan, or is null if its prediction failed.
 function showEditor(first, { edits, repair, result }) {
   const { followed, idle_fields: idle } = repair, focused = document.activeElement;
   const values = planValues(result) ?? { ...planDefaults, ...first, ...Object.fromEntries([edits, followed].flatMap(editPairs)) };
@@ -54,7 +57,7 @@ function showEditor(first, { edits, repair, result }) {
   for (const control of controls) {
     const key = keyOf(control.name), isFixed = first?.is_captured && !["num_gpus", "nic_bandwidth"].includes(key);
     if (control.options || control !== focused || !edited.has(control.name)) setControl(control, valueText(values[key] ?? ""));
-    // Without a first plan, nothing is known about the job, and any control may repair it.
+    // If the unedited plan could not be predicted, show every control, since any of them might fix the problem.
     const applies = !first || edited.has(control.name) || (CONTROL_CONDITIONS[key]?.(values) ?? !idle.includes(control.name));
     control.parentElement.hidden = Boolean(isFixed) || !applies;
     control.classList.toggle("edited", edited.has(control.name) || control.name in followed);
@@ -83,7 +86,8 @@ function editPlan(changes) {
   showEdits(String(edits));
 }
 
-// Returns a button that applies the `remedy` of a problem, or "" if the editor cannot. The command derives dp.
+// Returns a button that applies `remedy`, a suggested fix for an error, or "" if the editor cannot make those changes.
+// plan.dp is skipped because stepcast derives it.
 function remedyButton(remedy) {
   const changes = Object.entries(settingsOf(remedy)).filter(([path]) => path !== "plan.dp");
   const isEditable = ([path]) => path.startsWith("plan.") || editor.elements[path] || /^training\.(loss|batching|optimizer)$/.test(path);

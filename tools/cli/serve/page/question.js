@@ -9,7 +9,8 @@ const pickers = [question.elements.model, question.elements.topology].map(addPic
 const plainOption = (value) => new Option(valueWords(value), value);
 const plainOptions = (values) => values.map(plainOption);
 
-// Returns the visible entries of a menu: the current ones first, and numbers in names by their value.
+// Returns the visible menu entries, with the entries marked `current` first. Names are sorted in natural order, so "8b"
+// precedes "70b".
 const menuOrder = (entries) => entries.filter((entry) => !entry.hidden)
   .sort((a, b) => b.current - a.current || a.name.localeCompare(b.name, "en", { numeric: true }));
 
@@ -21,7 +22,7 @@ function menuOptions(entries, first) {
   });
 }
 
-// Fills the menus of both forms from the server's answer to "setup".
+// Fills the menus of the main form and the plan editor from the server's response to the "setup" request.
 function fillMenus(setup) {
   const { model, topology } = question.elements;
   for (const menu of document.querySelectorAll("[data-values], [data-list]")) {
@@ -45,19 +46,20 @@ async function fillStacks() {
   menu.append(...plainOptions(stacks.filter((name) => !entries[`stacks/${name}`].hidden && isNew(name))));
 }
 
-// Sets the value of a control. A menu gains the value if it lacks it.
+// Sets the value of a control. If the control is a <select> without such an option, adds the option first.
 function setControl(control, value) {
   if (control.options && ![...control.options].some((option) => option.value === value)) control.add(plainOption(value));
   control.value = value;
 }
 
-// Gives the controls of the question the values in the URLSearchParams `values`, and the others their defaults.
+// Fills the form from the URLSearchParams `values`. Controls without a value are reset to their defaults.
 function fillQuestion(values) {
   question.reset();
-  question.elements.runs.value = "";  // A reset leaves hidden inputs unchanged.
+  question.elements.runs.value = "";  // Clear this hidden input explicitly, since reset() does not.
   for (const control of question.querySelectorAll("[name]")) {
     const value = values.get(control.name);
-    // In a comparison of networks, an address without "networks" means that none is selected, and not the default.
+    // A control that is missing from the URL keeps its default. The exception is "networks" in a network comparison,
+    // where a missing value means that no network is selected.
     if (value === null && (control.name !== "networks" || values.get("cluster") !== "network")) continue;
     if (["checkbox", "radio"].includes(control.type)) control.checked = values.getAll(control.name).includes(control.value);
     else setControl(control, value);
@@ -78,8 +80,8 @@ function filterCandidates() {
     label.classList.toggle("filtered", !label.control.checked && !matchesQuery(label.textContent, byId("filter").value));
 }
 
-// Returns whether each condition of the controls' data-when attributes holds. It also deselects the comparison of
-// networks for RL and captured jobs, which do not offer it.
+// Returns an object that tells which of the conditions in the controls' data-when attributes are true. Also deselects
+// the network comparison for RL and captured jobs, which do not support it.
 function questionConditions() {
   const { model, job, cluster } = question.elements;
   const isFile = [SERVED, CAPTURED].includes(model.value), isRl = !isFile && job.value.startsWith("rl");
@@ -131,7 +133,7 @@ function requestField([name, value]) {
   return [name, name.startsWith("vary.") ? value.replaceAll(" ", "") : value];
 }
 
-// Returns the part of a request that states the question in `state`.
+// Converts the form values in `state` to the request fields that specify the model, the job and the cluster.
 function questionRequest(state) {
   const { model, config, capture, runs, job, cluster, topologies, networks, ...flags } = Object.fromEntries(state);
   const isFlag = ([name, value]) => value && question.elements[name] && !name.startsWith("quote.");
@@ -170,9 +172,10 @@ byId("filter").oninput = (event) => {
   event.stopPropagation();
   filterCandidates();
 };
-// The browser can point at an invalid control only if it is unfolded.
+// Expand the <details> around an invalid control, since the browser can show a validation error only on a visible
+// control.
 question.addEventListener("invalid", ({ target }) => target.closest("details")?.setAttribute("open", ""), true);
-// Enter submits the question with its first visible button.
+// Pressing Enter in an input clicks the form's first visible submit button.
 question.onkeydown = (event) => {
   if (event.key !== "Enter" || event.defaultPrevented || !event.target.matches("input")) return;
   event.preventDefault();

@@ -1,4 +1,4 @@
-// The user's prices per GPU hour, which the form and the table of a comparison both edit.
+// Manages the user's prices per GPU hour, which can be edited both in the form and in the cluster comparison table.
 
 const quotes = new Map();  // the user's prices, keyed by cluster name
 const shippedClusters = new Map();
@@ -8,9 +8,9 @@ const quoteTexts = () => [...quotes].map((quote) => quote.join("="));
 const quoteValue = (text) => /^\$?\d{0,6}(\.\d*)?$/.test(text) && Number(text.replace("$", "")) || 0;
 const priceInputs = () => [...document.querySelectorAll("[data-cluster]")];
 
-// Takes the price that the user is typing. An emptied price returns to the list price.
+// Handles typing in a price field. Clearing the field restores the cluster's list price.
 function takeQuote(event) {
-  event.stopPropagation();  // A price does not change the question.
+  event.stopPropagation();  // Keep the form's input handler from marking the results as stale.
   const { cluster } = event.target.dataset, text = event.target.value.trim(), isValid = text === "" || quoteValue(text) > 0;
   for (const input of priceInputs().filter(({ dataset }) => dataset.cluster === cluster)) {
     if (input !== event.target) input.value = text;
@@ -19,7 +19,7 @@ function takeQuote(event) {
   if (!isValid) return;
   if (text) quotes.set(cluster, text);
   else quotes.delete(cluster);
-  // Only a search can tell whether a cluster without a row wins at this price.
+  // If the results have no row for this cluster, mark them as stale, since only a new search can rank the cluster.
   if (shownOffers?.answer.plans.every((row) => row.topology !== cluster)) byId("stale").hidden = false;
   followQuotes();
 }
@@ -46,7 +46,7 @@ function fillQuotes(state) {
   if (quotes.size > 0) byId("quotes").parentElement.open = true;
 }
 
-// Shows a price field for each cluster that the question compares.
+// Shows a price field for each cluster that the search will compare.
 function showQuoteFields() {
   const checked = [...byId("candidates").querySelectorAll(":checked")].map((box) => box.value), { vendor } = question.elements;
   for (const label of byId("quotes").children) {
@@ -56,21 +56,25 @@ function showQuoteFields() {
   }
 }
 
-// Returns the clusters to compare at the user's prices if none is checked. `shown` are those of the answer on the
-// page. The list is empty if the command can choose, or keeps the scenario's own cluster.
+// Returns the clusters to compare when the user has not checked any: all clusters marked `current`, plus those with a
+// user price. `shown` lists the clusters in the displayed results. Returns an empty list if there are no user prices,
+// so that the search chooses the clusters, or if the user has priced a scenario's own cluster and only that cluster is
+// shown.
 function comparedClusters(model, shown) {
   if (quotes.size === 0 || ([SERVED, CAPTURED].includes(model) && shown.length === 1 && quotes.has(shown[0]))) return [];
   const current = [...shippedClusters.values()].filter((cluster) => cluster.current).map(({ name }) => name);
   return [...new Set([...current, ...quotes.keys()])].filter((name) => shippedClusters.has(name));
 }
 
-// Adds the prices of the search to `request`. Clusters without one keep their list price, with its range and its age.
+// Adds the clusters to compare and the user's prices from `state` to the search `request`. Clusters without a user
+// price are passed by name, so that they keep their list price, including its range and date.
 function addQuotes(request, state) {
   const searched = [...quotesIn(state, "searched")];
   const compared = state.getAll(state.has("topologies") ? "topologies" : "compared");
   if (compared.length === 0 && searched.length > 0) request.fields.price = searched[0][1];
   const quoted = new Map(searched.filter(([name]) => compared.includes(name)));
-  // Pass automatically chosen clusters with a rental limit as quotes, since only --offers can cap their GPU count.
+  // If the page chose the clusters, pass each cluster that has a maximum rentable GPU count as a quote at its list
+  // price. Quotes become --offers, which is the only way to cap the GPU count.
   for (const name of state.has("topologies") ? [] : compared.filter((other) => !quoted.has(other)))
     if (shippedClusters.get(name)?.rented_up_to > 0) quoted.set(name, String(shippedClusters.get(name).price));
   const listed = compared.filter((name) => !quoted.has(name));
@@ -89,7 +93,7 @@ async function withCatalogRows(state, run) {
   return new URLSearchParams([...state, ...added.map((name) => ["compared", name])]);
 }
 
-// Returns the address parameters that make a search use the user's prices.
+// Returns the URL parameters that make a search use the user's prices.
 function searchedQuotes(values, shown) {
   if (values.get("cluster") !== "find") return {};
   const compared = values.has("topologies") ? [] : comparedClusters(values.get("model"), shown);

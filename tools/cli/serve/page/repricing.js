@@ -1,7 +1,8 @@
-// Shows a comparison of clusters at the user's latest prices. The process that has searched prices and ranks its choices
-// again, and writes a new report (sim/offers/repricing.h), which is much faster than a new search.
+// Updates a cluster comparison when the user changes a price. The worker process that ran the search recomputes the
+// costs, re-ranks the results and writes a new report (sim/offers/repricing.h), which is much faster than a new search.
 
-let shownOffers = null;  // the comparison on the page: the result of its `search`, and its JSON `answer`
+// The displayed cluster comparison, or null. `search` is the command's result, and `answer` is its parsed JSON output.
+let shownOffers = null;
 
 const clusterOf = (answer, row) => answer.offers.find(({ name }) => name === row.offer).topology;
 
@@ -16,8 +17,9 @@ function changedPrices(answer) {
   return prices;
 }
 
-// Returns the result `search` with its `report` and its `rows` at the user's prices, or null if the server has ended the
-// process of that search. A row keeps the number that the search gave it, since --row takes that number.
+// Returns the result `search` with its `report` and `rows` updated for the user's prices, or null if the server has
+// terminated that search's worker process. Each row keeps its number from the original search, since --row expects that
+// number.
 async function atQuotes(search) {
   if (!search.report) return search;
   const answer = JSON.parse(search.output), searched = rowsOf(answer), prices = isOffers(answer) ? changedPrices(answer) : {};
@@ -30,8 +32,8 @@ async function atQuotes(search) {
   return { ...search, report, rows, isRepriced: true, searched: search };
 }
 
-// Replaces the report after a price has changed. The field in which the user types keeps the focus, and its place on the
-// screen.
+// Replaces the report after a price has changed. The field in which the user is typing keeps its focus and its position
+// on the screen.
 async function showPrices() {
   const signal = restartWork();
   byId("answer").ariaBusy = "true";
@@ -46,7 +48,8 @@ async function showPrices() {
   setBusy(false, byId("report").shadowRoot.querySelector("h1").textContent);
 }
 
-// Lets the user edit the prices in `table`, which ranks the choices of `result` in the report in `host`.
+// Replaces the price cells of `table`, the ranking in the report in `host`, with input fields. Also adds a button to
+// search again with the edited prices.
 function addPrices(host, table, result, answer) {
   result.rows.forEach((row, index) => {
     const cluster = clusterOf(answer, row), input = priceInput(cluster, { ariaLabel: `USD per GPU hour of ${row.label}` });

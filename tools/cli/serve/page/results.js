@@ -1,4 +1,4 @@
-// Shows what commands print and write. Only their reports are markup; everything else is inserted as text.
+// Displays the output of commands. Only their HTML reports are inserted as markup; everything else is inserted as text.
 
 const byId = (id) => document.getElementById(id);
 
@@ -32,16 +32,16 @@ function codeBlock(id, title, text) {
                  element("div", { className: "bar" }, element("h2", {}, title), copy), code);
 }
 
-// Reports are laid out for a wider column than this page has.
+// Extra CSS that makes a report more compact, since reports are designed for a wider column than this page has.
 const COMPACT_REPORT = `[hidden] { display: none; } h1 { margin-top: .4rem; } .chosen { background: var(--tint); }
   td:has(slot), tr:has(slot) td { vertical-align: middle; }
   @media screen { .wide { font-size: .8rem; } th, td { padding: .3em .4em; } .wide img { min-width: 0; } tr:has(slot) .long { min-width: 7em; }
     .ranking td.t { white-space: normal; } .ranking td:nth-child(2) { min-width: 8.5em; } }`;
 
-// Scripts that DOMParser has parsed never run.
+// Parses a result's HTML report. DOMParser is used because it never runs the scripts that it parses.
 const reportPage = (result) => new DOMParser().parseFromString(result.report, "text/html");
 
-// Returns the page of --report. A shadow tree keeps the report's style separate.
+// Returns an element that displays the result's HTML report. A shadow DOM isolates the report's CSS from the page.
 function reportBlock(result) {
   const host = element("div", { id: "report" });
   host.attachShadow({ mode: "open" }).adoptedStyleSheets = [TABLE_STYLE];
@@ -52,7 +52,8 @@ function reportBlock(result) {
 function fillReport(host, result) {
   const page = reportPage(result);
   const style = [...page.querySelectorAll("style")].map((sheet) => sheet.textContent).join("\n");
-  if (result.action === "predict") page.querySelector("h1").remove();  // The headline is above the editor.
+  // Remove a prediction's headline, since the page already shows it above the plan editor.
+  if (result.action === "predict") page.querySelector("h1").remove();
   host.shadowRoot.replaceChildren(
     element("style", {}, style.replaceAll(":root", ":host"), COMPACT_REPORT), ...page.querySelector("main").childNodes);
   rewordTexts(host.shadowRoot);
@@ -73,8 +74,8 @@ function failureTitle({ exit_code: code, problems }) {
   return { 2: "Check your entries", 3: "Check your entries", 6: "Not supported" }[code] ?? "The command failed";
 }
 
-// Shows a message. If a command has failed with `problems`, it offers their remedies, and marks the controls of the flags
-// and fields that they name.
+// Shows an error message. `problems` are the structured errors of a failed command. Each suggested fix in them gets a
+// button, and the form controls that they name are marked as invalid.
 function showProblem(title, text, problems = []) {
   const remedies = new Map(problems.flatMap((problem) => problem.remedies ?? []).map((remedy) => [remedy.text, remedy]));
   byId("problem").hidden = false;
@@ -86,9 +87,11 @@ function showProblem(title, text, problems = []) {
     control.ariaInvalid = names.includes(control.name) ? "true" : null;
 }
 
-let showsCommands = false;  // Once the user has unfolded the commands, they stay open.
+// Whether the user has expanded the list of terminal commands, so that it stays open for later results.
+let showsCommands = false;
 
-// Shows the last of `results`. The others are the commands that lead to it.
+// Displays the last of `results`. The earlier results are from the commands that prepared it, whose warnings and
+// command lines are shown too.
 function showResults(results) {
   const last = results.at(-1), blocks = [];
   const isError = !last.ok && !last.report;

@@ -1,10 +1,11 @@
-// Sends the user's files to the server, in pieces that fit into its requests.
+// Uploads the user's files to the server, in chunks that stay below the server's request size limit.
 
 const UPLOAD_PIECE_BYTES = 45_000;
 const MAX_FILE_BYTES = 64 * 2 ** 20;
 const storedName = (name) => name.replace(/[^\p{L}\p{M}\p{N}_.-]|^[.-]/gu, "_");
 
-// Returns a different name for each of `files`. A scenario and a log that share a name keep sharing it.
+// Returns a unique, sanitized file name for each of `files`. Files with the same stem, such as a scenario and its log,
+// keep a common stem.
 function storedNames(files) {
   const [stems, names] = [new Map(), new Set()];
   for (const { name } of files) {
@@ -19,7 +20,8 @@ function storedNames(files) {
   return [...names];
 }
 
-// Returns the ID of the upload and the names of `files`, separated by spaces. The address keeps this text.
+// Uploads `files`. Returns the upload ID followed by the stored file names, separated by spaces. This string is saved
+// in the URL.
 async function uploadFiles(files) {
   const id = crypto.randomUUID().replaceAll("-", "");
   const names = storedNames(files);
@@ -37,7 +39,8 @@ async function uploadFiles(files) {
 const uploadId = (upload) => upload.split(" ")[0];
 const uploadNames = (upload) => upload.split(" ").slice(1).join(", ");
 
-// Returns `files` with the scenario changed to name its record without a folder.
+// Checks that `files` are a captured scenario and its .capture.gz file. Returns both, with the scenario rewritten to
+// refer to the .capture.gz file by its uploaded name, without a folder.
 async function captureFiles(files) {
   const scenarios = files.filter((file) => file.name.endsWith(".json"));
   const records = files.filter((file) => file.name.endsWith(".capture.gz"));
@@ -49,7 +52,8 @@ async function captureFiles(files) {
   return [new File([JSON.stringify(scenario, null, 2)], scenarios[0].name), records[0]];
 }
 
-// Lets `button` open the file input after it, and passes the files to `take`. Its errors appear in `hint`.
+// Makes `button` open the file input that follows it, and passes the chosen files to `take`. Errors from `take` are
+// shown in the element `hint`.
 function onFilesChosen(button, hint, take) {
   const input = button.nextElementSibling;
   button.onclick = () => input.click();

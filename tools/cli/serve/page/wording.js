@@ -1,7 +1,8 @@
-// Commands advise a terminal user with flags. These functions name the page's own controls instead. They change
-// only the text that is shown: if a pattern no longer matches, the reader sees the terminal's wording.
+// Rewrites stepcast's messages for the web page, replacing mentions of command-line flags with the names of the page's
+// controls. This affects only the displayed text: if a pattern stops matching, the user sees the original message.
 
-const settingNames = new Map();  // by "path=value"; the server has them from sim/html/pages/plain_words.h
+// Maps "path=value" to a readable name for that setting. The server supplies the names (sim/html/pages/plain_words.h).
+const settingNames = new Map();
 const VALUE_NAMES = { true: "on", false: "off", one_f_one_b: "1F1B" };
 
 const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
@@ -49,7 +50,7 @@ const PAGE_WORDING = [
   [/\btp \d+, pp \d+, .*|^Not tried[,:] .*/g, (fields) => fields.replace(/\w+_\w+/g, valueWords)],
   [/\b(undated, )?quotes\.csv\b/g, "the price in the table"],
 ];
-// The page's names for the flags that have no control of the same name with a short label.
+// Display names for the flags whose name cannot be taken from the label of a form control.
 const FLAG_NAMES = {
   measured: "Measured runs", launch: "Launch script", topologies: "Compare only these", topology: "Type of cluster",
   model: "Model", tokens: "Tokens", lora: "Fine-tuning with LoRA", qlora: "Fine-tuning with QLoRA", dpo: "DPO", vary: "Other designs",
@@ -58,18 +59,21 @@ const FLAG_NAMES = {
 
 const controlName = (flag) => FLAG_NAMES[flag] ?? labelOf(question.querySelector(`[name="${flag}"]`));
 
-// Returns `text` in the words of the page. Flags for which the page has no control stay, as do whole command lines.
+// Returns `text` with flags replaced by the names of the page's controls. Flags without a control, and complete command
+// lines, are left unchanged.
 function inPageWords(text) {
   for (const [pattern, replacement] of PAGE_WORDING) text = text.replace(pattern, replacement);
   return text.replace(/(?:stepcast \w+|capture it again with|\w\.py)(?: (?:\S+\.json|--?[\w-]+(?: [\w.,=/]*\w)?))+|(?<![\w-])--([a-z][a-z-]*)/g,
                       (found, flag) => flag && controlName(flag) ? `“${controlName(flag)}”` : found);
 }
 
-// Removes the advice that needs a flag for which the page has no control. It is a clause, or a later sentence.
+// Removes each clause or sentence, other than the first, that starts with a flag. After inPageWords(), such text is
+// advice about a flag that the page has no control for.
 const withoutFlagAdvice = (text) => text.replace(/(?:;|(?<=\.)) (?:predict )?--[a-z](?:[^.;]|\.\w)*(\.?)/g,
                                                  (found, period) => found.startsWith(";") ? period : "");
 
-// Rewords a report, except for its title, which has the user's name of the scenario, and its code.
+// Rewrites the text of a report with inPageWords() and withoutFlagAdvice(). Skips styles, code blocks and the title,
+// which contains the user's name for the scenario.
 function rewordTexts(root) {
   const isOwnText = (parent) => parent?.closest("h1, style, pre");
   const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);

@@ -46,7 +46,8 @@ class _Rope(torch.autograd.Function):
 
 
 class _LinearCrossEntropy(torch.autograd.Function):
-    """Computes the gradients in the forward pass, from chunks of logits that are as large as the hidden states."""
+    """Liger's fused LM head and cross-entropy. It computes the logits in chunks of tokens, each about the size of the
+    hidden states tensor, and already computes the gradients in the forward pass."""
 
     @staticmethod
     def forward(context: Any, hidden: Tensor, weight: Tensor, labels: Tensor) -> Tensor:
@@ -66,7 +67,8 @@ class _LinearCrossEntropy(torch.autograd.Function):
 
     @staticmethod
     def backward(context: Any, gradient: Tensor) -> tuple[Any, ...]:
-        torch.cuda.current_stream().synchronize()  # Liger tests whether the gradient is 1.
+        # Record the sync with which Liger checks on the host whether the incoming gradient is 1.
+        torch.cuda.current_stream().synchronize()
         return *context.saved_tensors, None
 
 

@@ -1,1 +1,1 @@
-"""`stepcast profile --for` on a capture: repeats the operators of a record on a real device, and times them."""
+"""Implements `stepcast profile --for` for a capture: replays the recorded operators on a real device and times them."""

@@ -1,5 +1,5 @@
-"""Builds real arguments for recorded calls. A tensor lies in the storage that an earlier operator has written, so
-caches and the allocator are in the state in which training finds them."""
+"""Builds real tensor arguments for recorded calls. An input reuses the storage that its producing operator wrote, so
+that the hardware caches and the allocator are in the same state as during training."""
 from __future__ import annotations
 
 from collections.abc import Iterator
@@ -22,8 +22,8 @@ class Storages:
         self._random = torch.randn(RANDOM_VALUES, device=device) * 0.02
 
     def begin_step(self) -> None:
-        """Drops the previous step's tensors and refills the weights, which updates with synthetic gradients would make
-        infinite or NaN."""
+        """Frees the previous step's tensors and refills the weights. Otherwise, repeated updates with synthetic
+        gradients would make the weights infinite or NaN."""
         for number in self._alive.keys() & self._step.allocated:
             del self._alive[number]
         for number in self._alive.keys() & self._made.keys():
@@ -44,14 +44,14 @@ class Storages:
                 self._alive[number] = tensor.untyped_storage()
 
     def receive(self, entry: Entry) -> None:
-        """Fills what a collective would write, such as the weights that FSDP gathers."""
+        """Fills a collective's output buffers, such as the weights that FSDP gathers, with random values."""
         dtype = getattr(torch, entry.call["dtype"], torch.uint8)
         for number in entry.outputs:
             if number in self._alive and dtype.is_floating_point:
                 self.randomize(torch.empty(0, dtype=dtype, device=self._device).set_(self._alive[number]))
 
     def randomize(self, tensor: Tensor, is_positive: bool = False) -> None:
-        """Fills the memory from the first to the last element of a tensor."""
+        """Fills a tensor with small random values, including any gaps between its strided elements."""
         count = 1 + sum((size - 1) * stride for size, stride in zip(tensor.shape, tensor.stride()))
         values, random = tensor.as_strided([count], [1]), self._random[:count]
         random = random.abs() + 0.01 if is_positive else random

@@ -1,4 +1,4 @@
-"""Measures how long a device works on one call."""
+"""Timers that measure the device time and the CPU time of one operator call."""
 from __future__ import annotations
 
 import dataclasses
@@ -26,7 +26,7 @@ class CpuClock:
         sample.time = sample.cpu_time = time.perf_counter() - self._start
 
     def finish(self) -> None:
-        """Completes the samples of all calls so far."""
+        """Finalizes the samples taken so far. CPU samples are already final, so this does nothing."""
 
 
 class GpuClock(CpuClock):
@@ -41,8 +41,8 @@ class GpuClock(CpuClock):
         self._time_of_events = min(sample.time for sample in empty)
 
     def start(self) -> None:
-        # On an idle GPU, the time would include the wait for the launch, so keep the GPU spinning until the CPU is
-        # ahead.
+        # If the GPU is about to go idle, enqueue a spin kernel, so that the CPU gets ahead of it. On an idle GPU, the
+        # measured time would include the wait for the launch.
         if len(self._pending) < 2 or self._pending[-2][2].query():
             torch.cuda._sleep(HEAD_START_CYCLES)
         self._events = torch.cuda.Event(enable_timing=True), torch.cuda.Event(enable_timing=True)

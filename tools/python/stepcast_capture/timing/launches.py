@@ -36,8 +36,8 @@ def _duration(work: Callable[[], Any], device: str) -> float:
 
 
 def launch_overheads(device: str) -> dict[str, float]:
-    """Returns the overhead per operator in seconds, by phase. It compares training a tiny transformer with running the
-    same operators alone."""
+    """Returns the framework's CPU overhead per operator in seconds, for each training phase. The overhead is the time
+    to train a tiny transformer minus the time to call the same operators directly."""
     layers = [torch.nn.TransformerEncoderLayer(8, 1, 8, dropout=0, batch_first=True, device=device) for _ in range(4)]
     model, inputs, losses = torch.nn.Sequential(*layers), torch.randn(1, 2, 8, device=device), []
     optimizer = torch.optim.AdamW(model.parameters())

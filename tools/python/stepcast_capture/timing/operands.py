@@ -1,4 +1,5 @@
-"""Gives operands the values that make a kernel valid, and make it do the work of training. A record has no values."""
+"""Synthesizes operand values for a replay, since a record contains none. The values must pass each kernel's checks, and
+make it do the same work as in training."""
 from __future__ import annotations
 
 import re
@@ -10,27 +11,30 @@ from stepcast_capture.values import tensors_in
 
 Tensor = Any
 Named = dict[str, Any]  # the arguments of a call, by the names of its parameters
-# Kernels assert that these arguments are probabilities, or at least positive.
+# Maps an operator to the arguments that must be filled with values in (0, 1), because its kernel asserts that they are
+# probabilities or positive.
 PROBABILITIES = {"binary_cross_entropy": ("self", "target"), "binary_cross_entropy_backward": ("self", "target"),
                  "bernoulli": ("self", "p"), "bernoulli_": ("p",), "multinomial": ("self",), "poisson": ("self",),
                  "normal": ("std",), "_standard_gamma": ("self",), "_sample_dirichlet": ("self",)}
-# These backward operators take indices that their forward pass has computed.
+# Backward operators whose index arguments must not be overwritten, because their forward pass has computed them.
 HAS_COMPUTED_INDICES = re.compile(r"(pool|embedding_bag).*backward")
 MULTIPLIES_MATRICES = re.compile(r"mm(_|$)|convolution|attention")
 FACTORS = ("self mat1 mat2 batch1 batch2 input weight grad_output query key value grad_out grad_out_ "
            "arg_Q arg_K arg_V arg_DO").split()
-# An operand with a larger fraction of zeros has underflowed. ReLU, dropout and causal masks leave fewer.
+# An operand in which more than this fraction of the elements is zero is considered to have underflowed. ReLU, dropout
+# and causal masks produce smaller fractions.
 MAX_ZEROS = 0.9
 
 
 def _distinct(tensor: Tensor) -> Tensor:
-    """Returns a view without the repetitions of a broadcast, which can be written."""
+    """Returns a writable view of `tensor` in which every broadcast (stride 0) dimension has size 1."""
     return tensor.as_strided([size if stride else 1 for size, stride in zip(tensor.shape, tensor.stride())],
                              tensor.stride())
 
 
 def _index_limit(name: str, named: Named, argument: str) -> int:
-    """Returns the exclusive limit of the indices in `argument`. It is 1 where nothing else is known to be valid."""
+    """Returns the exclusive upper bound for the indices in `argument`. If it is unknown, returns 1, so that only index
+    0 is used."""
     if name in ("embedding", "_embedding_bag", "_embedding_bag_forward_only"):
         return int(named["weight"].shape[0])
     if name == "embedding_dense_backward":
@@ -45,7 +49,7 @@ def _index_limit(name: str, named: Named, argument: str) -> int:
 
 
 def _divided_size(named: Named, argument: str) -> int:
-    """Returns the size of the dimension that the offsets in `argument` divide."""
+    """Returns the size of the dimension that the offsets in `argument` split into sequences or GEMM groups."""
     if argument != "offs":
         return int(named["query" if argument.endswith("q") else "key"].shape[0])
     left, right = named["self"], named["mat2"]
@@ -60,7 +64,7 @@ def _fill_integers(name: str, named: Named, argument: str, tensor: Tensor, resul
 
     if argument.startswith(("cum_seq", "cu_seqlens")):
         tensor.copy_(boundaries(_divided_size(named, argument), count - 1))
-    elif argument == "offs":  # A grouped GEMM needs aligned groups.
+    elif argument == "offs":  # Use multiples of 16, since a grouped GEMM needs aligned group offsets.
         tensor.copy_(boundaries(_divided_size(named, argument) // 16, count)[1:] * 16)
     elif argument == "offsets" and "embedding_bag" in name:
         tensor.copy_(boundaries(named["indices"].numel(), count - named.get("include_last_offset", 0))[:count])
@@ -97,7 +101,7 @@ def make_valid(name: str, named: Named, result_size: int) -> None:
                 _fill_integers(name, named, argument, _distinct(tensor), result_size)
             elif argument in PROBABILITIES.get(name, ()) and tensor.is_floating_point():
                 _distinct(tensor).uniform_(0.05, 0.95)
-            elif argument == "found_inf":  # If this flag were set, a fused optimizer would skip its update.
+            elif argument == "found_inf":  # Clear the flag, since a fused optimizer skips its update when it is set.
                 tensor.zero_()
     if name in ("masked_scatter", "masked_scatter_"):  # The mask must not select more than the source has.
         mask = _distinct(named["mask"])
@@ -115,8 +119,9 @@ def _is_degenerate(tensor: Tensor) -> bool:
 
 
 def degenerate_factors(name: str, named: Named) -> set[str]:
-    """Returns the operands of a GEMM, convolution or attention that have underflowed or overflowed. A GPU draws less
-    power for them than in training, and so runs at a higher clock."""
+    """Returns the names of the GEMM, convolution or attention operands that are mostly zero or contain inf or NaN. The
+    caller refills them, because a GPU draws less power on such values, and so runs at a higher clock than in
+    training."""
     if not MULTIPLIES_MATRICES.search(name):
         return set()
     return {argument for argument in FACTORS for tensor in tensors_in([named.get(argument)])

@@ -1,4 +1,4 @@
-"""Runs the operators of recorded steps in their order, each with its own timing."""
+"""Replays the operators of recorded steps in order, and times each call separately."""
 from __future__ import annotations
 
 import collections
@@ -10,7 +10,7 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-import torch.distributed.fsdp  # It defines operators.
+import torch.distributed.fsdp  # imported because it registers FSDP's custom operators
 
 from stepcast_capture.timing.arguments import Storages
 from stepcast_capture.timing.clocks import CpuClock, GpuClock, Sample
@@ -96,7 +96,8 @@ class Replay:
         the CPU time, while the GPU is idle."""
         samples = collections.defaultdict(list)
         for step in self._steps:
-            if len(self._steps) > 1:  # The stages of a pipeline do not fit on one device together.
+            # Free the previous pipeline stage's tensors, since all stages may not fit on one device.
+            if len(self._steps) > 1:
                 self._storages = Storages(step, self._device)
             self._storages.begin_step()
             self.all_agree(False)
@@ -128,7 +129,8 @@ class Replay:
             torch.cuda.synchronize()
 
     def _run(self, entry: Entry, warms_up: bool) -> Sample | None:
-        # A GPU reports a fault at some later call, unless the CPU waits for it.
+        # If `waits` is set, log the call in the journal and synchronize after it, so that a fault can be attributed to
+        # it. Without the synchronization, a GPU reports the fault at some later call.
         waits, sample = warms_up or self._request.always_waits or self._device == "cpu", None
         if waits:
             self._journal.write(f"{entry.key} {entry.text}")
@@ -140,7 +142,8 @@ class Replay:
                 sample = self._timed(entry, self._functions[entry.key], warms_up)
             if "op" not in entry.call and entry.name != "all_reduce":
                 self._storages.receive(entry)
-        except Exception as error:  # An operator that cannot run here keeps its modeled time.
+        # Skip an operator that cannot run here; the prediction then uses the cost model's time for it.
+        except Exception as error:
             self._wait()
             self._functions[entry.key] = None
             self.left_out.setdefault(entry.name, first_line(error))
@@ -172,7 +175,8 @@ class Replay:
         result = function(*args, **kwargs)
         clock.stop(sample)
         self._storages.keep(entry, result)
-        if self._device == "cpu":  # A CPU takes time to return pages to the system.
+        # On a CPU, include the time to free tensors, since returning their pages to the OS is slow.
+        if self._device == "cpu":
             del args, kwargs, result
             start = time.perf_counter()
             self._storages.free(entry.freed)

@@ -1,4 +1,4 @@
-"""Starts the processes that time a record, and starts them again without a call that has caused a fault."""
+"""Starts the worker processes that time a record. If an operator call crashes them, restarts them without it."""
 from __future__ import annotations
 
 import dataclasses
@@ -14,7 +14,7 @@ import time
 from stepcast_capture.devices import require_cores
 from stepcast_capture.settings import UNSUPPORTED
 
-DEVICE_FAULT = 70  # the exit code of a worker whose GPU accepts no more work
+DEVICE_FAULT = 70  # the exit code of a worker after an unrecoverable GPU error
 MAX_RESTARTS = 12
 SECONDS_OF_A_SLOW_CALL = 30
 
@@ -26,13 +26,13 @@ class Request:
     device: str  # the device's name in the scenario
     num_sms: int
     memory_bytes: int
-    power_limit: float  # watts
+    power_limit: float  # the power limit of the scenario's GPU, in watts
     gpu: int  # the index of the GPU to use; -1 on CPUs
-    ranks: int  # the processes that run at the same time
+    ranks: int  # the number of worker processes that run concurrently
     rounds: int
-    budget: float  # seconds; 0 is no limit
+    budget: float  # the time limit for the timed rounds, in seconds; 0 means no limit
     runs_compiled_code: bool
-    rank: int = -1  # -1 is the process that starts the workers.
+    rank: int = -1  # this worker's rank, or -1 in the parent process that starts the workers
     # Maps each call key or operator name that must not be replayed to the reason.
     skipped: dict[str, str] = dataclasses.field(default_factory=dict)
     always_waits: bool = False  # whether to synchronize the GPU after each call in all rounds, not only in warm-up
@@ -79,7 +79,8 @@ def _run_workers(request: Request) -> tuple[int, str]:
             elif call and time.monotonic() - since > SECONDS_OF_A_SLOW_CALL:
                 say(f"still running {call.partition(' ')[2]}")
                 since = time.monotonic()
-        # The peers of a crashed worker fail too, so report a worker that a signal has ended before any other.
+        # When one worker crashes, its peers fail too. min() prefers the crashed worker, since a process that a signal
+        # has killed has a negative return code.
         return min(((worker.returncode, journal.read()) for worker, journal in zip(workers, journals) if worker.poll()),
                    default=(0, ""))
     finally:

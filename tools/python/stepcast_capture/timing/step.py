@@ -1,4 +1,4 @@
-"""Reads from a record what a replay needs. stepcast has checked the record before."""
+"""Parses the parts of a capture record that a replay needs. stepcast has already validated the record."""
 from __future__ import annotations
 
 import dataclasses
@@ -19,9 +19,10 @@ class Entry:
     call: dict[str, Any]
     places: list[int] = dataclasses.field(default_factory=list)
     outputs: list[int] = dataclasses.field(default_factory=list)
-    result_size: int = 0  # the elements of its first output
+    result_size: int = 0  # the number of elements in the first output
     freed: list[int] = dataclasses.field(default_factory=list)
-    degenerate: set[str] = dataclasses.field(default_factory=set)  # the operands that need new values before each call
+    # The names of the operands that underflowed or overflowed in the warm-up, and are refilled before each call.
+    degenerate: set[str] = dataclasses.field(default_factory=set)
 
     @functools.cached_property
     def text(self) -> str:
@@ -34,7 +35,8 @@ class Entry:
 class Step:
     header: dict[str, Any]
     entries: list[Entry] = dataclasses.field(default_factory=list)
-    storages: dict[int, tuple[int, str]] = dataclasses.field(default_factory=dict)  # bytes and category
+    # Maps each storage ID to its size in bytes and its memory category.
+    storages: dict[int, tuple[int, str]] = dataclasses.field(default_factory=dict)
     allocated: set[int] = dataclasses.field(default_factory=set)  # the storages allocated within the step
 
 

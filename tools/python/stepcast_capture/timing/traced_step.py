@@ -1,4 +1,4 @@
-"""Sums the kernel times in a trace of PyTorch's profiler by the operators of a record."""
+"""Attributes the kernel times in a PyTorch profiler trace to the operator names of a capture record."""
 from __future__ import annotations
 
 import collections
@@ -7,14 +7,16 @@ from collections.abc import Iterator
 from typing import Any
 
 Event = dict[str, Any]
-COMPILED = "inductor"  # the name of all compiled kernels, also in tools/cli/capture/replay_review.cpp
+# The operator name under which all compiled kernels are grouped; must match tools/cli/capture/replay_review.cpp.
+COMPILED = "inductor"
 LAUNCHES = ("cuda_runtime", "cuda_driver")
-# A replay has neither collectives nor copies between the host and the GPU.
+# Matches collectives and copies between devices or to and from the host. They are excluded, since the traced times are
+# compared with a replay of the compute operators.
 TRANSFER = re.compile(r"nccl|gloo:|c10d|Memcpy (HtoD|DtoH|PtoP)")
 
 
 def _stacks(events: list[Event]) -> Iterator[list[Event]]:
-    """Yields the stack of each operator and launch, from the outermost caller to itself."""
+    """Yields the call stack of each operator or kernel launch event, with the outermost caller first."""
     stacks: dict[Any, list[Event]] = collections.defaultdict(list)
     calls = [event for event in events if event.get("cat") in ("cpu_op", "user_annotation", *LAUNCHES)]
     for event in sorted(calls, key=lambda event: (event["ts"], -event["dur"])):
@@ -26,7 +28,8 @@ def _stacks(events: list[Event]) -> Iterator[list[Event]]:
 
 
 def _operator_of(stack: list[Event], recorded: set[str]) -> str:
-    """Returns the outermost recorded operator, or else the innermost one of ATen, or "" outside any."""
+    """Returns the operator to which a call stack's time is attributed: the outermost one in `recorded`, else the
+    innermost ATen operator, else COMPILED inside a compiled graph. Returns "" for transfers and all other stacks."""
     names: list[str] = [event["name"].replace("::", ".") for event in stack]
     if any(TRANSFER.search(name) for name in names):
         return ""
@@ -35,7 +38,7 @@ def _operator_of(stack: list[Event], recorded: set[str]) -> str:
 
 
 def gpu_times(events: list[Event], recorded: set[str]) -> dict[str, float]:
-    """Returns seconds by operator. It is empty if the profiler has seen no kernel."""
+    """Returns the total kernel time in seconds for each operator name, or {} if the trace contains no kernels."""
     launchers = {stack[-1].get("args", {}).get("correlation"): _operator_of(stack, recorded)
                  for stack in _stacks(events) if stack[-1]["cat"] in LAUNCHES}
     times: dict[str, float] = collections.defaultdict(float)
@@ -47,7 +50,7 @@ def gpu_times(events: list[Event], recorded: set[str]) -> dict[str, float]:
 
 
 def cpu_times(events: list[Event], recorded: set[str], thread: int) -> dict[str, float]:
-    """Returns seconds by operator, in the thread that trains."""
+    """Returns the total CPU time in seconds for each operator name, counting only the training thread `thread`."""
     times: dict[str, float] = collections.defaultdict(float)
     for stack in _stacks([event for event in events if event.get("tid") == thread]):
         times[_operator_of(stack, recorded)] += stack[-1]["dur"] / 1e6

@@ -1,4 +1,5 @@
-"""Times a record in rounds, on one GPU or on a core for each rank, and writes the result for stepcast."""
+"""The worker process that replays and times a record for several rounds, on one GPU or on one CPU core per rank. It
+writes the operator times as JSON for stepcast."""
 from __future__ import annotations
 
 import collections
@@ -52,8 +53,8 @@ def _operators(rounds: list[Round], warm_up: Round, overheads: dict[str, float],
 
 
 def _conditions(request: Request, header: dict[str, Any]) -> dict[str, Any]:
-    """Returns what the times depend on, and warnings where that differs from the capture. Raises LookupError for
-    another device."""
+    """Returns the measurement conditions (device, library versions, power limit), and warnings about any that differ
+    from the capture or the scenario. Raises LookupError if this machine lacks the requested GPU."""
     import torch
     conditions, warnings = {"machine": "CPU", "torch": str(torch.__version__)}, []
     if torch.__version__.split(".")[:2] != header["torch"].split(".")[:2]:
@@ -89,14 +90,14 @@ def _measure(request: Request, steps: list[Step], result: dict[str, Any]) -> Non
     rounds = [{key: samples for key, samples in each.items() if replay.can_run(key)}
               for each in _rounds(request, replay)]
     result["left_out"] = replay.left_out
-    del replay  # Its tensors may fill the GPU's memory.
+    del replay  # Free the replay's tensors, which may fill the GPU, before measuring the launch overheads.
     if request.rank == 0:
         result["operators"] = _operators(rounds, warm_up, launch_overheads("cpu" if on_cpus else "cuda"), on_cpus)
         pathlib.Path(request.output).write_text(json.dumps(result))
 
 
 def _exit_after_device_fault(request: Request) -> None:
-    """Exits with DEVICE_FAULT if the GPU accepts no more work, and returns otherwise."""
+    """Exits with DEVICE_FAULT if the GPU is in an unrecoverable error state. Otherwise does nothing."""
     import torch
 
     from stepcast_capture.timing.replay import first_line
@@ -104,7 +105,7 @@ def _exit_after_device_fault(request: Request) -> None:
         torch.cuda.synchronize()
     except RuntimeError as fault:
         request.file("fault").write_text(first_line(fault))
-        os._exit(DEVICE_FAULT)  # PyTorch's destructors would abort.
+        os._exit(DEVICE_FAULT)  # Skip PyTorch's destructors, which would abort after a device fault.
 
 
 def run(request: Request) -> int:
@@ -115,7 +116,7 @@ def run(request: Request) -> int:
     try:
         result = _conditions(request, steps[0].header)
     except (LookupError, ModuleNotFoundError) as error:
-        if request.rank > 0:  # Rank 0 reports the same error.
+        if request.rank > 0:  # Exit silently, since rank 0 reports the same error.
             return 0
         say(str(error) if isinstance(error, LookupError) else
             f"{sys.executable} has no {error.name}; name the Python in which you train with --python")

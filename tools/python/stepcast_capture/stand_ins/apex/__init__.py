@@ -1,5 +1,6 @@
-"""Apex's fused optimizers and norms, as in its release 25.09."""
-# Earlier releases have amp, fp16_utils and parallel, which many scripts still import.
+"""Stand-ins for the fused optimizers and norms of Apex 25.09."""
+# Names that can be imported, but end the capture when called. amp, fp16_utils and parallel exist only in earlier Apex
+# releases, but many scripts still import them.
 UNCOVERED = """
     DeprecatedFeatureWarning RankInfoFormatter amp check_cudnn_version_and_warn contrib.bottleneck contrib.clip_grad
     contrib.conv_bias_relu contrib.cudnn_gbn contrib.fmha contrib.focal_loss contrib.gpu_direct_storage

@@ -1,4 +1,4 @@
-"""Apex's norms, as PyTorch's own fused kernels, which move the same bytes."""
+"""Stand-ins for Apex's norms. They call PyTorch's fused norm kernels, which have the same memory traffic."""
 from __future__ import annotations
 
 from typing import Any
@@ -11,7 +11,8 @@ Tensor = Any
 
 
 def _norm(kernel: Any, x: Tensor, shape: Any, weights: list[Tensor], eps: float) -> Tensor:
-    """Runs the norm `kernel` in Apex's dtype. Under autocast, that is 16 bits, whereas PyTorch's norms return fp32."""
+    """Runs the norm `kernel` in the dtype that Apex would use. Under autocast, Apex uses the 16-bit dtype, whereas
+    PyTorch's norms would return fp32."""
     dtype = torch.get_autocast_dtype("cuda") if torch.is_autocast_enabled("cuda") else (*weights, x)[0].dtype
     with torch.autocast("cuda", enabled=False):
         return kernel(x.to(dtype), shape, *[each.to(dtype) for each in weights], eps=eps)

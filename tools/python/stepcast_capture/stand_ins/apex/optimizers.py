@@ -13,7 +13,7 @@ Tensor = Any
 
 class _Fused(torch.optim.Optimizer):
     _moments: tuple[str, ...] = ("exp_avg", "exp_avg_sq")
-    _moment_dtype: Any = None  # None is the weight's dtype.
+    _moment_dtype: Any = None  # the dtype of the optimizer state; None uses each weight's dtype
 
     def zero_grad(self) -> None:
         super().zero_grad()

@@ -1,4 +1,4 @@
-"""The 4-bit linear layer of QLoRA, and the 8-bit optimizers."""
+"""Stand-ins for bitsandbytes' 4-bit linear layer (QLoRA) and its 8-bit optimizers."""
 __version__ = "0.49.2"
 features = {"multi_backend"}
 supported_torch_devices = {"cuda"}

@@ -1,4 +1,5 @@
-"""The 4-bit linear layer of QLoRA, which dequantizes its weights for each GEMM, and embeddings with fp32 moments."""
+"""Stand-ins for bitsandbytes.nn: the 4-bit linear layer of QLoRA, which dequantizes its weights for each GEMM, and
+embedding layers whose optimizer state stays in fp32."""
 from __future__ import annotations
 
 import types
@@ -20,7 +21,8 @@ class _HasQuantState(type):
 
 
 class Params4bit(metaclass=_HasQuantState):
-    """Serves only the isinstance() checks of libraries. A subclass of Parameter could not become a fake tensor."""
+    """Exists only for isinstance() checks, and matches any object with a `quant_state`. The actual weights are plain
+    Parameters, since a Parameter subclass cannot be converted to a fake tensor."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         unsupported("bitsandbytes.nn.Params4bit outside of Linear4bit")

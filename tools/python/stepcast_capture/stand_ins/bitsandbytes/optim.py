@@ -1,4 +1,4 @@
-"""The optimizers of bitsandbytes, whose moments have 8 or 32 bits. Paged state counts as GPU memory."""
+"""Stand-ins for the optimizers of bitsandbytes, with 8-bit or 32-bit state. Paged state is counted as GPU memory."""
 from __future__ import annotations
 
 import inspect
@@ -17,7 +17,8 @@ STATE_BLOCK = 256  # the number of 8-bit values that share a scale
 _REQUIRED = inspect.Parameter.empty
 _ADAM = {"lr": 1e-3, "betas": (0.9, 0.999), "eps": 1e-8, "weight_decay": 0, "amsgrad": False}
 _BITS = {"optim_bits": 32, "args": None, "min_8bit_size": 4096, "percentile_clipping": 100, "block_wise": True}
-# Each family has the number of moments in "state1" and "state2", and its constructor's parameters with their defaults.
+# Maps each optimizer family to a pair: how many moments it stores in its "state1" and "state2" tensors, and its
+# constructor's parameters with their defaults.
 _FAMILIES: dict[str, tuple[tuple[int, ...], dict[str, Any]]] = {
     "Adam": ((1, 1), {**_ADAM, **_BITS, "is_paged": False}),
     "AdamW": ((1, 1), {**_ADAM, "weight_decay": 0.01, **_BITS, "is_paged": False}),
@@ -33,7 +34,7 @@ _FAMILIES: dict[str, tuple[tuple[int, ...], dict[str, Any]]] = {
 
 
 class GlobalOptimManager:
-    """Holds the settings of single weights, such as fp32 moments for an embedding."""
+    """Holds per-parameter overrides of optimizer settings, such as fp32 moments for an embedding."""
 
     def __init__(self) -> None:
         self.pid2config: dict[int, dict[str, Any]] = {}
@@ -44,7 +45,8 @@ class GlobalOptimManager:
         return _MANAGER
 
     def register_parameters(self, params: Any) -> None:
-        """Does nothing: a weight keeps its identity on the fake GPU, so its settings are found without an index."""
+        """Does nothing. Overrides are looked up by id(), which does not change when a weight moves to the fake GPU, so
+        the weights need no registration."""
 
     def override_config(self, parameters: Any, key: str | None = None, value: Any = None,
                         key_value_dict: dict[str, Any] | None = None) -> None:
@@ -59,7 +61,8 @@ _MANAGER = GlobalOptimManager()
 
 
 class _Optimizer(torch.optim.Optimizer):
-    """Launches one kernel for each weight, and waits for it. Small weights keep their state in fp32."""
+    """The base of the stand-in optimizers. step() records one kernel and one device synchronization per weight. Weights
+    with fewer than `min_8bit_size` elements keep their state in fp32."""
     _moments: tuple[int, ...]
 
     def __init__(self, params: Any, options: dict[str, Any]) -> None:
@@ -67,7 +70,8 @@ class _Optimizer(torch.optim.Optimizer):
         super().__init__(params, {key: defaults[key] for key in ("lr", "betas", "eps", "weight_decay")})
         self.args, self.is_paged = options.get("args") or types.SimpleNamespace(**options), options.get("is_paged")
         self.mng = _MANAGER
-        self._maps: dict[int, Tensor] = {}  # All weights share the table that decodes a moment.
+        # The dequantization table for each state tensor (1 or 2), shared by all weights.
+        self._maps: dict[int, Tensor] = {}
 
     def _new_state(self, weight: Tensor) -> dict[str, Any]:
         settings = {**vars(self.args), **self.mng.pid2config.get(id(weight), {})}
@@ -103,7 +107,8 @@ class _Optimizer(torch.optim.Optimizer):
 
 
 def _variant(family: str, is_paged: bool, bits: int | None) -> type:
-    """Returns a class such as PagedLion8bit. Its name fixes some options, which only Adam's variants still accept."""
+    """Creates an optimizer class such as PagedLion8bit. The options that its name implies (is_paged, optim_bits) are
+    removed from the constructor, except those that the Adam and AdamW variants accept and ignore."""
     moments, defaults = _FAMILIES[family]
     fixed: dict[str, Any] = {**({"is_paged": True} if is_paged else {}), **({"optim_bits": bits} if bits else {})}
     ignored = {"Adam": ("optim_bits", "is_paged"), "AdamW": ("optim_bits",)}.get(family, ())

@@ -1,4 +1,4 @@
-"""FlashAttention-2, with the rotary embeddings, norms and loss of its package."""
+"""A stand-in for the flash_attn package: FlashAttention-2, rotary embeddings, norms and the cross-entropy loss."""
 from flash_attn.flash_attn_interface import (  # noqa: F401
     flash_attn_func, flash_attn_kvpacked_func, flash_attn_qkvpacked_func, flash_attn_varlen_func,
     flash_attn_varlen_kvpacked_func, flash_attn_varlen_qkvpacked_func)

@@ -1,4 +1,5 @@
-"""FlashAttention-2. PyTorch contains the same kernels, so its operators are recorded, and a GPU can time them."""
+"""Stand-ins for the FlashAttention-2 functions. They call PyTorch's operators for the same kernels, so the recorded
+calls can later be replayed and timed on a GPU."""
 from __future__ import annotations
 
 from typing import Any
@@ -30,8 +31,8 @@ def _attend(q: Tensor, k: Tensor, v: Tensor, starts: tuple[Tensor, Tensor], leng
 
 
 def _length_of_equal_work(starts: Tensor, longest: int) -> int:
-    """Returns the uniform sequence length that gives the same number of attention scores for the same tokens as the
-    packed sequences."""
+    """Returns the effective length of packed sequences, sum(length^2) / sum(length). Splitting the same tokens into
+    sequences of that length gives the same number of attention scores. `starts` is cu_seqlens."""
     ends = known_values(starts) or [0, int(longest)]
     return round(sum((b - a) ** 2 for a, b in zip(ends, ends[1:])) / max(ends[-1], 1))
 

@@ -1,4 +1,4 @@
-"""xFormers' attention and its small operators."""
+"""A stand-in for xFormers: memory-efficient attention, SwiGLU, indexing operators and the profiler."""
 __version__ = "0.0.34"
 UNCOVERED = """
     _is_triton_available attn_bias_utils checkpoint components compute_once flash_attn_3 fwbw_overlap

@@ -1,4 +1,4 @@
-"""xFormers' profiler, which does nothing here: the predicted step is one that is not profiled."""
+"""A no-op stand-in for xFormers' profiler, since the prediction is for a step that runs without profiling."""
 from __future__ import annotations
 
 from typing import Any
@@ -18,7 +18,7 @@ class _Profiler:
 
 
 class MemSnapshotsProfiler:
-    """A placeholder, since scripts only name the profiler classes in a schedule."""
+    """An empty placeholder. Scripts only pass the profiler classes in the `schedule` of profile(), which ignores it."""
 
 
 class NsightProfiler:

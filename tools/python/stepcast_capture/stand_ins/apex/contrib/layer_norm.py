@@ -13,7 +13,7 @@ class FastLayerNormFN:
     @staticmethod
     def forward(ctx: Any, x: Tensor, gamma: Tensor, beta: Tensor, epsilon: float,
                 memory_efficient: bool = False) -> Tensor:
-        """Megatron-LM reads from this signature whether `memory_efficient` exists."""
+        """Keeps Apex's signature, because Megatron-LM inspects it for the `memory_efficient` parameter."""
         return fused_layer_norm_affine(x, gamma, beta, gamma.shape, epsilon)
 
     @classmethod

@@ -1,4 +1,5 @@
-"""Rotary embeddings. Each is one kernel in either pass, and saves only its angles."""
+"""Stand-ins for rotary embeddings. The forward and backward passes are one kernel each, and only cos and sin are saved
+for the backward pass."""
 from __future__ import annotations
 
 from typing import Any
@@ -10,7 +11,7 @@ Tensor = Any
 
 
 class _Rotate(torch.autograd.Function):
-    """Rotates a copy of `x`, or the part of `x` that `index` selects in place."""
+    """Applies the rotary embedding to x[index] in place, or to a copy of `x` if `index` is None."""
 
     @staticmethod
     def forward(context: Any, x: Tensor, cos: Tensor, sin: Tensor, index: Any) -> Tensor:
@@ -46,7 +47,8 @@ apply_rotary_emb_func = apply_rotary_emb
 
 def apply_rotary_emb_qkv_(qkv: Tensor, cos: Tensor, sin: Tensor, cos_k: Tensor = None, sin_k: Tensor = None,
                           interleaved: bool = False, seqlen_offsets: Any = 0, num_heads_q: int | None = None) -> Tensor:
-    # Rotate only queries and keys. Dimension 2 selects Q, K or V; with GQA, it lists the heads of all three.
+    # Rotate only queries and keys. In a 5-D tensor, dimension 2 selects Q, K or V. In a 4-D tensor (GQA), it holds the
+    # query heads, then the key heads, then the value heads.
     end = 2 if qkv.dim() == 5 else (qkv.shape[2] + num_heads_q) // 2
     return _Rotate.apply(qkv, cos, sin, (slice(None), slice(None), slice(end)))
 

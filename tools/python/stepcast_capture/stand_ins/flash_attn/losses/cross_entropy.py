@@ -1,4 +1,4 @@
-"""The cross-entropy kernel as a module with a reduction."""
+"""A stand-in for flash_attn's CrossEntropyLoss module, which runs the fused kernel and reduces its per-token losses."""
 from __future__ import annotations
 
 from typing import Any

@@ -1,4 +1,4 @@
-"""The kernel that fuses dropout, a residual sum and a norm. The package has it in CUDA and in Triton."""
+"""A stand-in for the fused dropout, residual add and norm kernel. It serves flash_attn's CUDA and Triton versions."""
 from __future__ import annotations
 
 from typing import Any
@@ -44,7 +44,8 @@ class _Norm(torch.autograd.Function):
 @torch._disable_dynamo
 def fused_norm(x: Tensor, residual: Tensor, weight: Tensor, bias: Tensor, dropout_p: float, prenorm: bool,
                residual_in_fp32: bool, stores_mask: bool, out_dtype: Any = None, **uncovered: Any) -> Any:
-    """Runs the fused norm. `stores_mask` is false for Triton's kernel, which repeats its dropout from seeds."""
+    """Runs the fused norm. `stores_mask` says whether the dropout mask is saved for the backward pass; the Triton
+    kernel regenerates it from seeds instead. `uncovered` holds unsupported arguments, which must be None or False."""
     for name, value in uncovered.items():
         if value is not None and value is not False:
             unsupported(f"the argument {name} of flash_attn's norms")

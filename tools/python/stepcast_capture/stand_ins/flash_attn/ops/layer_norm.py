@@ -1,4 +1,4 @@
-"""LayerNorm in CUDA, with dropout and a residual sum."""
+"""A stand-in for flash_attn's CUDA LayerNorm, which is fused with dropout and a residual add."""
 from __future__ import annotations
 
 from typing import Any

@@ -1,4 +1,4 @@
-"""RMSNorm in CUDA, which moves the same bytes as LayerNorm."""
+"""A stand-in for flash_attn's CUDA RMSNorm. It reuses the LayerNorm stand-in, which has the same memory traffic."""
 from __future__ import annotations
 
 from typing import Any

@@ -1,4 +1,4 @@
-"""The indexing operators of stochastic depth."""
+"""Stand-ins for xFormers' indexing operators, which models use to implement stochastic depth."""
 from __future__ import annotations
 
 from typing import Any

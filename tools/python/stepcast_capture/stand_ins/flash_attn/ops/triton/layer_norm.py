@@ -1,4 +1,4 @@
-"""LayerNorm and RMSNorm in Triton, with dropout and a residual sum."""
+"""Stand-ins for flash_attn's Triton LayerNorm and RMSNorm, which are fused with dropout and a residual add."""
 from __future__ import annotations
 
 from typing import Any

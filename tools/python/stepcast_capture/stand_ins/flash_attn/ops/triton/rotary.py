@@ -1,4 +1,4 @@
-"""The kernel of rotary embeddings, without a gradient."""
+"""A stand-in for flash_attn's low-level rotary embedding kernel, which does not support autograd."""
 from __future__ import annotations
 
 from typing import Any

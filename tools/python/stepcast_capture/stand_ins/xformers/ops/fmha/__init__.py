@@ -16,7 +16,8 @@ MemoryEfficientAttentionFlashAttentionOp = (flash.FwOp, flash.BwOp)
 
 def _packed_attention(q: Tensor, k: Tensor, v: Tensor, mask: Any, p: float, window: dict[str, int]) -> Tensor:
     sides = mask.q_seqinfo, mask.k_seqinfo
-    # Use the uniform lengths that give as many attention scores as the packed sequences.
+    # Pass sum(n^2) / sum(n) as the sequence length. Uniform sequences of that length have as many attention scores as
+    # the packed ones.
     lengths = [round(sum(n * n for n in side.lengths) / sum(side.lengths)) for side in sides]
     return aten._flash_attention_forward(q.squeeze(0), k.squeeze(0), v.squeeze(0), *[side.seqstart for side in sides],
                                          *lengths, p, mask.is_causal, False, **window)[0].unsqueeze(0)
@@ -29,7 +30,7 @@ def _has_flash(q: Tensor, v: Tensor) -> bool:
 
 def memory_efficient_attention(query: Tensor, key: Tensor, value: Tensor, attn_bias: Any = None, p: float = 0.0,
                                scale: float | None = None, *, op: Any = None, output_dtype: Any = None) -> Tensor:
-    if query.dim() != 4:  # There is one head, or there are groups of heads.
+    if query.dim() != 4:  # Reshape single-head (3-D) and grouped-head (5-D) inputs to [batch, tokens, heads, head_dim].
         q, k, v = (each.unsqueeze(2) if each.dim() == 3 else each.flatten(2, 3) for each in (query, key, value))
         if isinstance(attn_bias, torch.Tensor):
             attn_bias = attn_bias.unsqueeze(1) if query.dim() == 3 else attn_bias.flatten(1, 2)
@@ -39,7 +40,7 @@ def memory_efficient_attention(query: Tensor, key: Tensor, value: Tensor, attn_b
     window = {"window_size_left": mask._window_size - 1, "window_size_right": 0} if mask._window_size else {}
     if isinstance(mask, BlockDiagonalMask):
         return _packed_attention(query, key, value, mask, p, window)
-    # Only FlashAttention's operator records a window.
+    # Prefer FlashAttention for a sliding window too, since the memory-efficient operator has no window argument.
     if bias is None and (window or _has_flash(query, value) and not (op and op[0] is cutlass.FwOp)):
         return aten._flash_attention_forward(query, key, value, None, None, query.shape[1], key.shape[1], p,
                                              mask.is_causal, False, scale=scale, **window)[0]

@@ -1,4 +1,4 @@
-"""The masks that attention applies without a tensor of scores."""
+"""Stand-ins for xFormers' structured attention masks, which the kernels apply without materializing a mask tensor."""
 from __future__ import annotations
 
 import itertools
@@ -67,7 +67,7 @@ class _SeqLenInfo:
 
 
 class BlockDiagonalMask(AttentionBias):
-    """Tokens attend within their own sequence, and the sequences are packed into one."""
+    """The mask for packed sequences: each token attends only to tokens of its own sequence."""
 
     def __init__(self, q_seqinfo: _SeqLenInfo, k_seqinfo: _SeqLenInfo, _batch_sizes: list[int] | None = None,
                  _window_size: int | None = None) -> None:

@@ -1,4 +1,4 @@
-"""The classes that select the CUTLASS kernel in the argument `op`."""
+"""Marker classes that select the CUTLASS kernel in the `op` argument of memory_efficient_attention()."""
 
 
 class FwOp:
