@@ -104,9 +104,10 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
 
 void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
   std::string text;
-  for (const MemoryAssumption& assumption : facts.memory_assumptions)
+  for (std::size_t i = 0; i < facts.memory_summaries.size(); ++i)
     // Omit the assumption about the allocator, because no setting can change it.
-    if (assumption.topic != "allocator") text += (text.empty() ? "" : "; ") + assumption.summary;
+    if (facts.memory_assumptions.at(i).topic != "allocator")
+      text += (text.empty() ? "" : "; ") + facts.memory_summaries[i];
   if (!text.empty()) document.optional(Need::kMedium).line("assumes", text);
 }
 

@@ -1,10 +1,13 @@
 #include "sim/report/weak_grounds.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/lowering/groups.h"
+#include "sim/program/channels.h"
 #include "sim/topology/device_labels.h"
 
 namespace stepcast {
@@ -30,11 +33,27 @@ std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
   return "";
 }
 
+/// Returns the labels under which a report lists the waits for gradients and sharded weights.
+std::set<std::string> data_parallel_labels() {
+  std::set<std::string> labels;
+  for (const ChannelRow& channel : first_channels())
+    if (channel.report_key == "data") labels.insert(channel.report_line);
+  // The process group "shards" exists only with HSDP, so take its label from such a plan.
+  Plan hybrid;
+  hybrid.dp = 4;
+  hybrid.zero_stage = 3;
+  hybrid.replicas.shard_group = 2;
+  for (const GroupRow& group : groups_of(Model{}, hybrid, {}))
+    if (group.report_key == "shards") labels.insert(group.report_line);
+  return labels;
+}
+
 std::string exposed_gradients_text(const Report& report) {
   if (report.communication_share < kMuchExposedShare) return "";
+  const std::set<std::string> labels = data_parallel_labels();
   double share = 0;
   for (const Share& wait : report.idle)
-    if (wait.key == "data" || wait.key == "shards") share += wait.time / report.step_time;
+    if (labels.contains(wait.name)) share += wait.time / report.step_time;
   if (share < kMuchExposedShare) return "";
   return printed("%.0f %% of the step waits for gradients", 100 * share) +
          (report.regime.zero_stage == 3 ? " and sharded weights" : "") +

@@ -25,6 +25,7 @@ std::shared_ptr<const StepFacts> rl_facts(const RlScenario& scenario, StepFacts 
   facts.plan_summary =
       trainer_summary(scenario) + "; engines of TP " + std::to_string(rl.engine.tp);
   facts.memory_assumptions.clear();
+  facts.memory_summaries.clear();
   return std::make_shared<const StepFacts>(std::move(facts));
 }
 

@@ -51,9 +51,8 @@ struct FeatureFacts {
 /// An assumed setting that reports point out, because it changes memory use by more than 10 % and
 /// users are often unaware of it.
 struct MemoryAssumption {
-  std::string topic;         ///< the subject, such as "weights", "loss" or "linear_attention"
-  std::string text;          ///< what is assumed, and the setting that changes it
-  std::string summary = {};  ///< `text` without its remark in parentheses
+  std::string topic;  ///< the subject, such as "weights", "loss" or "linear_attention"
+  std::string text;
 };
 
 /// The properties of a workload that do not depend on the parallelism plan. A count is 0 if it is
@@ -75,6 +74,8 @@ struct WorkloadFacts {
   std::vector<MemoryAssumption> memory_assumptions;
   /// Details that the model's name may omit: "MoE with 3.35 B active parameters, LoRA of rank 16".
   std::string remark = {};
+  /// For each of `memory_assumptions`, its text without the remark in parentheses.
+  std::vector<std::string> memory_summaries = {};
 
   bool counts_tokens() const { return unit == "tokens"; }
 };

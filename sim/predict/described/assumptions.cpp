@@ -113,8 +113,8 @@ AssumedSetting assumed_allocator(const Scenario& scenario) {
 
 }  // namespace
 
-std::vector<MemoryAssumption> memory_assumptions(const Scenario& scenario) {
-  if (!is_data_parallel_only(scenario.software.framework)) return {};
+void add_memory_assumptions(const Scenario& scenario, WorkloadFacts& facts) {
+  if (!is_data_parallel_only(scenario.software.framework)) return;
   const std::pair<const char*, AssumedSetting> topics[] = {
       {"weights", assumed_weights(scenario)},
       {"loss", assumed_loss(scenario)},
@@ -123,11 +123,11 @@ std::vector<MemoryAssumption> memory_assumptions(const Scenario& scenario) {
       {"experts", assumed_experts(scenario)},
       {"accumulation", assumed_accumulation(scenario)},
       {"allocator", assumed_allocator(scenario)}};
-  std::vector<MemoryAssumption> all;
-  for (const auto& [topic, setting] : topics)
-    if (!setting.summary.empty())
-      all.push_back({topic, setting.summary + " (" + setting.remark + ")", setting.summary});
-  return all;
+  for (const auto& [topic, setting] : topics) {
+    if (setting.summary.empty()) continue;
+    facts.memory_assumptions.push_back({topic, setting.summary + " (" + setting.remark + ")"});
+    facts.memory_summaries.push_back(setting.summary);
+  }
 }
 
 }  // namespace stepcast

@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// Returns the memory assumptions that apply to the scenario. The list is empty unless the scenario
-/// uses a fine-tuning framework.
-std::vector<MemoryAssumption> memory_assumptions(const Scenario& scenario);
+/// Adds the assumptions that apply to the scenario, and their summaries, to `facts`. Only stacks
+/// for fine-tuning have any.
+void add_memory_assumptions(const Scenario& scenario, WorkloadFacts& facts);
 
 }  // namespace stepcast

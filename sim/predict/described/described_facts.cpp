@@ -105,7 +105,7 @@ WorkloadFacts described_workload(const Scenario& scenario) {
   const Model& model = scenario.model;
   const Training& training = scenario.training;
   const auto [all_flops, causal_flops] = step_flops_by_mask(model, training);
-  return {
+  WorkloadFacts facts{
       .model = model.name,
       .unit = counted_in(model),
       .batch = batch_text(model, training),
@@ -120,8 +120,10 @@ WorkloadFacts described_workload(const Scenario& scenario) {
       .precision = training.precision,
       .precision_name = std::string(precision_name(training.precision, training.formats.recipe)),
       .checkpoint_bytes = checkpoint_bytes(model, training, scenario.traits),
-      .memory_assumptions = memory_assumptions(scenario),
+      .memory_assumptions = {},
       .remark = workload_remark(model, training.adapters.get())};
+  add_memory_assumptions(scenario, facts);
+  return facts;
 }
 
 StepFacts described_step(const Scenario& scenario) {

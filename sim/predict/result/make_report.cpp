@@ -71,8 +71,8 @@ std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
         time = moving;
       }
       const bool between_stages = channel.joins_stages && channel.kind != ChannelKind::kGroup;
-      shares.push_back({between_stages ? channel.report_key + " transfers" : channel.report_line,
-                        time, channel.report_key});
+      shares.push_back(
+          {between_stages ? channel.report_key + " transfers" : channel.report_line, time});
     }
   shares.push_back({kBubbleLabel, bubble});
   const auto mean = [&](Seconds TimeByCause::*member) {
@@ -248,11 +248,20 @@ void wait_until(Seconds step_time, const std::string& name, Report& report) {
   report.step_time = step_time;
 }
 
+/// Returns the name under which Report::idle lists the waits for the channels with `report_key`, or
+/// "" if the job has no such channel.
+std::string label_of_waits(const Job& job, std::string_view report_key) {
+  for (const Program& program : job.programs)
+    for (const ChannelRow& channel : program.channels)
+      if (channel.report_key == report_key) return channel.report_line;
+  return "";
+}
+
 /// Warns if exposed MoE dispatch and combine take at least 10 % of the step. The real run may then
 /// be faster, because some frameworks overlap them with another microbatch.
-void warn_of_waits_for_experts(Report& report) {
+void warn_of_waits_for_experts(const Job& job, Report& report) {
   constexpr double kWorthAWord = 0.1;
-  const auto waits = std::ranges::find(report.idle, "experts", &Share::key);
+  const auto waits = std::ranges::find(report.idle, label_of_waits(job, "experts"), &Share::name);
   if (waits == report.idle.end() || waits->time < kWorthAWord * report.step_time) return;
   report.coded_limits.push_back(warning_note(
       "exposed_expert_dispatch",
@@ -278,7 +287,7 @@ Report with_times(const Scenario& scenario, const Job& job, const Simulation& si
 /// Completes `report` with the results that depend on the step time: the correction from measured
 /// runs, throughput, uncertainty intervals and cost.
 Report finished(const Scenario& scenario, const Job& job, Flops executed, Report report) {
-  if (!report.facts->overlaps_expert_dispatch) warn_of_waits_for_experts(report);
+  if (!report.facts->overlaps_expert_dispatch) warn_of_waits_for_experts(job, report);
   collect_warnings(scenario, report);
   report.num_nodes = 0;
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))

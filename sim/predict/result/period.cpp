@@ -27,7 +27,7 @@ class Mean {
     for (const StepReport& step : steps_)
       for (const Share& share : step.report.*member) {
         auto same = std::ranges::find(mean, share.name, &Share::name);
-        if (same == mean.end()) same = mean.insert(same, {share.name, Seconds(0), share.key});
+        if (same == mean.end()) same = mean.insert(same, {share.name, Seconds(0)});
         same->time += share.time * weight(step);
       }
     std::ranges::stable_sort(mean, std::greater<>(), &Share::time);

@@ -24,7 +24,6 @@ namespace stepcast {
 struct Share {
   std::string name;
   Seconds time;
-  std::string key = {};  ///< for a wait on a channel: its ChannelRow::report_key, such as "data"
 };
 
 /// The job's GPUs of one device type.
