@@ -153,8 +153,8 @@ set(hot_simulator_modules engine program lowering network memory cost model plan
                           search base generation)
 set(hot_modules ${hot_simulator_modules} capture advice kineto reference ranks launch live)
 # These files of hot modules take little of a prediction's or a search's time, and are not fully optimized either.
-set(cold_in_base "^(csv|fields|input|text)/|^(file|quantity)_|statistics$"
-                 "^(copy_json|error|input_guard|json_(fields|merge|syntax)|message_.*|nearest_name|note|worker_pool)$")
+set(cold_in_base "^(csv|fields|input|messages|text)/|^(file|quantity)_|statistics$"
+                 "^(copy_json|error|input_guard|json_(fields|merge|syntax)|nearest_name|worker_pool)$")
 set(cold_in_model "_(json|fields|checks)$|^(huggingface|layers|part_kinds)/|^(pruned|vision_tower)$")
 set(cold_in_topology "_json$|^parts/"
                      "^(chip_name|fabric_defaults|generation|inherited_keys|inspect|max_flow|names)$"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "sim/advice/edit.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 

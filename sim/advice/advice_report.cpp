@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "sim/base/json_list.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/message_fields.h"
+#include "sim/base/messages/message_fields.h"
 
 namespace stepcast {
 
@@ -41,8 +41,8 @@ struct Problem {
   /// Well said, but of what stepcast cannot express: no mistake in the file.
   bool unsupported = false;
   /// What is wrong, for programs, which must not parse `message`: a constant of
-  /// sim/base/problem_codes.h, or a literal. An Error gives problems without a code that of its
-  /// kind.
+  /// sim/base/messages/problem_codes.h, or a literal. An Error gives problems without a code that
+  /// of its kind.
   std::string_view code = {};
   /// The paths of other fields, and the flags, through which the user can solve the problem.
   std::vector<std::string> related = {};

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "sim/base/field_watch.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
 

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/worker_pool.h"
 #include "sim/calibration/log_fit.h"

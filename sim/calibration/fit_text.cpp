@@ -2,7 +2,7 @@
 #include <map>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/printed.h"
 #include "sim/calibration/fit.h"
 #include "sim/validation/statistics_json.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/capture/record.h"
 #include "sim/cost/device_profile.h"
 #include "sim/topology/topology.h"

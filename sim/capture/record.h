@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/capture/source_location.h"
 #include "sim/memory/caching_allocator.h"
 #include "sim/program/job.h"

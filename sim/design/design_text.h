@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "sim/base/document/document.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/design/design_search.h"
 
 namespace stepcast {

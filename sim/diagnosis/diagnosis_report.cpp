@@ -5,7 +5,7 @@
 #include "sim/base/document/table.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/text_wrap.h"

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/kineto/rank_timeline.h"
 
 namespace stepcast {

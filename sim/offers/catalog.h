@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/scenario.h"
 

@@ -5,8 +5,8 @@
 #include <limits>
 #include <utility>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/numerics/portable_math.h"
-#include "sim/base/problem_codes.h"
 #include "sim/offers/cluster_plans.h"
 #include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"

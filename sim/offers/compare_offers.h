@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/offers/catalog.h"
 #include "sim/offers/fabric_choice.h"
 #include "sim/run/offer.h"

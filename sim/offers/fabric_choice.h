@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/topology/switchgear.h"
 

@@ -6,7 +6,7 @@
 
 #include "sim/base/document/document.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/offers/fabric_choice.h"
 
 namespace stepcast {

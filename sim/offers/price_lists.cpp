@@ -9,7 +9,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/offers/quote_rows.h"
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 
 namespace stepcast {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/offers/quote_columns.h"
 #include "sim/scenario/scenario.h"
 

@@ -8,7 +8,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text/date.h"
 #include "sim/base/text_encoding.h"
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 #include "sim/scenario/spellings.h"
 
 namespace stepcast {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "sim/base/csv/csv.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/offers/quote_cells.h"
-#include "sim/scenario/gpu_catalog.h"
+#include "sim/scenario/gpus/gpu_catalog.h"
 
 namespace stepcast {
 

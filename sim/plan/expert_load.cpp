@@ -5,9 +5,9 @@
 #include <numeric>
 #include <string>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/numerics/random_draws.h"
-#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <variant>
 
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {

@@ -1,7 +1,7 @@
 #include "sim/rl/rl_report.h"
 
 #include "sim/base/json_list.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"

@@ -5,8 +5,8 @@
 #include <numeric>
 #include <utility>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/expert_load.h"
 #include "sim/plan/fields/fields.h"

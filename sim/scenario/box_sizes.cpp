@@ -8,7 +8,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 #include "sim/scenario/references.h"
 #include "sim/topology/network_kinds.h"
 

@@ -10,7 +10,7 @@
 #include "sim/base/text/file_extension.h"
 #include "sim/base/text_encoding.h"
 #include "sim/scenario/box_sizes.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/scenario/gpus/geforce_cards.h"
 
 namespace stepcast {
 namespace fs = std::filesystem;

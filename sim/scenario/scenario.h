@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/cost/cost_model.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"

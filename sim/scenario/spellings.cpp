@@ -7,7 +7,7 @@
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/scenario/checkpoint_names.h"
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 #include "sim/scenario/references.h"
 
 namespace stepcast {

@@ -8,7 +8,7 @@
 #include <memory>
 #include <utility>
 
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/parts.h"
 #include "sim/plan/rules/feasibility.h"

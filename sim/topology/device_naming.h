@@ -1,5 +1,5 @@
 // Reads the fields of a device file that map a user-supplied GPU name, such as "H100 PCIe 80GB", to
-// a device and to its default cluster topology. sim/scenario/gpu_names.h parses such names.
+// a device and to its default cluster topology. sim/scenario/gpus/gpu_names.h parses such names.
 #pragma once
 
 #include <cstdint>

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "sim/base/grade.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/validation/ranking.h"
 

@@ -1,5 +1,5 @@
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/validation/statistics_json.h"
 #include "sim/validation/validation_text.h"
 

@@ -14,7 +14,7 @@
 #include "sim/base/dtype.h"
 #include "sim/base/error.h"
 #include "sim/base/grade.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/base/quantity.h"
 #include "sim/evidence/observation.h"
 

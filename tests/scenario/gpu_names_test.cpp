@@ -1,4 +1,4 @@
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 
 #include <gtest/gtest.h>
 

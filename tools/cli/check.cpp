@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/model/vision_tower.h"
 #include "sim/offers/offer_files.h"
 #include "sim/predict/described/input_warnings.h"

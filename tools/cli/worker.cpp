@@ -11,7 +11,7 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/output.h"
 #include "tools/cli/common/scenario_arguments.h"

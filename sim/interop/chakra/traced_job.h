@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/chakra/traced_graph.h"
 #include "sim/program/job.h"
 

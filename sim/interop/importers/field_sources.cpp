@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/problem_codes.h"
 
 namespace stepcast {
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/importers/field_sources.h"
 #include "sim/interop/importers/logs/logged_model.h"
 #include "sim/interop/importers/logs/logged_work.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/importers/framework_run.h"
 #include "sim/interop/importers/logs/training_log.h"
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/kineto/event_names.h"
 #include "sim/interop/kineto/json_scanner.h"
 

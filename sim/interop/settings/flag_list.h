@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "sim/base/json_fields.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 

@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/shell/values.h"
 
 namespace stepcast::shell {

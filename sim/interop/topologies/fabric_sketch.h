@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "sim/base/json_document.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/importers/run_import.h"
 #include "sim/interop/verl/verl_settings.h"
 

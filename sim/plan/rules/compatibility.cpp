@@ -1,7 +1,7 @@
 #include "sim/plan/rules/compatibility.h"
 
 #include "sim/base/fields/assignment_text.h"
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/model/model_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/exclusions.h"

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/schedules/schedules.h"

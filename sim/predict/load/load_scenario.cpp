@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/load/load_capture.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {

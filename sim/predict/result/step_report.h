@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/evidence/evidence.h"
 #include "sim/plan/gossip_graphs.h"
 #include "sim/predict/hot_links.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/validation/tables/step_row.h"
 
 namespace stepcast {

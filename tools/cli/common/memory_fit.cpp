@@ -3,7 +3,7 @@
 #include <cmath>
 
 #include "sim/advice/advice_report.h"
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/sequence_lengths.h"

@@ -1,6 +1,6 @@
 #include "tools/cli/common/rl_step.h"
 
-#include "sim/base/problem_codes.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/rl/rl_report.h"
 #include "tools/cli/common/progress.h"
 

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/problem_codes.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/html/pages/search_page.h"
 #include "sim/search/plan_table.h"

@@ -2,8 +2,8 @@
 // trainer of an RL job on one cluster.
 #include <algorithm>
 
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/pages/rl_page.h"
 #include "sim/rl/rl_report.h"

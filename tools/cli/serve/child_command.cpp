@@ -20,7 +20,7 @@
 
 #include "sim/base/error.h"
 #include "sim/base/json_list.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast::cli {

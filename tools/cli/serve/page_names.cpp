@@ -5,7 +5,7 @@
 
 #include "sim/question/model_sizes.h"
 #include "sim/scenario/checkpoint_names.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/scenario/gpus/geforce_cards.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast::cli {

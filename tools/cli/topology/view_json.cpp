@@ -1,6 +1,6 @@
 // The JSON of `stepcast topology`.
 #include "sim/base/json_writer.h"
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/parts_report.h"

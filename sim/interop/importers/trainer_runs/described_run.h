@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 #include "sim/interop/importers/fine_tuning/fine_tuning_run.h"
 
 namespace stepcast {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/scenario/gpu_catalog.h"
+#include "sim/scenario/gpus/gpu_catalog.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/scenario/gpu_names.h"
+#include "sim/scenario/gpus/gpu_names.h"
 
 #include <algorithm>
 #include <cmath>
@@ -7,7 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/scenario/gpus/geforce_cards.h"
 
 namespace stepcast {
 namespace {

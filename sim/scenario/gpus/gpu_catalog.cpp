@@ -1,4 +1,4 @@
-#include "sim/scenario/gpu_catalog.h"
+#include "sim/scenario/gpus/gpu_catalog.h"
 
 #include <algorithm>
 #include <filesystem>

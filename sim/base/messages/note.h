@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/message_fields.h"
+#include "sim/base/messages/message_fields.h"
 
 namespace stepcast {
 

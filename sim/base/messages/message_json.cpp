@@ -1,4 +1,4 @@
-#include "sim/base/message_json.h"
+#include "sim/base/messages/message_json.h"
 
 #include "sim/base/json_list.h"
 

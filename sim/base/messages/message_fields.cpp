@@ -1,4 +1,4 @@
-#include "sim/base/message_fields.h"
+#include "sim/base/messages/message_fields.h"
 
 namespace stepcast {
 

@@ -7,7 +7,7 @@
 
 #include "sim/base/error.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/base/note.h"
+#include "sim/base/messages/note.h"
 
 #include <utility>
 
