@@ -90,6 +90,7 @@ void find_cluster(DescribedGpu name, const QuoteRow& row, const Library& library
   gpu.is_machine = name.is_machine;
   const std::string stated = complete_gpu_name(name, row);
   if (name.count == 0) name.count = gpus_beside(row);
+  require_matching_cluster(name, library);
   const std::string cluster = cluster_of(name), variants = variants_of(name);
   if (cluster.empty())
     gpu.missing = "\"" + gpu.cell.text + stated + "\" is not a shipped GPU" +

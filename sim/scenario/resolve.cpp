@@ -11,6 +11,7 @@
 #include "sim/base/text_encoding.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/gpus/geforce_cards.h"
+#include "sim/scenario/spellings.h"
 
 namespace stepcast {
 namespace fs = std::filesystem;
@@ -166,7 +167,9 @@ JsonDocument resolve(const std::string& name_or_path, const std::string& folder,
     if (const auto desktop = find_desktop_of_cards(lower_case(name_or_path), library))
       return *desktop;
   }
-  refuse("not shipped" + ways_out(name_or_path, folder, library, shipped));
+  const bool may_name_gpu = shipped == &Library::topology_file || shipped == &Library::device_file;
+  refuse("not shipped" + ways_out(name_or_path, folder, library, shipped) +
+         (may_name_gpu ? device_files_hint(library) : ""));
 }
 
 }  // namespace stepcast

@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <optional>
+#include <utility>
 
+#include "sim/base/field_watch.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
@@ -53,6 +56,7 @@ DescribedGpu gpu_named(const std::string& name, const Library& library) {
   if (std::filesystem::exists(library.topology_file(name), failed)) return {};
   DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
   const bool is_gpu = !gpu.has_unknown_words && !cluster_of(gpu).empty();
+  if (is_gpu) require_matching_cluster(gpu, library);
   return is_gpu ? gpu : DescribedGpu{};
 }
 
@@ -89,13 +93,36 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
   if (kind == &Library::model_file) return model_meant_by(name, library);
   // Resolve a GPU name to its default topology, regardless of how many GPUs the scenario uses. To
   // choose a machine by GPU count, use machine_for().
-  if (kind == &Library::topology_file) return cluster_of_gpu(name, library);
+  if (kind == &Library::topology_file) {
+    if (std::string instance = topology_of_instance(name); !instance.empty()) return instance;
+    const DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
+    if (gpu.has_unknown_words || gpu.count > 0) return "";
+    require_matching_cluster(gpu, library);
+    return cluster_of(gpu);
+  }
   if (kind == &Library::device_file) return device_meant_by(name, library);
   if (kind == &Library::stack_file)
     for (const Alias& alias : kStackAliases)
       if (lower == alias.name) return std::string(alias.shipped);
   return "";
 }
+
+/// Marks this thread as checking a device file. The check loads a topology and thus resolves names,
+/// which must not start another check. It also hides the fields that it reads from the observer of
+/// any file that is being parsed.
+class DeviceCheckScope {
+ public:
+  DeviceCheckScope() { ++depth_; }
+  ~DeviceCheckScope() { --depth_; }
+  DeviceCheckScope(const DeviceCheckScope&) = delete;
+  DeviceCheckScope& operator=(const DeviceCheckScope&) = delete;
+
+  static bool is_active() { return depth_ > 0; }
+
+ private:
+  static inline thread_local int depth_ = 0;
+  FieldWatch unobserved_{[](const JsonValue&, const FieldRequest&) {}};
+};
 
 /// Returns why the topology `cluster` is not a cluster of `device`, or "" if it is one.
 std::string cluster_mismatch(const std::string& cluster, const std::string& device,
@@ -104,8 +131,19 @@ std::string cluster_mismatch(const std::string& cluster, const std::string& devi
     const std::string found = load_topology(cluster, library).device.name;
     return found == device ? "" : "has the GPU " + found;
   } catch (const Error& error) {
-    return "cannot be read (" + error.problems().front().text() + ")";
+    return "cannot be read (" + without_fix(error.problems().front().text()) + ")";
   }
+}
+
+/// Returns a problem unless `cluster`, the usual_cluster of `device`, is a topology of that device.
+std::optional<Problem> usual_cluster_problem(const std::string& cluster, const std::string& device,
+                                             const Library& library) {
+  const std::string why = cluster_mismatch(cluster, device, library);
+  if (why.empty()) return std::nullopt;
+  return Problem{.path = "usual_cluster",
+                 .message = "= \"" + cluster + "\" " + why + "; name a topology of " + device +
+                            ", or remove the aliases",
+                 .code = "cluster_of_other_gpu"};
 }
 
 }  // namespace
@@ -179,17 +217,14 @@ std::string usual_topology_of(const std::string& device, const Library& library)
 }
 
 std::vector<Problem> alias_warnings(const std::string& file, const Library& library) {
+  const DeviceCheckScope checking;
   const Device device = load_device(file, library);
   Problems none;
   Fields fields(open_part(file, library, &Library::device_file), none);
   const DeviceNaming naming = read_device_naming(fields, device.memory_capacity);
   if (naming.aliases.empty()) return {};
-  if (const std::string why = cluster_mismatch(naming.usual_cluster, device.name, library);
-      !why.empty())
-    return {{.path = "usual_cluster",
-             .message = "= \"" + naming.usual_cluster + "\" " + why + "; name a topology of " +
-                        device.name + ", or remove the aliases",
-             .code = "cluster_of_other_gpu"}};
+  if (const auto problem = usual_cluster_problem(naming.usual_cluster, device.name, library))
+    return {*problem};
   std::vector<Problem> warnings;
   const GpuCatalog catalog = gpu_catalog(library);
   for (const std::string& alias : naming.aliases) {
@@ -206,6 +241,37 @@ std::vector<Problem> alias_warnings(const std::string& file, const Library& libr
         {.path = "aliases", .message = ": \"" + alias + "\" " + why, .code = "unused_alias"});
   }
   return warnings;
+}
+
+void require_matching_cluster(const DescribedGpu& gpu, const Library& library) {
+  const DeviceNaming* const variant = variant_of(gpu);
+  if (variant == nullptr || DeviceCheckScope::is_active() ||
+      std::ranges::count(shipped_device_namings(), variant->usual_cluster,
+                         &DeviceNaming::usual_cluster) > 0)
+    return;
+  const DeviceCheckScope checking;
+  const std::string device = load_device(variant->device, library).name;
+  if (auto problem = usual_cluster_problem(variant->usual_cluster, device, library)) {
+    problem->file = library.device_file(variant->device);
+    throw Error(ErrorKind::kInput, std::vector{std::move(*problem)});
+  }
+}
+
+std::string device_files_hint(const Library& library) {
+  if (DeviceCheckScope::is_active()) return "";
+  std::string hint;
+  for (const auto& [device, file] : added_device_files(library)) {
+    std::vector<Problem> problems;
+    try {
+      problems = alias_warnings(file, library);
+    } catch (const Error& error) {
+      problems = error.problems();
+    }
+    if (problems.empty()) continue;
+    problems.front().file = file;
+    hint += ". One of your device files has a problem: " + problems.front().text();
+  }
+  return hint;
 }
 
 }  // namespace stepcast

@@ -10,6 +10,8 @@
 
 namespace stepcast {
 
+struct DescribedGpu;
+
 /// Resolves `name` to the name of a library file of the given `kind`. `name` may differ in letter
 /// case, or be a GPU ("H100"), a cloud instance type ("p5.48xlarge") or a model on the Hugging Face
 /// Hub ("Qwen/Qwen3-32B"). Returns `name` unchanged if nothing matches, or if it is a path that
@@ -44,5 +46,13 @@ std::string usual_topology_of(const std::string& device, const Library& library)
 /// with that device, even when qualified with the device's form factor and memory size. Throws
 /// Error if the file is invalid.
 std::vector<Problem> alias_warnings(const std::string& file, const Library& library);
+
+/// Throws Error(kInput) if `gpu` is a user's device whose usual_cluster is unreadable or has
+/// another GPU. The functions above apply this check when they resolve an alias to a topology.
+void require_matching_cluster(const DescribedGpu& gpu, const Library& library);
+
+/// Returns the first problem of each invalid or inconsistent device file of the user, as text to
+/// append to an error about an unknown name. Returns "" if there is no such file.
+std::string device_files_hint(const Library& library);
 
 }  // namespace stepcast

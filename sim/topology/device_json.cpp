@@ -1,5 +1,6 @@
 // topologies/devices/*.json -> Device.
 #include <algorithm>
+#include <cmath>
 
 #include "sim/base/quantity_text.h"
 #include "sim/topology/device_naming.h"
@@ -18,11 +19,24 @@ void read_peaks(Fields& fields, Device& device) {
   device.peak_fp4 = fields.quantity<FlopsPerSec>("peak_fp4", FlopsPerSec{});
 }
 
+/// Reads the compute capability, and explains the notation if it is written as in "8.6".
+std::int64_t read_compute_capability(Fields& fields, std::int64_t otherwise) {
+  constexpr std::string_view kKey = "compute_capability";
+  const auto value = fields.value().member(kKey);
+  const double number = value ? value->as_number().value_or(0) : 0;
+  const bool is_dotted =
+      number >= 1 && number < 100 && (number < 10 || number != std::floor(number));
+  if (!value || !is_dotted) return fields.integer(kKey, {.min = 10, .max = 999}, otherwise);
+  fields.child(kKey);  // Mark the key as known.
+  fields.reject(kKey, "= " + value->excerpt() + " must be 10 * major + minor; write " +
+                          std::to_string(std::llround(number * 10)));
+  return otherwise;
+}
+
 void read_cuda_features(Fields& fields, Device& device) {
   const CudaFeatures defaults = device.cuda_features();
   CudaFeatures stated{
-      .compute_capability = fields.integer("compute_capability", {.min = 10, .max = 999},
-                                           defaults.compute_capability),
+      .compute_capability = read_compute_capability(fields, defaults.compute_capability),
       .peer_to_peer = fields.boolean("peer_to_peer", defaults.peer_to_peer)};
   // The generation decides whether a device runs CUDA at all.
   if (defaults.compute_capability == 0) stated.compute_capability = 0;

@@ -120,6 +120,28 @@ class AddedGpu(WithAHome):
         self.assertEqual([self.cluster("g900"), self.cluster("2xg900")], ["desk-1", "desk-2"])
 
 
+class InconsistentFiles(WithAHome):
+    def test_an_alias_whose_cluster_has_another_gpu_is_rejected(self) -> None:
+        self.write("home/topologies/falcon-pod.json", {"like": "a10-8", "name": "falcon-pod"})
+        self.write("quotes.csv", "Vendor,Product,Price per GPU hour\nAcme,NVIDIA G900 96GB,$1.25\n")
+        for line in ("predict --model gpt2-small --topology g900", "predict --model gpt2-small --topology 4xg900",
+                     f"{PURCHASE} --offers quotes.csv"):
+            self.assertIn('A77-96GB.json: usual_cluster = "falcon-pod" has the GPU A10', self.said(line, 3))
+
+    def test_an_unresolved_alias_names_the_device_file(self) -> None:
+        misspelled = {"alias" if key == "aliases" else key: value for key, value in DEVICE.items()}
+        for device, reason in (({**DEVICE, "usual_cluster": "falcon-9"}, '"falcon-9" cannot be read'),
+                               ({**DEVICE, "usual_cluster": "g900"}, '"g900" cannot be read'),
+                               ({**DEVICE, "usual_cluster": "a10-8"}, "has the GPU A10"), (misspelled, "alias")):
+            self.add_device(device)
+            self.assertRegex(self.said("predict --model gpt2-small --topology g900", 3), f"A77-96GB.json.*{reason}")
+
+    def test_a_dotted_compute_capability_is_explained(self) -> None:
+        for value, fix in ((8.0, "write 80"), (8.6, "write 86"), (10.3, "write 103")):
+            file = self.add_device({**DEVICE, "compute_capability": value})
+            self.assertIn(fix, self.said(f"check {file}", 3))
+
+
 class OtherGpus(WithAHome):
     def test_a_shipped_gpu_keeps_its_alias(self) -> None:
         self.add_device({**DEVICE, "aliases": ["a100"]})

@@ -28,14 +28,10 @@ std::string peek_at_device_file(const std::string& file) {
   return text;
 }
 
-/// Returns the library's device files, except for those that are embedded in the program.
-DeviceTexts added_device_files(const Library& library) {
-  const std::string& shipped_root = library.further.empty() ? library.root : library.further.back();
-  const std::string shipped_devices = shipped_root + "/topologies/devices/";
+DeviceTexts added_device_texts(const Library& library) {
   DeviceTexts texts;
-  for (const auto& [device, file] : shipped_files(library, &Library::device_file))
-    if (!file.starts_with(shipped_devices) || !is_shipped_device(device))
-      texts.emplace(device, peek_at_device_file(file));
+  for (const auto& [device, file] : added_device_files(library))
+    texts.emplace(device, peek_at_device_file(file));
   return texts;
 }
 
@@ -68,12 +64,22 @@ GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
 
 }  // namespace
 
+std::map<std::string, std::string> added_device_files(const Library& library) {
+  const std::string& shipped_root = library.further.empty() ? library.root : library.further.back();
+  const std::string shipped_devices = shipped_root + "/topologies/devices/";
+  auto files = shipped_files(library, &Library::device_file);
+  std::erase_if(files, [&](const auto& entry) {
+    return entry.second.starts_with(shipped_devices) && is_shipped_device(entry.first);
+  });
+  return files;
+}
+
 GpuCatalog gpu_catalog(const Library& library) {
   // The user's device files can change while stepcast runs as a server, so read them on every call.
   // Parse them again only if their contents have changed.
   thread_local DeviceTexts parsed;
   thread_local GpuCatalog catalog;
-  if (DeviceTexts added = added_device_files(library); catalog.empty() || added != parsed) {
+  if (DeviceTexts added = added_device_texts(library); catalog.empty() || added != parsed) {
     catalog = gpu_catalog_with(added);
     parsed = std::move(added);
   }
