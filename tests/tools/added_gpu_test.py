@@ -136,6 +136,10 @@ class InconsistentFiles(WithAHome):
             self.add_device(device)
             self.assertRegex(self.said("predict --model gpt2-small --topology g900", 3), f"A77-96GB.json.*{reason}")
 
+    def test_a_purchase_search_names_the_cluster_that_it_omits(self) -> None:
+        self.add_device({**DEVICE, "alias": ["g900"]})
+        self.assertIn("left out: falcon-pod, since", self.said(PURCHASE))
+
     def test_a_dotted_compute_capability_is_explained(self) -> None:
         for value, fix in ((8.0, "write 80"), (8.6, "write 86"), (10.3, "write 103")):
             file = self.add_device({**DEVICE, "compute_capability": value})

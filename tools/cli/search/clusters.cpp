@@ -19,6 +19,7 @@
 #include "sim/offers/repricing.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/gpus/gpu_catalog.h"
 #include "sim/scenario/resolve.h"
 #include "sim/topology/device_labels.h"
 #include "tools/cli/capture/recapture.h"
@@ -171,7 +172,12 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
     return !is_of_vendor(load_topology(offer.topology, library), arguments.vendor);
   });
   // Load the catalog's list prices only if the user has given no quotes with --offers.
-  if (arguments.offers.empty()) listings = listings_of(library, warnings);
+  if (arguments.offers.empty()) {
+    listings = listings_of(library, warnings);
+    // A user who has added GPUs expects them in the comparison, so explain any missing cluster.
+    if (!added_device_files(library).empty())
+      for (const Note& warning : warnings) print_note(warning, NoteLayout::kWrapped);
+  }
   const auto has_current = [&] {
     return !listings.empty() && listings.front().topology.is_current;
   };
