@@ -10,13 +10,19 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILT = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
 
 
-def run_stepcast(program: str, *arguments: str | pathlib.Path) -> str:
-    """Runs stepcast on the files of this checkout, and returns its output. Exits if it fails."""
+def run_stepcast(program: str, *arguments: str | pathlib.Path, hide: str = "") -> str:
+    """Runs stepcast on the files of this checkout, and returns its output. Exits if it fails.
+
+    Lines of stderr that start with `hide` are not shown.
+    """
     try:
         environment = {**os.environ, "STEPCAST_HOME": str(ROOT)}
-        done = subprocess.run([program, *arguments], stdout=subprocess.PIPE, text=True, check=False, env=environment)
+        done = subprocess.run([program, *arguments], stdout=subprocess.PIPE, text=True, check=False, env=environment,
+                              stderr=subprocess.PIPE if hide else None)
     except OSError as error:
         sys.exit(f"{program}: {error.strerror}; build stepcast first")
+    if hide:
+        sys.stderr.writelines(line for line in done.stderr.splitlines(keepends=True) if not line.startswith(hide))
     if done.returncode:
         sys.exit(1)
     return done.stdout

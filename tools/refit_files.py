@@ -56,8 +56,9 @@ def update(file: pathlib.Path, values: Values, write: bool) -> None:
         text += before + key + value
     for keys in sorted(values.keys() - shipped.keys()):
         print(f"{file.name} lacks {'.'.join(keys)}; add it with the value {values[keys]}")
-    if write:
+    if write and text + rest != file.read_text():
         file.write_text(text + rest)
+        print(f"wrote {file}")
 
 
 def transfer_profiles(arguments: argparse.Namespace, scratch: pathlib.Path) -> None:
@@ -83,7 +84,7 @@ def parameter_names(keys: Keys, groups: list[str]) -> list[str]:
 
 def fit_networks(arguments: argparse.Namespace, scratch: pathlib.Path) -> None:
     result = json.loads(run_stepcast(BUILT, "calibrate-network", arguments.table, "--leave-out", "system", "--json",
-                                     "-o", scratch))
+                                     "-o", scratch, hide=f"network profile: {scratch}"))
     # A parameter that still equals its prior was not constrained by any timing, so its value is not copied.
     is_measured = {one["name"]: not math.isclose(one["value"], one["prior"]) for one in result["parameters"]}
     for network, groups in NETWORK_GROUPS.items():
