@@ -39,6 +39,32 @@ TEST(StepNotes, ANegationOfSomethingElseLeavesThePhrase) {
   EXPECT_EQ(with_notes("cuDNN attention rather than FlashAttention 2").attention, "cudnn");
 }
 
+TEST(StepNotes, ADeniedPlannedOrAbandonedSettingIsIgnored) {
+  for (const char* notes :
+       {"Muon: no", "Muon? Not yet", "Muon diverged so we went back to AdamW", "TODO try Muon",
+        "TODO: Muon", "we plan to switch to Muon", "would like to use Muon", "Muon is planned",
+        "switched from Muon to AdamW", "from NeMo 24.07 to 25.04", "no longer limited to 300 W",
+        "Muon is no longer used", "stopped using Muon", "replaced Muon with AdamW",
+        "Muon was replaced by AdamW"})
+    EXPECT_TRUE(with_notes(notes).from_notes.empty()) << notes;
+}
+
+TEST(StepNotes, AnAdoptedSettingCounts) {
+  for (const char* notes :
+       {"switched from AdamW to Muon", "AdamW diverged so we went back to Muon", "reverted to Muon",
+        "AdamW was replaced with Muon", "Muon replaced AdamW", "Muon: no weight decay",
+        "Muon diverged at step 900", "second try with Muon", "Muon; TODO try FP8",
+        "speedup from Muon"})
+    EXPECT_EQ(with_notes(notes).optimizer, "muon") << notes;
+}
+
+TEST(StepNotes, AWarningOffersOnlyAColumnThatOverridesThePhrase) {
+  PhraseWarnings warnings;
+  warnings.add(with_notes("FlashAttention 2, Muon"));
+  EXPECT_TRUE(warnings.notes().at(0).text.ends_with("or fill in the column attention"));
+  EXPECT_TRUE(warnings.notes().at(1).text.ends_with("reword or remove the phrase"));
+}
+
 TEST(StepNotes, AColumnTakesPrecedence) {
   StepRow given;
   given.attention = "cudnn";

@@ -8,9 +8,10 @@
 namespace stepcast {
 
 /// Returns the text that follows the first affirmative occurrence of `phrase` in `notes`, or
-/// nullopt if there is none. Occurrences in a negation ("not Muon", "Muon was disabled") or a
-/// comparison ("faster than with Muon") are skipped. `phrase` is matched case-sensitively, and the
-/// surrounding words case-insensitively.
+/// nullopt if there is none. Occurrences in a negation ("not Muon", "Muon was disabled"), a
+/// comparison ("faster than with Muon"), a plan ("try Muon") or an abandoned setting ("from Muon to
+/// AdamW") are skipped. `phrase` is matched case-sensitively, and the surrounding words
+/// case-insensitively.
 std::optional<std::string_view> text_after_phrase(std::string_view notes, std::string_view phrase);
 
 inline bool states_phrase(std::string_view notes, std::string_view phrase) {

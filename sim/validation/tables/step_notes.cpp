@@ -103,8 +103,13 @@ std::vector<Note> PhraseWarnings::notes() const {
     const std::string line = std::to_string(use.first_line);
     std::string text = "\"" + phrase + "\" in the notes sets " + use.first.column;
     if (use.rows > 1) text += " in " + counted(use.rows, "row") + ", first";
+    text += " to " + use.first.value + " on line " + line;
+    text += "; if that is wrong, reword or remove the phrase";
+    // No column overrides the phrases of these settings.
+    if (!is_listed(use.first.column, "optimizer power_limit_watts dense_layers micro_batch_size"))
+      text += ", or fill in the column " + use.first.column;
     warnings.push_back({.code = "setting_from_notes",
-                        .text = text + " to " + use.first.value + " on line " + line,
+                        .text = text,
                         .fields = {{"phrase", phrase},
                                    {"setting", use.first.column},
                                    {"value", use.first.value},
