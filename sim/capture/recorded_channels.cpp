@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/error.h"
+#include "sim/program/report_lines.h"
 
 namespace stepcast {
 namespace {
@@ -12,7 +13,7 @@ namespace {
 constexpr std::size_t kMaxRecordedChannels = 24;
 
 constexpr std::string_view kLinesOfRoles[] = {
-    "data-parallel communication", "tensor-parallel communication", "expert-parallel communication",
+    kDataParallelLine, "tensor-parallel communication", "expert-parallel communication",
     "context-parallel communication", "collectives between stages"};
 constexpr std::string_view kKeysOfRoles[] = {"data", "tensor", "experts", "context", "model"};
 

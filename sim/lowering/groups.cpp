@@ -7,6 +7,7 @@
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/program/channels.h"
+#include "sim/program/report_lines.h"
 
 namespace stepcast {
 namespace {
@@ -194,7 +195,7 @@ std::vector<GroupRow> table() {
       {.name = "experts.data",
        .differs_in = ranks_of_stage(),
        .report_key = "data",
-       .report_line = "data-parallel communication",
+       .report_line = kDataParallelLine,
        .track = "data-parallel experts",
        .exists =
            [](const Model& model, const Plan& plan) {
@@ -209,7 +210,7 @@ std::vector<GroupRow> table() {
       {.name = "experts.norm",
        .differs_in = {Axis::kPipeline, Axis::kData, Axis::kContext, Axis::kTensor},
        .report_key = "model",
-       .report_line = "gradient norm",
+       .report_line = kGradientNormLine,
        .track = "norm of experts",
        .exists = has_expert_grid},
   };

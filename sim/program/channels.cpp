@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/program/op_text.h"
+#include "sim/program/report_lines.h"
 
 namespace stepcast {
 
@@ -21,9 +22,9 @@ std::vector<ChannelRow> first_channels() {
   using enum ChannelKind;
   const std::string pipeline = "pipeline and its bubble";
   return {{"tensor", kGroup, Channel::kTensor, "tensor", "tensor-parallel communication"},
-          {"data", kGroup, Channel::kData, "data", "data-parallel communication"},
+          {"data", kGroup, Channel::kData, "data", kDataParallelLine},
           {"embedding", kGroup, Channel::kEmbedding, "embedding", "embedding gradients"},
-          {"model", kGroup, Channel::kModel, "model", "gradient norm", true},
+          {"model", kGroup, Channel::kModel, "model", kGradientNormLine, true},
           {"next", kSend, Channel::kRecvPrevious, "pipeline", pipeline, true},
           {"previous", kReceive, Channel::kSendNext, "pipeline", pipeline, true},
           {"next", kReceive, Channel::kSendPrevious, "pipeline", pipeline, true},
