@@ -45,7 +45,7 @@ class Findings:
         """Returns the warnings as members of a record's header."""
         return {"warnings": [printable(f"{', '.join(lines)}: {text}" if lines else text)
                              for (_, text), lines in self._lines.items()],
-                "warning_codes": [code for code, _ in self._lines]}
+                **({"warning_codes": [code for code, _ in self._lines]} if self._lines else {})}
 
 
 def guessed_float_type(findings: Findings) -> type:
