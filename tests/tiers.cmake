@@ -1,8 +1,34 @@
 # Divides the tests into the first tier, which tools/test runs, and the rest, which tools/test --rest runs. CI runs both.
 # A test belongs to the first tier unless this file names it. Name those that take more than a few seconds (tools/test-times).
 
-# rest_of_<folder> lists GoogleTest patterns for a folder of tests/. With "*", the first tier does not even compile it.
-set(rest_of_live "SameTraining.*")
+# rest_of_<folder> lists GoogleTest patterns for a folder of tests/. With "*", the first tier does not even compile the folder.
+# These two folders test no module of their own, but all of them on random inputs.
+set(rest_of_fuzz *)
+set(rest_of_mixes *)
+
+set(rest_of_chakra Chakra.DamagedFiles*)
+set(rest_of_frameworks */DamagedLog.*)
+set(rest_of_network */EveryShape.*)
+set(rest_of_search FineTuningSearch.* FrameworkSearch.* PlanBounds.* PlanSpace.NoTwoPlans* Search.FindsTheLeast* SharedPasses.*)
+set(rest_of_topologies PlatformXmlDeathTest.* PlatformXml.RefusesWhatWouldGrow*)
+set(rest_of_topology RandomFabrics.* ShippedClusters.LoadAndAreConnected)
+set(rest_of_validation Published.* EvidenceTable.*)
+
+# These compare the training of many plans. tools/live_parallelism_test.py in this folder runs one plan of each kind.
+set(rest_of_live Adafactor.* ComposedModels.* Compression.* EncoderDecoder.* Experts.* FaultRounds.* FrozenWeights.* Images.*
+                 LiveRun.GpuRanksMayStall* MemoryOptions.* MixedPrecision.PlansAgree Overlap.* Replicas.* SameTraining.* Sites.*
+                 Teacher.* Techniques.* TextTasks.*)
+set(rest_of_cli */BadInput.* */BadScenario.* */EveryScenario.* */EveryLiveScenario.* */ProfileDryRun.* ImportKineto.* LiveCommand.*
+                LiveDevice.* LiveGpuFeatures.* Measured.FitWorks* ProfileCommand.WritesAProfile* ProfileOnGpu.* TuneCommand.*)
+set(rest_of_launchers FeaturesOnGpus.* OwnGpus.*)
+set(rest_of_mpi *UnderMpi.*)
+set(rest_of_ops AttentionOps.* Norm.* NormGradient.*)
+set(rest_of_profiler CpuBench.EveryKernel*)
+set(rest_of_ranks */EveryAlgorithm.*)
+set(rest_of_training SavedModel.GoesOn*)
 
 # These regular expressions match the scripts tests/tools/<name>_test.py of the rest.
-set(rest_of_scripts "capture_.*")
+set(rest_of_scripts absent_libraries added_gpu answers build_scripts buying capture capture_.* cluster_names data_sets default_plan
+                    devices fine_tuning_.* flags gpu_.* isolation live_compare manual measured_runs newcomer one_answer
+                    pages_in_browser parts_report physics probe purchases pytorch_step readme_picture refitting resized_networks
+                    serve toolchain transformers_.* typed_values users_terms vision)
