@@ -135,8 +135,8 @@ def search_path(programs: pathlib.Path, python: str) -> str:
 
 
 def wrap(programs: pathlib.Path, python: str, to: pathlib.Path) -> None:
-    """Writes a wrapper script that sets LD_LIBRARY_PATH for each program into `to`. The variable is not set globally,
-    so that Python still loads its own versions of the libraries."""
+    """Writes one wrapper script per program into the folder `to`. Each script sets LD_LIBRARY_PATH for its program
+    only, so that Python still loads its own versions of the libraries."""
     path = search_path(programs, python)
     for name in PROGRAMS:
         script = to / name

@@ -37,7 +37,7 @@ def values_of(file: pathlib.Path) -> Values:
 
 
 def is_close(old: Any, new: Any) -> bool:
-    """Compares two values, allowing for the rounding of shipped numbers to four digits."""
+    """Returns whether two values are equal, apart from the rounding to four digits in stepcast's data files."""
     if isinstance(old, list):
         return len(old) == len(new) and all(map(is_close, old, new))
     return math.isclose(old, new, rel_tol=5e-4) if isinstance(old, (int, float)) else old == new

@@ -13,7 +13,8 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "tests" / "validation"
 REFITTING = ROOT / "tools" / "manual" / "refitting.md"
-# Each error table has a CSV file of runs, the labels that group its rows, and the name of its marker comments.
+# One entry per table of prediction errors in the manual: the CSV file of runs, the labels that group its rows, and the
+# name in the HTML comments that enclose the table.
 TABLES = (
     ("published.csv", ("framework", "precision"), "errors"),
     ("published_software.csv", ("framework",), "errors of other software"),

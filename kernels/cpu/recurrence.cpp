@@ -66,9 +66,9 @@ class RecurrentState {
   std::vector<Vector> rows_;
 };
 
-/// Returns the value vector that a token writes into the state, not yet multiplied by token.gain: v
-/// - transpose(S) * k with the delta rule, and v otherwise. S is `decayed`, the state after the
-/// token's decay has been applied.
+/// Returns the value vector that a token writes into the state, before it is scaled by token.gain.
+/// With the delta rule, this is v - transpose(S) * k; otherwise it is v. S is `decayed`, the state
+/// after the token's decay has been applied.
 std::vector<double> written_value(const RecurrenceInput& token, bool delta_rule,
                                   const RecurrentState& decayed) {
   std::vector<double> value = token.v;

@@ -17,8 +17,9 @@ struct RecurrenceInput {
 };
 
 struct Recurrence {
-  /// If true, the state update writes v - transpose(S) * k (the gated delta rule). If false, it
-  /// writes v (Mamba-2).
+  /// Selects the update of the state S for a key k and value v. If true, it adds the outer product
+  /// of k and v - transpose(S) * k (the gated delta rule). If false, it adds that of k and v
+  /// (Mamba-2).
   bool delta_rule = false;
   std::vector<RecurrenceInput> tokens = {};
 };

@@ -159,7 +159,8 @@ void combine(const DispatchShape& shape, const T* rows, const std::int32_t* slot
   }
 }
 
-/// Inverts the permutation: places[row] is the index in `slots` that refers to the row, or -1.
+/// Inverts the MoE dispatch permutation. `slots` maps each (token, selected expert) pair to a row
+/// of the experts' input. Sets places[row] to the index of that pair, or to -1 for an unused row.
 void invert(const DispatchShape& shape, const std::int32_t* slots, std::int32_t* places) {
   std::fill_n(places, shape.rows, -1);
   for (std::int64_t i = 0; i < shape.tokens * shape.chosen; ++i)

@@ -8,11 +8,11 @@
 namespace stepcast {
 namespace {
 
-/// The size of each of the two arrays that the delay kernel repeatedly adds. One SM takes about a
-/// microsecond per pass over them.
+/// The delay kernel keeps the GPU busy by adding two arrays repeatedly. This is the size of each
+/// array. One SM takes about a microsecond per pass over them.
 constexpr std::int64_t kDelayBytes = 16 << 10;
-/// Calibration lengthens the delay kernel until the kernel keeps running for at least this many
-/// seconds after its launch call has returned.
+/// The delay kernel keeps the GPU busy while the host enqueues work. To calibrate it, its iteration
+/// count is raised until it runs for at least this many seconds after its launch call has returned.
 constexpr double kClearLead = 1e-3;
 /// Calibration gives up if the delay kernel would need more than kMaxCalibrationPasses iterations,
 /// or if its launches block the host for more than kLongestBlock seconds.

@@ -22,7 +22,8 @@ void put_loss(const Launch& launch, double divergence) {
   *loss.floats() = static_cast<float>(loss.add ? *loss.floats() + own : own);
 }
 
-/// Returns (logit - maximum) / temperature for the student (`model` 0) or the teacher (1).
+/// Returns (logit - the token's largest logit) / temperature for the vocabulary entry `word`.
+/// `model` is 0 for the distillation student and 1 for the teacher.
 double scaled_logit(const Launch& launch, std::size_t model, std::int64_t token,
                     std::int64_t word) {
   return (get(launch.operands[model], token, word) - get(launch.operands[2 + model], 0, token)) *

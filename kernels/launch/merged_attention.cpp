@@ -16,7 +16,8 @@ void merge_attention(const Launch& launch) {
     for (std::int64_t row = 0; row < layout.rows; ++row) {
       const double a = get(sum_log, matrix, row), b = get(part_log, matrix, row);
       const double most = std::max(a, b);
-      // A row whose keys are all masked in both sets has no softmax, and keeps its zero output.
+      // If all keys of this query are masked in both partial results, its softmax is undefined.
+      // Leave its output at zero.
       if (most == -std::numeric_limits<double>::infinity()) continue;
       const double all = most + std::log(std::exp(a - most) + std::exp(b - most));
       const double of_sum = std::exp(a - all), of_part = std::exp(b - all);

@@ -10,8 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Fake-quantizes each block, mapping its largest magnitude to the highest quantization level
-/// (KernelArguments::scale).
+/// Quantizes and dequantizes a tensor, with one scale per block of consecutive elements. A block's
+/// largest magnitude maps to the highest integer level, which is passed in KernelArguments::scale.
 template <typename T>
 void fake_quantize(const Launch& launch) {
   const T* x = elements<T>(launch.operands[0]);
@@ -41,8 +41,8 @@ void reference_fake_quantize(const Launch& launch) {
     double largest = 0;
     for (std::int64_t i = begin; i < std::min(begin + block, count); ++i)
       largest = std::max(largest, std::abs(read(x, i)));
-    // Compute in fp32 like the device kernels, or values halfway between two levels could round
-    // differently.
+    // Compute in fp32, as the device kernels do. Otherwise a value halfway between two quantization
+    // levels could round differently.
     const float scale = static_cast<float>(largest) / static_cast<float>(launch.arguments.scale);
     for (std::int64_t i = begin; i < std::min(begin + block, count); ++i) {
       const auto number = static_cast<float>(read(x, i));

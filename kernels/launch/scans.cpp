@@ -86,7 +86,8 @@ std::vector<double> with_length(std::vector<double> x, double length) {
   return x;
 }
 
-/// Returns the gradient of `x`, given that of with_length(x, length).
+/// Backpropagates through with_length(), which rescales `x` to the L2 norm `length`. `d` is the
+/// gradient of the output. Returns the gradient of `x`.
 std::vector<double> with_length_gradient(const std::vector<double>& x, double length,
                                          std::vector<double> d) {
   const double squares = dot_product(x, x) + kLengthEpsilon, along = dot_product(x, d) / squares;
@@ -99,8 +100,8 @@ std::vector<double> with_length_gradient(const std::vector<double>& x, double le
 class ScanHead {
  public:
   /// The operand indices of the inputs, for both the gated delta rule and Mamba-2's scan. The input
-  /// gradients are in the same order. kOther is b, the logit of the write gate, for the delta rule,
-  /// and the weight of the skip connection for Mamba-2.
+  /// gradients are in the same order. For the delta rule, kOther is the logit b of the write gate.
+  /// For Mamba-2, it is the weight of the skip connection.
   enum Input : std::uint8_t { kQ, kK, kV, kStep, kOther, kALog, kDtBias, kNumInputs };
 
   ScanHead(const Launch& launch, bool delta_rule, std::int64_t sequence, std::int64_t head)
@@ -167,8 +168,8 @@ class ScanHead {
     return get(launch_.operands[kStep], row, column) + get(launch_.operands[kDtBias], 0, column);
   }
 
-  /// Accumulates the gradients of the step size input and of dt_bias. `dstep` is the gradient of
-  /// the step size, softplus(step_logit()).
+  /// Backpropagates `dstep`, the gradient of the scan's time step dt = softplus(step_logit()). Adds
+  /// the result to the gradients of the kStep input and of dt_bias.
   void add_step_gradient(std::int64_t row, std::int64_t channel, double dstep,
                          std::vector<SummedResult>& gradients) const {
     const double dlogit = dstep * logistic(step_logit(row, channel));

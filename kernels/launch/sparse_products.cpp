@@ -74,8 +74,8 @@ void unpack(std::int64_t groups, const T* packed, const Put& put) {
     }
 }
 
-/// These two functions return the dense index of element i of a group of four, for groups along
-/// rows and along columns.
+/// In 2:4 sparsity, a group is four consecutive elements of a row or of a column. These two
+/// functions return the index of element `i` of `group` in the dense row-major matrix.
 std::int64_t along_row(std::int64_t group, std::int64_t i) { return group * kFour + i; }
 std::int64_t along_column(std::int64_t group, std::int64_t i, std::int64_t rows,
                           std::int64_t columns) {

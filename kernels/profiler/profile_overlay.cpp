@@ -37,8 +37,9 @@ void overlay_own_kernels(const DeviceProfile& measured, DeviceProfile& profile) 
   profile.points = measured.points;
 }
 
-/// Replaces the profile's cuDNN attention models with the measured ones. The order is preserved,
-/// because the first model is the default for stacks that name no implementation.
+/// Replaces the time models for cuDNN attention in `profile` with those in `measured`. Each model
+/// keeps its position in the list, because the first entry is the default for software stacks that
+/// name no attention implementation.
 void overlay_cudnn(const DeviceProfile& measured, DeviceProfile& profile) {
   for (std::size_t d = 0; d < kNumDtypes; ++d) {
     if (measured.attention[d].empty()) continue;

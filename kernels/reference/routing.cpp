@@ -33,7 +33,8 @@ std::vector<double> scores_of(const RouteShape& shape, const std::vector<double>
   return scores;
 }
 
-/// Excludes the experts outside the selected groups from the top-k selection.
+/// Applies group-limited routing: selects the best groups of experts, and sets the scores (`ranks`)
+/// of all other experts to -inf, so that top-k cannot select them.
 void hide_other_groups(const RouteShape& shape, std::vector<double>& ranks) {
   const std::int64_t size = shape.experts / shape.groups;
   std::vector<double> of_group;

@@ -16,9 +16,8 @@ inline constexpr float kLeastSquare = 1e-30F;
 /// Returns the decay rate of Adafactor's second moments at `step` (from 1): 1 - step^-0.8.
 float adafactor_decay(std::int64_t step);
 
-/// Returns the scale of Adafactor's update direction: the RMS of the weights (at least 1e-3),
-/// divided by the RMS of the direction if that exceeds 1. `elements` is the size of the unsharded
-/// tensor.
+/// Returns the factor by which Adafactor scales its update direction: max(1e-3, RMS(weights)) /
+/// max(1, RMS(direction)). `elements` is the size of the unsharded tensor.
 float adafactor_ratio(const LambNorms& norms, std::int64_t elements);
 
 struct FactoredShape {

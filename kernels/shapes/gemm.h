@@ -1,5 +1,5 @@
-// GEMMs on OpenBLAS: c = alpha * op(a) op(b) + beta * c, all row-major, with fp32 accumulation. One
-// struct describes both single and batched GEMMs.
+// The shape of a CPU or GPU GEMM: c = alpha * op(a) op(b) + beta * c, all row-major, with fp32
+// accumulation. One struct describes both single and batched GEMMs.
 //
 // The three GEMMs of a linear layer y(T, N) = x(T, K) w(K, N):
 //   forward  {.m = T, .n = N, .k = K}                                       gemm(g, x, w, y)

@@ -19,8 +19,10 @@ struct Adam {
   std::int64_t step = 1;
 };
 
-/// Hyperparameters of SGD with momentum, as in PyTorch: u = momentum * u + g, w -= learning_rate *
-/// u. Weight decay is added to the gradient g.
+/// Hyperparameters of SGD with momentum, as in PyTorch. Weight decay is first added to the gradient
+/// g. Then, for the momentum buffer u and the weight w:
+///   u = momentum * u + g
+///   w -= learning_rate * u
 struct Sgd {
   float learning_rate = 1e-2f;
   float momentum = 0.9f;

@@ -9,8 +9,9 @@ namespace stepcast {
 
 /// Selects which two elements of an attention head form the i-th pair that RoPE rotates.
 enum class RotaryPairs : std::uint8_t {
-  kHalves,       ///< i and i + head_dim / 2: GPT-NeoX, Llama on Hugging Face, Megatron-LM
-  kInterleaved,  ///< 2 i and 2 i + 1: RoFormer, GPT-J
+  /// Pairs element i with i + head_dim / 2, as in GPT-NeoX, Hugging Face's Llama and Megatron-LM.
+  kHalves,
+  kInterleaved,  ///< pairs element 2 * i with 2 * i + 1, as in RoFormer and GPT-J
 };
 
 /// Shape of a rotary position embedding (RoPE). The input x has `sequences` segments of `tokens`

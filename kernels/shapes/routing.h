@@ -25,8 +25,8 @@ struct RouteShape {
   bool normalised = false;  ///< divide the chosen experts' scores by their sum
   float scale = 1;          ///< multiplies the routing weights
   /// Group-limited MoE routing: the experts are split into `groups` consecutive groups, and a token
-  /// may use only the best `chosen_groups` of them. A group is ranked by the sum of its counted()
-  /// highest expert scores.
+  /// may use only the best `chosen_groups` of them. A group's score is the sum of its k highest
+  /// expert scores, where k is counted().
   std::int64_t groups = 1, chosen_groups = 1;
 
   /// Returns the number of top expert scores that are summed to rank a group of experts in

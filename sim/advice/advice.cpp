@@ -119,9 +119,9 @@ class Advisor {
     return options_.capture && !finding.edit.forced.empty();
   }
 
-  /// Evaluates an edit by capturing the script again while the recorder applies the edit.
-  /// Previously adopted edits that the recorder did not apply are then repeated by rewriting the
-  /// ops of the new capture. If any of this fails, adds a warning and returns nullopt.
+  /// Evaluates an edit by capturing the script again, with PyTorch patched to apply the edit.
+  /// Earlier edits that were not applied by patching are then applied by rewriting the ops of the
+  /// new capture. If any of this fails, adds a warning and returns nullopt.
   std::optional<Trial> by_capture(const Rule& rule, const Finding& finding) {
     std::vector<std::string> forced = forced_;
     forced.push_back(finding.edit.forced);
@@ -236,10 +236,10 @@ class Advisor {
     return true;
   }
 
-  /// Adopts one edit that saves memory, and returns whether it found one. Among the edits that make
-  /// the job fit in GPU memory, it picks the fastest; if there is none, it picks the edit that
-  /// saves the most memory. Once the job barely fits, later calls adopt only edits that cost no
-  /// time, to add a margin for fragmentation.
+  /// Adopts one script edit that saves memory, and returns whether it found one. Among the edits
+  /// that make the job fit in GPU memory, it picks the one with the shortest step time. If none
+  /// does, it picks the edit that saves the most memory. If the job already fits but only barely,
+  /// it considers only edits that cost no time, to add a margin for fragmentation.
   bool save_memory() {
     if (!lacks_memory(captured_) || report_.fit == Fit::kFits) return false;
     const bool is_needed = lacks_memory(report_);
@@ -332,8 +332,9 @@ class Advisor {
   double least_speedup_ = kLeastSpeedup;
   std::map<const Rule*, Seconds> savings_;  // the time that each rule saved in its latest trial
   std::set<const Rule*> closed_, unforceable_;
-  // The edits adopted so far. forced_ lists the edits that the recorder applied in a new capture,
-  // and rewritten_ lists the rules that were applied by rewriting the recorded ops.
+  // The edits adopted so far. The edits in forced_ were applied by capturing the script again with
+  // a patched PyTorch. The rules in rewritten_ were applied by rewriting the ops of the existing
+  // capture.
   std::vector<std::string> forced_;
   std::vector<const Rule*> rewritten_;
 };

@@ -41,7 +41,7 @@ struct PricedEdit {
 
 struct MinorEdit {
   Edit edit;
-  double speedup = 1;  ///< the edit's speedup if it is made after all of Advice::edits
+  double speedup = 1;  ///< the additional speedup if this edit is made after all recommended edits
 };
 
 struct Advice {
@@ -58,9 +58,9 @@ struct Advice {
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }
   bool has_findings() const { return !edits.empty() || !unpriced.empty(); }
-  /// Returns whether the recorder, which captures the script, can apply at least one of the edits
-  /// without a change to the script's source (Edit::forced). The gain of such an edit can be
-  /// checked by capturing the script again.
+  /// Returns whether the gain of at least one edit can be checked by capturing the script again.
+  /// That requires an edit that the capture tool can apply by itself, without a change to the
+  /// script's source (Edit::forced).
   bool can_be_checked() const;
 };
 

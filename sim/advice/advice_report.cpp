@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::string_view kChangeTitle = "change (each row includes those above)";
 
-/// Formats the edit's most important source lines: "train.py:12, 16, model.py:3".
+/// Formats the most important source locations of a suggested code change, such as "train.py:12,
+/// 16, model.py:3".
 std::string lines_text(const Edit& edit) {
   constexpr std::size_t kMaxLines = 6;
   std::set<std::tuple<std::string, std::size_t, std::string>> sorted;
@@ -39,8 +40,8 @@ std::string change_with_lines(const Edit& edit) {
   return edit.change + (edit.sources.empty() ? "" : " (" + lines_text(edit) + ")");
 }
 
-/// Returns the first source location of an edit, with as much of the file name as fits in the
-/// table.
+/// Returns the table cell with the first "file:line" of a suggested code change. If the text does
+/// not fit, its beginning is replaced with "*".
 std::string line_cell(const Edit& edit, const Advice& advice) {
   constexpr std::size_t kOtherColumns = 41, kShortestCell = 12;
   std::size_t used = kOtherColumns + kChangeTitle.size();

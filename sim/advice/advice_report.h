@@ -12,7 +12,8 @@ namespace stepcast {
 /// Returns a clause such as "3 edits make the step about 8.2 times as fast".
 std::string advice_headline(const Advice& advice);
 
-/// Returns the edits that have a predicted gain, with their source lines, separated by semicolons.
+/// Returns a semicolon-separated list of the suggested script edits that have a predicted gain,
+/// each with its source lines.
 std::string edits_text(const Advice& advice);
 
 /// Appends the advice to `document`: the table of edits, a note on each edit, and the list of

@@ -35,8 +35,8 @@ class HistoryWriter {
   }
 
  private:
-  /// Appends an allocator call to the new history. Drops the call and returns false if it allocates
-  /// a tensor that is already live, or refers to a tensor that is not live.
+  /// Appends an allocator call to the rewritten allocation log. Drops the call and returns false if
+  /// it allocates a tensor that is already allocated, or uses or frees a tensor that is not.
   bool write_call(AllocatorCall call) {
     if (call.kind > kRecordStream) return log_.calls.push_back(call), true;
     const std::uint32_t id = call.allocation;

@@ -9,7 +9,7 @@
 
 namespace stepcast::advice {
 
-/// An allocation that is alive when the predicted step begins.
+/// An allocation that already exists at the start of the recorded step that is being predicted.
 struct EarlierTensor {
   std::uint32_t id = 0;
   /// If the step frees this allocation and creates a replacement for the next step, the ID of the
@@ -17,15 +17,18 @@ struct EarlierTensor {
   std::uint32_t successor = kNone;
 };
 
-/// Returns the bytes by which the peak memory of the other recorded steps exceeds that of the
-/// predicted step. An evaluation or a longer batch can cause such an excess.
+/// A capture records several training steps, and one of them is used for the prediction. Returns
+/// the bytes by which the peak memory of the other steps exceeds that step's peak. An evaluation or
+/// a longer batch can cause such an excess.
 Bytes excess_of_other_steps(const AllocationLog& log);
 
 /// Returns `rank` with a rebuilt sequence of allocator calls and renumbered allocations. The
 /// sequence covers the script's setup, a first step that allocates the optimizer state, and the
-/// predicted step. `excess` is the result of excess_of_other_steps(). That many bytes are allocated
-/// before the predicted step, so that they count toward the peak, because no edit is known to
-/// reduce them.
+/// recorded step that is being predicted.
+///
+/// `excess` is the additional peak memory of the script's other steps (excess_of_other_steps()). No
+/// script edit is known to reduce it, so it is allocated before the last step of the sequence and
+/// counts toward the peak.
 RankRecord with_new_history(RankRecord rank, const std::vector<EarlierTensor>& earlier,
                             Bytes excess);
 

@@ -25,8 +25,8 @@ WaitCause cause_of_wait(const EditableStep& step, Position at) {
 
 FrequentWaits frequent_waits(const EditableStep& step, WaitCause cause) {
   std::map<std::uint32_t, std::vector<Position>> lines;
-  // Track the source line of the most recent operator. It is used to decide whether a wait is in
-  // library code when the wait has no source line, as in older record files.
+  // The source line of the most recent operator. Older record files give no source line for a
+  // CPU-GPU synchronization, so this line is used to decide whether it is in library code.
   std::uint32_t latest = 0;
   for (Position at = 0; at < step.entries().size(); ++at) {
     if (const auto* op = std::get_if<RecordedOperator>(&step.entries()[at])) latest = op->source;

@@ -15,7 +15,8 @@
 
 namespace stepcast::advice {
 
-/// A position is an index into the step's entries, and stays valid until commit().
+/// An index into the recorded step's list of operators and other events. It stays valid until
+/// EditableStep::commit().
 using Position = std::uint32_t;
 
 class EditableStep {
@@ -46,18 +47,19 @@ class EditableStep {
   bool predates_step(std::uint32_t id) const { return storages_[id].predates_step; }
   bool outlives_step(std::uint32_t id) const { return storages_[id].outlives_step; }
 
-  /// Returns the bytes by which the peak memory of other recorded steps exceeds this step's peak
-  /// (see excess_of_other_steps()).
+  /// Returns how many more bytes the script's other recorded steps need at their peak than this
+  /// step does, for example because of an evaluation or a longer batch.
   Bytes excess() const { return excess_; }
 
-  /// Returns a mutable reference to the record, for changing its settings or entries that are not
-  /// operators. Use change() to modify an operator.
+  /// Returns a mutable reference to the rank's capture record. Use it to change settings and
+  /// non-operator entries; use change() to modify an operator.
   RankRecord& changed_rank() { return rank_; }
   RecordedOperator& change(Position at) { return std::get<RecordedOperator>(rank_.step[at]); }
   /// Returns the index of an operator's name in the record's string table, and adds the name if
   /// needed.
   std::uint32_t text_of(const std::string& name);
-  /// Returns an operator with the stream, phase, module and source of `like`.
+  /// Returns a new operator that has the same stream, phase, module and source code location as
+  /// `like`.
   RecordedOperator new_operator(const std::string& name, const RecordedOperator& like,
                                 std::vector<RecordedTensor> inputs,
                                 std::vector<RecordedTensor> outputs);
@@ -77,9 +79,9 @@ class EditableStep {
   /// freed after its last use.
   void commit();
 
-  /// Returns the record of the edited script. Its allocator history is rebuilt from the script's
-  /// setup and two runs of the edited step. The original history of the earlier steps cannot be
-  /// updated for the edit, because a record does not store their operators.
+  /// Returns the capture record of the edited script. Its history of allocations is rebuilt from
+  /// the script's setup, followed by two runs of the edited step. The earlier recorded steps are
+  /// dropped: a record does not store their operators, so the edit cannot be applied to them.
   RankRecord record() const;
   /// Returns a copy of the edited record without any allocator calls. It is sufficient for
   /// predicting the step time, but not the memory use.

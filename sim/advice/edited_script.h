@@ -21,12 +21,15 @@ class EditedScript {
   /// Runs `rule` on each rank's step, and returns its first finding. `report` is the prediction of
   /// this script.
   std::optional<Finding> find(const Rule& rule, const Report& report) const;
-  /// Rewrites every rank in which `rule` finds something, and returns false if there is none.
+  /// Applies the edit of `rule` to the recorded step of every rank that the rule matches, and
+  /// returns false if no rank was changed. A compiler rule (Stage::kCompiler) is only stored for
+  /// later, and always returns true.
   bool apply(const Rule& rule, const Report& report);
-  /// Returns the scenario that simulates the edited script. Errors of with_record() propagate to
-  /// the caller.
+  /// Returns the original scenario with its capture record replaced by that of the edited script.
+  /// Errors of with_record() propagate to the caller.
   Scenario scenario(const Report& report) const;
-  /// Returns Report::busy_time of the edited script, faster than a full prediction would.
+  /// Predicts only Report::busy_time for the edited script. This is cheaper than building a full
+  /// report.
   Seconds busy_time(const Report& report) const;
 
  private:

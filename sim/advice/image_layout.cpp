@@ -24,7 +24,7 @@ void use_channels_last(EditableStep& step) {
     return tensor.shape.size() == 4 && tensor.layout == TensorLayout::kContiguous &&
            tensor.shape[1] > 1 && (tensor.shape[2] > 1 || tensor.shape[3] > 1);
   };
-  // Maps the allocation of each converted output to the output's shape.
+  // The operator outputs that were converted to channels_last: their shapes, by allocation ID.
   std::map<std::uint32_t, std::vector<std::int64_t>> converted;
   for (const Position at : step.operators()) {
     const RecordedOperator& op = step.op(at);

@@ -6,10 +6,12 @@
 
 namespace stepcast::advice {
 
-/// Returns whether `op` is a two-dimensional convolution without any tensor in channels last.
+/// Returns whether `op` is a 2D convolution none of whose tensors uses the channels_last memory
+/// format.
 bool is_channels_first(const EditableStep& step, const RecordedOperator& op);
 
-/// Returns whether the step has a convolution with groups of more than one channel.
+/// Returns whether the step has a grouped convolution (groups > 1) with more than one input channel
+/// per group. Depthwise convolutions do not count.
 bool has_grouped_convolutions(const EditableStep& step);
 
 /// Converts the weights of convolutions to channels_last, and propagates that format to the tensors

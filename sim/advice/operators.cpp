@@ -49,8 +49,8 @@ int capability_of(const RankHeader& header) {
   return static_cast<int>(default_cuda_features(header.generation, header.gpu).compute_capability);
 }
 
-/// This simplifies PyTorch's choice of the attention backend.
-/// tools/python/stepcast_capture/attention.py implements all of PyTorch's conditions.
+/// Chooses the backend of scaled_dot_product_attention with a simplified version of PyTorch's
+/// rules. The full rules are in tools/python/stepcast_capture/attention.py.
 std::string attention_operator(const RankHeader& header, const RecordedTensor& query,
                                bool has_mask) {
   const int capability = capability_of(header);

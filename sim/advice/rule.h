@@ -17,21 +17,22 @@
 
 namespace stepcast::advice {
 
-/// The uncertainty of an edit's gain: if the predicted speedup is s, the real one is between
-/// s^least and s^most.
+/// The uncertainty of the speedup from a suggested script edit. If the predicted speedup is s, the
+/// real speedup is between s^least and s^most.
 struct GainRange {
   double least = 1, most = 1;
 };
 
 struct Finding {
   Edit edit;
-  /// Applies the edit to a copy of the step in which it was found. If this is empty, the edit is
-  /// listed without a predicted gain.
+  /// Applies the suggested edit to a copy of the recorded step, so that the gain can be predicted.
+  /// If this function is not set, the edit is listed without a predicted gain.
   std::function<void(EditableStep&)> rewrite = {};
   GainRange range = {};
 };
 
-/// The order in which rules are tried. An edit of an earlier stage is preferred.
+/// The phases in which advice rules are tried, in order. Script edits from an earlier phase are
+/// preferred.
 enum class Stage : std::uint8_t {
   kSpeed,
   kCompiler,  ///< applied after all other edits, since torch.compile compiles the edited script
@@ -54,8 +55,8 @@ struct Rule {
 /// Returns all rules, sorted by name.
 const std::vector<Rule>& rules();
 
-/// The description of an edit for a plain PyTorch script, and for each framework that has a setting
-/// for it.
+/// The text that describes a suggested script edit. There is one version for plain PyTorch, and one
+/// for each framework that offers the edit as a setting.
 struct Wording {
   std::string plain;
   std::string trainer = {}, lightning = {}, accelerate = {};
@@ -68,8 +69,8 @@ bool runs_code_in(const EditableStep& step, std::string_view part);
 /// cannot edit.
 bool is_in_library(const EditableStep& step, std::uint32_t source);
 
-/// Returns whether the step differentiates a gradient, as for a gradient penalty, which neither
-/// compiled code nor fused attention supports.
+/// Returns whether the step has a double backward pass, as a gradient penalty requires. Neither
+/// torch.compile nor fused attention supports double backward.
 bool has_double_backward(const EditableStep& step);
 
 /// Maps source lines to a score by which they are ranked, such as a count of calls or bytes. The

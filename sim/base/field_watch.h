@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// A parser's request for one key of a JSON object, with the expected type and valid values. The
-/// views are valid only during the listener's call.
+/// A parser's request for one key of a JSON object, with the expected type and valid values. Its
+/// non-owning members, such as `key`, are valid only until the FieldWatch listener returns.
 struct FieldRequest {
   enum class Type : std::uint8_t {
-    kUntyped,  ///< from Fields::has() or child(); the parser interprets the value
+    kUntyped,  ///< requested with Fields::has() or child(), which specify no type
     kInteger,
     kNumber,
     kBoolean,

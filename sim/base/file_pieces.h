@@ -44,7 +44,7 @@ class Descriptor {
 class ReplacingFile {
  public:
   explicit ReplacingFile(const std::string& path);
-  /// Without commit(), removes the temporary file and leaves `path` unchanged.
+  /// If commit() has not been called, removes the temporary file and leaves `path` unchanged.
   ~ReplacingFile();
   ReplacingFile(const ReplacingFile&) = delete;
   ReplacingFile& operator=(const ReplacingFile&) = delete;

@@ -20,8 +20,8 @@ class OutputIsInput : public std::runtime_error {
   OutputIsInput(const std::string& output, const std::string& input);
 };
 
-/// Tracks the files that one command reads and writes, so that it cannot overwrite an input. An
-/// inner guard suspends the outer one.
+/// Tracks the files that one command reads and writes, so that the command cannot overwrite an
+/// input. If guards are nested, only the innermost one is active.
 class InputGuard {
  public:
   InputGuard();

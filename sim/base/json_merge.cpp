@@ -23,8 +23,8 @@ Versions objects_in(const Versions& versions) {
   return {first, versions.end()};
 }
 
-/// Writes the merge of `objects`. If `changed` is not empty, objects after the first contribute
-/// only the members that it lists.
+/// Merges `objects` and writes the result. If `changed` is not empty, only the keys in `changed`
+/// are taken from the objects after the first.
 void write_object(JsonWriter& json, const Versions& objects,
                   std::span<const std::string_view> changed) {
   const auto counts = [&](const JsonValue& object, const std::string& key) {

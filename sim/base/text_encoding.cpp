@@ -106,8 +106,8 @@ ByteStream utf8_stream(ByteStream bytes) {
   if (!encoding.utf16) return bytes;
   return {bytes.name(), [bytes, order = *encoding.utf16](std::string& piece) mutable {
             std::string_view units = bytes.peek(kPieceOfStream);
-            // If the piece ends in the first half of a surrogate pair, leave that half for the next
-            // piece.
+            // If this chunk of the input ends with the first half of a UTF-16 surrogate pair, leave
+            // that half for the next chunk, so that the pair is decoded together.
             const std::size_t high_byte = kPieceOfStream - (order == ByteOrder::kBig ? 2 : 1);
             if (units.size() == kPieceOfStream && (units[high_byte] & 0xFC) == 0xD8)
               units.remove_suffix(2);

@@ -1,4 +1,4 @@
-// Parses single strings: a name from a list, or a number without a unit.
+// Helpers that test whether a string is in a list of names, or parse it as a number without a unit.
 #pragma once
 
 #include <algorithm>

@@ -12,8 +12,9 @@ namespace {
 
 using Samples = std::vector<const CollectiveSample*>;
 
-/// A network counts as faulty above this ratio of measured to predicted time. For large messages,
-/// the 90 % intervals of the shipped profiles end at a ratio of about 1.5.
+/// A network counts as faulty if measured time / predicted time exceeds this ratio. For comparison,
+/// the 90 % prediction intervals of the built-in network profiles reach a ratio of about 1.5 for
+/// large messages.
 constexpr double kSickFrom = 1.6;
 /// Only messages of at least this many bytes show the bandwidth; latency can dominate smaller ones.
 constexpr std::int64_t kLargeMessage = 16 << 20;
@@ -22,8 +23,9 @@ constexpr std::string_view kSlowNodeCauses =
     "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or links are "
     "down or narrow (nvidia-smi topo -m, nvidia-smi nvlink -s)";
 
-/// Returns the intra-node or inter-node samples whose message size is at least kLargeMessage, and
-/// at least 1/8 of the largest size in their sweep.
+/// Selects the large-message measurements among the inter-node samples if `between_nodes`, or else
+/// among the intra-node ones. A large message has at least kLargeMessage bytes, and at least 1/8 of
+/// the largest size in the same benchmark run.
 Samples largest_messages(const Samples& samples, bool between_nodes) {
   std::map<std::string, std::int64_t> largest;
   for (const CollectiveSample* sample : samples)
@@ -69,15 +71,17 @@ double delivered_share(const Samples& samples, const NetworkProfile& profile, bo
   return high;
 }
 
-/// Formats a slowdown as "4.2 times slower". Every slowdown warning must use this wording, because
-/// a saved profile is recognized as that of a slow network by finding kSlowFabricMark in its note.
+/// Formats a slowdown, such as "4.2 times slower". Every slowdown warning must use this wording:
+/// the profile loader detects a slow network by searching the profile's note for "times slower"
+/// (kSlowFabricMark).
 std::string marked_slowdown(double slowdown) {
   return printed("%.1f ", slowdown) + kSlowFabricMark;
 }
 
 MessageField slowdown_field(double slowdown) { return {"slowdown", printed("%.1f", slowdown)}; }
 
-/// Returns a warning for each collective that is slow although the others are not.
+/// Returns a warning for each type of collective that was measured to be much slower than the other
+/// types imply.
 std::vector<Note> slow_collectives(const Samples& samples, const NetworkProfile& profile) {
   std::vector<Note> warnings;
   std::map<BenchOp, Samples> by_op;

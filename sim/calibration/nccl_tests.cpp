@@ -75,9 +75,9 @@ std::string unknown_program(const std::string& program) {
          "); omit this log, or name the operation with --op";
 }
 
-/// Returns the collectives that match the log's ratio busbw / algbw, which depends only on the
-/// collective and the number of ranks. Returns all collectives if the two bandwidths are equal or
-/// have too few digits.
+/// Returns the collectives that are consistent with the log's ratio busbw / algbw, which depends
+/// only on the collective and the number of ranks. Returns all collectives if the ratio is
+/// uninformative: if the two bandwidths are equal, or were printed with too few significant digits.
 std::vector<BenchOp> ops_with_bandwidths_of(const FoundRun& found, std::int64_t members) {
   constexpr double kTolerance = 0.01;
   const auto alike = [](double a, double b) { return std::abs(a / b - 1) < kTolerance; };
@@ -104,9 +104,10 @@ std::optional<BenchOp> stated_op(const FoundRun& found, const NcclTestsHints& hi
   return hints.op ? hints.op : found.program ? found.program->op : by_file;
 }
 
-/// Determines which collective a run measured: the one that stated_op() returns, or else the only
-/// one that matches the log's busbw / algbw. Sets `why` to an error message if the collective is
-/// unknown or contradicts that ratio.
+/// Determines which collective an nccl-tests run measured. This is the collective named by the
+/// user, the log or the file name. If none is named, it is the only collective that matches the
+/// log's ratio busbw / algbw. Sets `why` to an error message if the collective is unknown or
+/// contradicts that ratio.
 std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hints,
                                  std::optional<BenchOp> by_file, std::int64_t members,
                                  std::string& why) {
@@ -206,7 +207,8 @@ std::optional<NamedProgram> title_in(std::string_view line) {
     if (title && title->op != known->second) return std::nullopt;
     title = NamedProgram{.name = std::string(word), .op = known->second, .is_title = true};
   }
-  // "reduce" and "broadcast" also occur in ordinary sentences, so they count only alone on a line.
+  // "reduce" and "broadcast" also occur in ordinary sentences, so accept them as a heading only if
+  // they are the only word on the line.
   const bool is_plain =
       title && (title->op == BenchOp::kReduce || title->op == BenchOp::kBroadcast);
   return words <= (is_plain ? 1 : kMaxWords) ? title : std::nullopt;

@@ -11,14 +11,14 @@ struct NamedProgram {
   std::string name;
   std::optional<BenchOp> op;  ///< nullopt if the operation is not supported
   Problem place = {};         ///< the name's location in the log; the message is empty
-  /// Whether the name comes from a heading such as "=== all_gather ===", which is less reliable
-  /// than the name of an executable.
+  /// Whether `name` was taken from a heading in the log, such as "=== all_gather ===". Headings are
+  /// less reliable, so an executable's name in the log takes precedence.
   bool is_title = false;
 };
 
-/// Returns the nccl-tests executable that a log line names: "./build/all_reduce_perf -b 8",
-/// "starting: all_reduce_perf_mpi". Returns nullopt if it names none or several, or if the match is
-/// a file name.
+/// Returns the nccl-tests executable named in a log line such as "./build/all_reduce_perf -b 8" or
+/// "starting: all_reduce_perf_mpi". Returns nullopt if the line names none, or several different
+/// ones. Names with an extension, such as "all_reduce_perf.log", are ignored.
 std::optional<NamedProgram> program_in(std::string_view line);
 
 /// Returns the collective that a log line announces as a heading before an nccl-tests benchmark
@@ -34,7 +34,8 @@ inline constexpr std::int64_t kMaxRanksPerProcess = 256, kMaxUnlistedRanks = 1'0
 /// collective or the rank count from busbw / algbw.
 inline constexpr double kLeastPreciseAlgbw = 2;
 
-/// Returns whether one process can have `threads` threads with `gpus` GPUs each.
+/// Returns whether `threads` threads with `gpus` GPUs each are plausible for one nccl-tests
+/// process: both counts are positive, and their product is at most kMaxRanksPerProcess.
 inline bool is_one_process(std::int64_t threads, std::int64_t gpus) {
   return threads >= 1 && gpus >= 1 && threads <= kMaxRanksPerProcess / gpus;
 }
@@ -52,16 +53,19 @@ struct FoundRun {
   int line = 0;  ///< first line of the run; 0 for JSON
   std::optional<NamedProgram> program;
   std::vector<Rank> ranks;
-  bool ranks_end_with_ellipsis = false;  ///< a line like "..." follows the last rank line
+  /// Whether a line such as "..." follows the log's list of ranks, which means that the run may
+  /// have more ranks than are listed.
+  bool ranks_end_with_ellipsis = false;
   BenchLaunch launch = BenchLaunch::kProcessPerGpu;
   std::vector<NcclTestsPoint> points;
-  /// Warning about the last result line, if the benchmark was stopped while timing it.
+  /// A warning that the last result line is incomplete, which suggests that the benchmark was
+  /// interrupted; nullopt if the line is complete.
   std::optional<Problem> cut;
   double algbw = 0, busbw = 0;  ///< GB/s at the message size with the highest algbw; 0 if not given
   std::string useless;          ///< why the timings are unusable; empty if they are usable
 
-  /// Records the algbw and busbw of a result line if its algbw is the highest so far. That line has
-  /// the most significant digits.
+  /// Records the algbw and busbw of a result line if its algbw is the highest so far. The highest
+  /// values are printed with the most significant digits, so their ratio is the most precise.
   void add_bandwidths(double alg, double bus) {
     if (alg > algbw) algbw = alg, busbw = bus;
   }

@@ -25,7 +25,8 @@ bool is_type(std::string_view word) {
   return std::ranges::any_of(kTypes, [&](std::string_view type) { return word.starts_with(type); });
 }
 
-/// Returns whether `word` is a date or a time ("2026-01-02", "03:04:05"), which -S appends to rows.
+/// Returns whether `word` is a date or a time, such as "2026-01-02" or "03:04:05". The -S option of
+/// nccl-tests appends them to each result row.
 bool is_time_stamp(std::string_view word) {
   const bool is_date = word.size() == 10 && word[4] == '-' && word[7] == '-';
   return is_date || (word.size() == 8 && word[2] == ':' && word[5] == ':');
@@ -54,8 +55,9 @@ bool cut_message(std::vector<std::string>& words) {
     words.clear();
     return true;
   }
-  // The message's host name directly follows the row's last value, without a space. Recover that
-  // value, which is the root (-1 or one digit) or #wrong (0 or N/A).
+  // The host name that starts the NCCL message directly follows the row's last value, without a
+  // space. Recover that value. It is from the column "root" (-1 or one digit) or "#wrong" (0 or
+  // N/A).
   std::string figure = source->starts_with("-1") ? "-1" : source->starts_with("N/A") ? "N/A" : "";
   if (figure.empty() && (*source)[0] >= '0' && (*source)[0] <= '9') figure = source->substr(0, 1);
   words.erase(source, words.end());
@@ -66,8 +68,8 @@ bool cut_message(std::vector<std::string>& words) {
 /// Parses the lines that one task (process) of the launcher wrote.
 class TaskReader {
  public:
-  /// `unlisted` is shared by all tasks, and counts the ranks that the log implies but does not
-  /// list.
+  /// `unlisted` is a counter shared by all TaskReaders. It counts the ranks that nccl-tests omitted
+  /// from its rank list and that the readers had to infer.
   TaskReader(const std::string& file, std::vector<Problem>& problems, std::int64_t& unlisted)
       : file_(file), problems_(problems), unlisted_(unlisted) {}
 
@@ -104,13 +106,15 @@ class TaskReader {
       run_.program = std::move(program);
       says_program_ = true;
     } else if (!run_.points.empty()) {
-      next_program_ = std::move(program);  // a command after a table starts the next run
+      // An echoed command line that follows a result table names the executable of the next run.
+      next_program_ = std::move(program);
     } else if (!says_program_) {
       run_.program = std::move(program);
     }
   }
 
-  /// Returns whether the log has named the run's executable, which takes precedence over a heading.
+  /// Returns whether the log has named the run's executable, such as all_reduce_perf. That name
+  /// identifies the collective in preference to a heading such as "=== all_gather ===".
   bool is_named_by_program() const {
     const std::optional<NamedProgram>& known = run_.points.empty() ? run_.program : next_program_;
     return known && !known->is_title;
@@ -243,8 +247,9 @@ class TaskReader {
       if (is_text(i) && is_text(i + 1) && (i > kRedop || row_[i].size() > 6)) return row_.resize(i);
   }
 
-  /// Returns the index at which the columns size, count and type start, after any labels. Returns
-  /// words.size() if the line is not a result row.
+  /// Returns the index in `words` of a result row's first column, "size", which is followed by
+  /// "count" and "type". Skips any prefix, such as a launcher's rank label. Returns words.size() if
+  /// the line is not a result row.
   std::size_t row_begin(const std::vector<std::string>& words) const {
     for (std::size_t i = 0; i + 2 < words.size(); ++i) {
       if (!number_of<std::int64_t>(words[i]) || !number_of<std::int64_t>(words[i + 1])) continue;

@@ -43,7 +43,8 @@ FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
 
 std::vector<std::vector<double>> PreparedRowModel::predict(
     const std::vector<std::vector<double>>& points) {
-  // The tasks are ordered by row, then by point, which spreads the slow rows over all workers.
+  // Each task predicts one measured run (a row) with one vector of parameter values (a point). The
+  // tasks of a row are consecutive, so a row that is slow to simulate is spread over all workers.
   const auto work = [&](std::size_t i) {
     const PreparedRow& row = rows_[i / points.size()];
     const FittedProfiles profiles =

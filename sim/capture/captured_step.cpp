@@ -139,9 +139,9 @@ struct RankFlops {
   std::array<double, 2> forward{}, backward{};
   std::map<Dtype, double> by_dtype;
 
-  /// Returns the model FLOPs; `mask` is the index into both arrays. The backward FLOPs are capped
-  /// at twice the forward FLOPs, because a compiled backward pass may include recomputation that
-  /// the record does not label.
+  /// Returns the model FLOPs. `mask` is 0 to count all attention scores, or 1 to exclude those that
+  /// a causal mask hides. The backward FLOPs are capped at twice the forward FLOPs, because a
+  /// compiled backward pass may include recomputation that the capture does not label as such.
   Flops of_model(std::size_t mask) const {
     return Flops(forward[mask] + std::min(backward[mask], 2 * forward[mask]));
   }

@@ -12,7 +12,8 @@ namespace {
 using enum TrafficRule::Reads;
 
 /// The memory traffic rule of each operator. The first row that matches bare_operator_name()
-/// applies. The pass counts are those of the kernels in aten/src/ATen/native/cuda and cuDNN.
+/// applies. The number of passes that an operator makes over its data is taken from the kernels in
+/// aten/src/ATen/native/cuda and cuDNN.
 constexpr TrafficRule kTrafficRules[] = {
     {"empty empty_* new_empty* resize set detach", "other", kNoKernel},
     {"inductor.*", "compiled"},
@@ -108,7 +109,8 @@ std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const Traffic
   const std::int64_t stated = is_compiled ? op.argument("bytes", 0) : 0;
   const double bytes = stated > 0 ? static_cast<double>(stated) : bytes_moved(op, rule);
   if (bytes == 0) return {};
-  // Inductor's kernels and multi-tensor kernels are vectorized for any shapes and layouts.
+  // Decide whether the kernel has vectorized memory accesses. Inductor's kernels and the
+  // optimizer's multi-tensor kernels always do, regardless of shapes and layouts.
   const bool streams = is_compiled || rule.report_class == "optimizer" || has_one_layout(op) ||
                        rule.reads == kNothing;
   return OperatorWork{.report_class = rule.report_class,

@@ -15,14 +15,18 @@ struct TrafficRule {
   enum class Reads : std::uint8_t {
     kAll,
     kAllButFirst,  ///< The operator overwrites its first argument, or uses only its shape.
-    kGathered,     ///< The operator reads as many bytes of its first argument as it writes.
-    /// The operator updates only a region of its first argument, as large as its other arguments.
+    /// The operator gathers from its first argument, as an embedding lookup does, so it reads only
+    /// as many bytes of that argument as it writes.
+    kGathered,
+    /// The operator updates only a region of its first argument, as scatter does. The region is as
+    /// large as the other arguments together.
     kScattered,
     kNothing,   ///< The operator fills its result, and reads almost nothing.
     kIntoLast,  ///< The operator copies its other arguments into a slice of its last.
     kNoKernel,
   };
-  /// space-separated wildcard patterns, matched against bare_operator_name().
+  /// The operators to which the rule applies, as space-separated wildcard patterns. Names are
+  /// matched without the prefix "aten." and without a trailing "_".
   std::string_view names;
   std::string_view report_class;
   Reads reads = Reads::kAll;
@@ -39,7 +43,8 @@ std::string_view bare_operator_name(std::string_view name);
 /// Returns the rule for an operator such as "aten.add_".
 const TrafficRule& traffic_rule_of(std::string_view name);
 
-/// Returns the work of `op`, or nothing if it launches no kernel. OperatorWork::pass is not set.
+/// Returns the memory traffic and other cost-model inputs of `op`, or nothing if it launches no
+/// kernel. OperatorWork::pass (forward, backward or update) is not set.
 std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const TrafficRule& rule);
 
 KernelPass pass_of(const RecordedOperator& op);

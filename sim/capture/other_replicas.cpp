@@ -39,9 +39,9 @@ ReplicaAxis replica_axis(const RankRecord& rank) {
   return {stride, std::max<std::int64_t>(span / stride, 1)};
 }
 
-/// Renumbers the ranks of `group` for `new_size` replicas. A group that spans all replicas grows
-/// with them; others, such as HSDP's shard groups, keep their size. Returns false if the group does
-/// not fit the new grid.
+/// Renumbers the ranks of a recorded process group for a job with `new_size` data-parallel
+/// replicas. A group that spans all replicas grows with them; others, such as HSDP's shard groups,
+/// keep their size. Returns false if such a group cannot be formed with `new_size` replicas.
 bool move_group(RecordedGroup& group, const ReplicaAxis& axis, std::int64_t new_size) {
   std::set<std::int64_t> indices;
   for (const Rank rank : group.ranks) indices.insert(axis.index_of(rank));

@@ -10,7 +10,7 @@
 namespace stepcast {
 
 /// Collectives below this size are ignored when inferring how a model is parallelized. They carry
-/// losses and flags, often across all ranks.
+/// loss values and status flags, and often span all ranks regardless of the parallelism.
 inline constexpr Bytes kLeastPayload(1 << 16);
 
 /// Returns whether the optimizer state is sharded across data-parallel replicas, in which case

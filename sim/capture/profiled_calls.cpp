@@ -13,9 +13,9 @@ namespace {
 
 using DistinctCalls = std::map<std::string, DistinctCall>;
 
-/// The RMS log errors of blind predictions of CPU steps whose operators had all been timed
-/// (tools/manual/capture.md). kSigmaOfCheckedReplay covers the steps whose operator timings agreed
-/// with a real step, and kSigmaOfReplayOnCpus covers all steps.
+/// The RMS of ln(predicted / measured step time) for held-out scripts that ran on CPUs, with every
+/// operator timed individually (tools/manual/capture.md). kSigmaOfReplayOnCpus covers all of these
+/// scripts. kSigmaOfCheckedReplay covers only those whose operator timings agreed with a real step.
 constexpr double kSigmaOfCheckedReplay = 0.13, kSigmaOfReplayOnCpus = 0.33;
 
 bool is_cpu_core(const Device& device) { return device.generation == "cpu"; }
@@ -84,8 +84,8 @@ DistinctCall call_of(const RecordedOperator& op, const std::string& name, Record
   } catch (const Error&) {  // recorded_program() reports this error with its line number.
     return call;
   }
-  // Set no lower bound on a CPU, whose FLOP/s and bandwidth are typical values and not upper
-  // limits.
+  // Compute this lower bound only for GPUs. A CPU's listed FLOP/s and bandwidth are typical values,
+  // not peaks, so a real call may be faster.
   if (!is_cpu_core(device))
     call.least_time =
         std::max(least_arithmetic_time(call, device), least_memory_time(op, call, device));
@@ -152,8 +152,9 @@ void weigh_replay_checks(const DistinctCalls& calls, const Device& device,
   const double all = agreed + unchecked + contradicted;
   if (all == 0) return;
   result.agreed_share = agreed / all;
-  // Timings that were not checked against a real step reduce the uncertainty only on CPUs, because
-  // their accuracy has not been measured on any GPU.
+  // Some operators were timed only in isolation, without a check against a real training step. Such
+  // timings reduce the prediction's uncertainty only on CPUs, because their accuracy has not been
+  // measured on any GPU.
   if (is_cpu_core(device)) result.unchecked_cpu_share = unchecked / all;
   result.contradicted_share = contradicted / all;
   if (contradicted > 0) result.contradiction /= contradicted;

@@ -16,7 +16,7 @@
 
 namespace stepcast {
 
-/// All calls of one operator in a record that have the same arguments.
+/// A group of identical calls in a capture record: the same operator with the same arguments.
 struct DistinctCall {
   std::string name;             ///< the operator's name, such as "aten.mm"
   std::vector<Kernel> kernels;  ///< the call's work as device-independent kernels
@@ -35,7 +35,7 @@ std::map<std::string, DistinctCall> distinct_calls(const Record& record, const D
 
 /// A PyTorch setting, such as TF32, that changes which kernels an operator call launches.
 struct KernelSetting {
-  /// The setting's name in a record's header and in a device profile's provenance.
+  /// The key under which capture records and device profiles store this setting.
   std::string_view key;
   bool RankHeader::*is_on;
   bool (*affects)(const DistinctCall&);
@@ -47,31 +47,34 @@ struct KernelSetting {
 
 const std::array<KernelSetting, 3>& kernel_settings();
 
-/// Returns an entry of the profile's provenance, or "" if it has none.
+/// Returns the value of `key` in the profile's measurement metadata (driver, library versions, date
+/// and so on), or "" if the key is absent.
 std::string provenance_of(const DeviceProfile& profile, std::string_view key);
 
-/// Returns whether operators that were timed in isolation (replayed) agree with a real step.
-/// `ratio` is their replayed time over their time in that step.
+/// Returns whether operator times measured in isolation (replayed) are close enough to the times in
+/// a real step. `ratio` is the isolated time divided by the time in the real step.
 bool replay_agrees(double ratio, const Device& device);
 
-/// Returns a text such as "the replayed kernels take 1.31 times as long as ...".
+/// Describes `ratio`, the kernels' time in isolation divided by their time in a real step, such as
+/// "the replayed kernels take 1.31 times as long as ...".
 std::string replay_ratio_text(double ratio);
 
 struct ProfiledCalls {
-  /// The profile's operator times, except those below DistinctCall::least_time.
+  /// The profile's measured operator times, except those faster than the hardware allows
+  /// (DistinctCall::least_time).
   TimedOperators timed = {};
   std::vector<Note> warnings = {};
   /// Fractions of the record's profiled kernel time. `agreed_share` comes from timings that agree
   /// with the trace of a real step, and `contradicted_share` from timings that disagree with it.
   /// `unchecked_cpu_share` comes from CPU timings that were not compared with a real step.
   double agreed_share = 0, contradicted_share = 0, unchecked_cpu_share = 0;
-  /// The time-weighted mean of |log(replay_ratio)| over the timings that disagree with the real
-  /// step.
+  /// The size of the disagreement for the timings in `contradicted_share`: the time-weighted mean
+  /// of |log(time measured in isolation / time in the real step)|.
   double contradiction = 0;
 
-  /// Returns the relative standard deviation of the predicted step time, adjusted for the measured
-  /// operator times. `sigma` is its value without them, and `profiled_share` is the fraction of the
-  /// step's kernel time that they cover.
+  /// Returns the relative standard deviation of the predicted step time when the measured operator
+  /// times are used. `sigma` is the deviation with modeled times only. `profiled_share` is the
+  /// fraction of the step's kernel time that was measured.
   double step_sigma(double sigma, double profiled_share) const;
 };
 

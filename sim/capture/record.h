@@ -23,7 +23,8 @@ inline constexpr std::size_t kMaxCapturedRanks = 32;
 enum class TensorLayout : std::uint8_t { kContiguous, kChannelsLast, kTransposed, kStrided };
 
 struct RecordedTensor {
-  std::uint32_t allocation = kNone;  ///< kNone if the tensor is on the host, or empty
+  /// The index of the tensor's GPU allocation; kNone for a host tensor or an empty tensor.
+  std::uint32_t allocation = kNone;
   Dtype dtype{};  ///< kFp32 for any type that stepcast does not model, such as integers and fp64
   bool is_floating = false;
   TensorLayout layout{};
@@ -107,11 +108,11 @@ struct RankHeader {
   /// `batch_doubt` says why it may be wrong.
   std::string batch_source = {}, batch_doubt = {};
   std::int64_t steps = 0;  ///< the number of optimizer steps observed; 0 if not recorded
-  /// The number of optimizer steps after which the script's work repeats. The predicted step covers
-  /// one such period.
+  /// The number of optimizer steps after which the script's work repeats. The prediction treats
+  /// that many optimizer steps as one step.
   std::int64_t period = 1;
   bool parameters_are_per_rank = false;
-  bool has_double_backward = false;  ///< A backward pass has create_graph=True.
+  bool has_double_backward = false;  ///< whether any backward pass uses create_graph=True
   /// The compute capability that the script saw, or 0 if it is the default for `generation` and
   /// `gpu`.
   std::int64_t compute_capability = 0;
@@ -120,7 +121,8 @@ struct RankHeader {
 };
 
 struct RecordedOptimizer {
-  std::string name;       ///< "torch.optim.AdamW", or the bare name of any other class
+  /// The class name, with the prefix "torch.optim." if it is one of PyTorch's optimizers.
+  std::string name;
   SourceLocation source;  ///< the line that constructs it
 };
 
@@ -143,12 +145,14 @@ struct RankRecord {
   EditSites sites;
   std::vector<RecordedGroup> groups;
   AllocationLog memory;
-  std::vector<StepEntry> step;  ///< the predicted step's entries, in the order they were issued
+  /// The operators, transfers, synchronization calls and allocator calls of the recorded step that
+  /// is used for the prediction, in the order in which the script issued them.
+  std::vector<StepEntry> step;
   /// One key for each distinct operator call (operator and arguments). A device profile stores the
   /// call's measured time under this key.
   std::vector<std::string> call_keys;
-  /// The factor on this rank's optimizer work. It is not 1 if the optimizer state is sharded over a
-  /// different number of ranks than in the capture.
+  /// The multiplier for this rank's recorded optimizer work. It differs from 1 if the prediction
+  /// shards the optimizer state over a different number of ranks than the capture did.
   double update_share = 1;
 
   const std::string& text(std::uint32_t index) const { return memory.texts[index]; }

@@ -50,7 +50,9 @@ void replace_cudnn_attention(RankRecord& rank) {
 void complete_record(Record& record) {
   for (RankRecord& rank : record.ranks) {
     infer_pinned_memory(rank);
-    // Records of release d5d8a3f8 are recognized by having call keys, but no count of steps.
+    // Release d5d8a3f8 recorded cuDNN attention, which is not PyTorch 2.10's default kernel, so
+    // replace it. That release's records can be recognized because they have call keys but no step
+    // count.
     if (!rank.call_keys.empty() && rank.header.steps == 0 && rank.header.torch.starts_with("2.10."))
       replace_cudnn_attention(rank);
   }

@@ -5,13 +5,14 @@
 
 namespace stepcast {
 
-/// Applies two fixes to `record`:
+/// Applies two fixes to the capture `record`:
 ///
-/// 1. A copy to or from the host without a `pinned` argument is marked as pageable if the CPU waits
-/// for it, and as pinned otherwise.
+/// 1. If a copy to or from the host has no `pinned` argument, its host memory is marked as pageable
+/// if the CPU waits for the copy, and as pinned otherwise.
 ///
-/// 2. Release d5d8a3f8 recorded cuDNN attention on Hopper and all later GPUs. In its records, that
-/// operator is replaced by the one that PyTorch 2.10 chooses, and a warning is added.
+/// 2. stepcast release d5d8a3f8 recorded cuDNN attention on Hopper and all later GPUs, although
+/// that is not PyTorch 2.10's default. In records from that release, the operator is replaced by
+/// PyTorch's default one, and a warning is added.
 void complete_record(Record& record);
 
 }  // namespace stepcast

@@ -24,7 +24,8 @@ constexpr std::string_view kPhaseWords[] = {"forward", "backward", "recompute", 
 constexpr Phase kPhasesOfWords[] = {Phase::kForward, Phase::kBackward, Phase::kRecompute,
                                     Phase::kOptimizer, Phase::kOther};
 constexpr std::string_view kLayoutWords[] = {"", "c", "t", "s"};
-/// The names of transfers in a record. The first six are in the order of CollectiveKind.
+/// The names of communication operations in a capture record. The first six must be in the order of
+/// CollectiveKind.
 constexpr std::string_view kTransferWords[] = {"all_reduce", "all_gather", "reduce_scatter",
                                                "broadcast",  "reduce",     "all_to_all",
                                                "send",       "recv"};
@@ -143,9 +144,9 @@ class RecordReader {
     if (!waits || place_ == Place::kInStep) add_to_step(call);
   }
 
-  /// Returns the source location of the step's next CPU wait, collective or empty_cache() call, or
-  /// 0 if it is unknown. The header's "sources" field lists these locations in order, and each call
-  /// consumes one.
+  /// Returns where in the user's code the step's next CPU wait, collective or empty_cache() call
+  /// was made, as an index into the rank's texts, or 0 if unknown. The header's "sources" field
+  /// lists these indices in order, and this function consumes the next one.
   std::uint32_t next_source() {
     if (place_ != Place::kInStep || unread_sources_.empty()) return 0;
     return source_in(take_until(' ', unread_sources_));
@@ -305,8 +306,9 @@ class RecordReader {
     rank().groups.push_back(std::move(group));
   }
 
-  /// Reads the key of a `call` line, and skips the description after it, which only `stepcast
-  /// profile` uses.
+  /// Parses a `call` line of the record, which declares an operator call with its arguments. Keeps
+  /// only the key under which a device profile stores the call's time. The description after the
+  /// key is needed only by `stepcast profile`.
   void read_call() {
     rank().call_keys.push_back(checked(word()));
     rest_ = {};

@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// The limit on communication channels. It is below kMaxStreams because each channel needs its own
-/// stream, and a program also needs streams for compute, CPU waits and a few side streams.
+/// The maximum number of communication channels in a captured script. Each channel needs its own
+/// stream, and the limit is below kMaxStreams to leave streams for compute, CPU waits and a few
+/// side streams.
 constexpr std::size_t kMaxRecordedChannels = 24;
 
 constexpr std::string_view kLinesOfRoles[] = {

@@ -21,8 +21,9 @@ class RecordedChannels {
   /// Returns the channel that `transfer` uses. `program` is the index of the transfer's rank in
   /// Record::ranks.
   Channel of(std::size_t program, const RecordedTransfer& transfer) const;
-  /// Fills in the ranks and process groups of `job`. Throws Error(kUnsupported) if the captured
-  /// ranks' groups and peers cannot be repeated across all ranks.
+  /// Fills in the ranks and process groups of `job` by replicating the captured ranks, with their
+  /// groups and peers at the same rank offsets. Throws Error(kUnsupported) if this pattern cannot
+  /// cover all ranks of the job.
   void place_ranks(Job& job) const;
 
  private:
@@ -36,8 +37,8 @@ class RecordedChannels {
 
   const Record& record_;
   std::vector<ChannelRow> rows_;
-  /// For each channel: the offsets of a group's ranks from its first rank, or the offset of the
-  /// peer.
+  /// For each channel, the rank offsets that define it. For a process group, they are the members'
+  /// offsets from its first rank. For a send or receive, there is one offset, that of the peer.
   std::vector<std::vector<std::int64_t>> distances_;
   // For each captured rank, the channel of each group or peer that it communicates with.
   std::vector<std::map<Use, Channel>> channels_;

@@ -1,4 +1,4 @@
-// Translates the operators of a record into kernels.
+// Translates the PyTorch operators recorded from a training script into kernels.
 #pragma once
 
 #include <optional>

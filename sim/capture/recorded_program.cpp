@@ -152,8 +152,8 @@ class RecordedProgramWriter {
   }
 
  private:
-  /// Adds CPU time, in multiples of a kernel launch. A program counts only whole launches, so the
-  /// fraction is carried over to the next operator.
+  /// Adds CPU time equal to `launches` kernel launches. A program can represent only an integer
+  /// number of launches, so the fractional remainder is carried over to the next operator.
   void keep_cpu_busy(double launches) {
     owed_launches_ += launches;
     if (owed_launches_ < 1) return;
@@ -175,8 +175,9 @@ class RecordedProgramWriter {
     return known->second;
   }
 
-  /// Makes `stream` wait for the transfer that writes `allocation`. The recorder cannot see waits
-  /// on futures, so the first operator that uses the result waits instead.
+  /// Makes `stream` wait for the transfer that writes `allocation`. A capture cannot see the
+  /// script's waits on futures, so the wait is placed at the first operator that uses the
+  /// transfer's result.
   void await_writer(std::uint32_t allocation, std::size_t stream) {
     const auto writer = writers_.find(allocation);
     if (writer == writers_.end()) return;
@@ -206,9 +207,10 @@ class RecordedProgramWriter {
     return op.signals = static_cast<EventId>(program_.events.size() - 1);
   }
 
-  /// Declares the buffers that are live when the step begins. Those that also outlive the step are
-  /// resident. A buffer that is freed during the step is treated as allocated at the step's start.
-  /// (Likewise, write() frees at the step's end any buffer that the step allocates and keeps.)
+  /// Declares the buffers that are already allocated when the step begins. A buffer that also
+  /// outlives the step is declared resident, so the program never allocates or frees it. A buffer
+  /// that is freed during the step is treated as allocated at the step's start. (Likewise, a buffer
+  /// that the step allocates and keeps is treated as freed at the step's end.)
   void declare_earlier_buffers() {
     const AllocationLog& log = rank_.memory;
     std::vector<std::size_t> freed_at(buffers_.size(), log.calls.size());
@@ -260,8 +262,10 @@ class RecordedProgramWriter {
   Program program_;
   std::vector<Op> ops_;
   Origin origin_;
-  std::vector<BufferId> buffers_;                 // the buffer of each live allocation
-  std::map<std::uint32_t, std::size_t> streams_;  // the program's stream for each recorded one
+  // The program's buffer for each live recorded allocation, indexed by allocation ID.
+  std::vector<BufferId> buffers_;
+  // Maps each recorded stream ID to a stream of the program.
+  std::map<std::uint32_t, std::size_t> streams_;
   std::size_t host_stream_ = 0;
   std::uint32_t collective_name_ = 0;
   double owed_launches_ = 0;
@@ -271,7 +275,7 @@ class RecordedProgramWriter {
   // For each recorded event ID and transfer ID, the ops that must finish before a wait on it
   // returns.
   std::map<std::uint32_t, OpsToAwait> events_, transfers_;
-  std::set<std::uint32_t> joined_;  // the transfers that a stream waits for
+  std::set<std::uint32_t> joined_;  // the IDs of the transfers that a stream explicitly waits for
   // Maps an allocation to the transfer that writes it, if no stream explicitly waits for that
   // transfer.
   std::map<std::uint32_t, std::uint32_t> writers_;

@@ -16,8 +16,8 @@ using Kernels = std::vector<Kernel>;
 /// If a GEMM dimension is below this size, cuBLAS uses memory-bound kernels that read the matrices
 /// once.
 constexpr std::int64_t kThinSide = 16;
-/// cuBLAS splits a long reduction dimension over thread blocks (split-K), until the GEMM has about
-/// kTilesToFill tiles of 128 x 128.
+/// If a GEMM has few output tiles of 128 x 128 and a long reduction dimension, cuBLAS splits that
+/// dimension (split-K) until there are about kTilesToFill thread blocks.
 constexpr std::int64_t kTilesToFill = 128, kTileSide = 128, kShortestSplit = 1024;
 
 void require(bool holds) {
@@ -61,9 +61,9 @@ Kernels product(const RecordedOperator& op, KernelKind kind, Dtype dtype, Produc
   return {{.kind = kind, .dtype = dtype, .dims = {d.m, d.n, d.k, d.batch > 1 ? d.batch : 0}}};
 }
 
-/// Classifies a GEMM as forward, input gradient or weight gradient. A backward GEMM with a
-/// transposed left operand is a weight gradient, which autograd computes from the transposed output
-/// gradient.
+/// Classifies a GEMM as forward, input gradient or weight gradient. A backward GEMM counts as a
+/// weight gradient if its left operand is transposed, because autograd computes dW = transpose(dY)
+/// * X.
 KernelKind gemm_kind(const RecordedOperator& op, bool is_transposed) {
   if (op.phase != Phase::kBackward) return KernelKind::kGemmForward;
   return is_transposed ? KernelKind::kGemmWgrad : KernelKind::kGemmDgrad;
@@ -89,8 +89,8 @@ Kernels recorded_batched_gemm(const RecordedOperator& op, const RankHeader& head
       arithmetic_dtype(a, header.tf32_matmul), {a.shape[1], b.shape[2], a.shape[2], a.shape[0]});
 }
 
-/// Returns the kernels of a grouped GEMM. A record lacks the values of the group offsets, so all
-/// experts get groups of equal size.
+/// Returns the kernels of a grouped GEMM. A capture does not record the values of the group
+/// offsets, so all experts are assumed to get the same number of tokens.
 Kernels recorded_grouped_gemm(const RecordedOperator& op, const RankHeader& header, std::size_t) {
   const RecordedTensor &a = input_of(op, 0, 2, 3), &b = input_of(op, 1, 2, 3);
   require(!op.outputs.empty() && op.outputs[0].shape.size() >= 2);
@@ -142,8 +142,8 @@ Kernels recorded_attention(const RecordedOperator& op, const RankHeader&, std::s
 
 /// Returns a 2-D convolution with the same FLOPs and output size as the recorded convolution from
 /// `x` to `y`. The depth of a 3-D convolution is folded into the batch size and the filter height.
-/// Dilation is ignored, and padding is kept only for a 2-D convolution whose output size it
-/// reproduces.
+/// Dilation is ignored. The recorded padding is kept only for a 2-D convolution, and only if it
+/// gives the recorded output size.
 ConvolutionDims equivalent_convolution(const RecordedOperator& op, const RecordedTensor& x,
                                        const RecordedTensor& weight, const RecordedTensor& y) {
   const std::size_t axes = weight.shape.size() - 2;

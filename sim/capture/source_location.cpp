@@ -7,8 +7,8 @@ bool SourceLocation::has_path(std::string_view part) const {
 }
 
 SourceLocation parse_source_location(const std::string& text) {
-  // This separator is part of the record format, and must match LIBRARY_MARK in the recorder's
-  // call_site.py.
+  // Separates the location in the user's code from the location inside a library. The separator is
+  // part of the capture file format, and must match LIBRARY_MARK in the recorder's call_site.py.
   constexpr std::string_view kLibraryMark = " (in ";
   const std::size_t mark = text.find(kLibraryMark);
   const std::string own = text.substr(0, mark);

@@ -9,8 +9,8 @@ namespace stepcast {
 struct SourceLocation {
   std::string text = {};  ///< as stored: "train.py:43 (in timm/layers.py:7)"; empty if unknown
   std::string file = {}, line = {};  ///< "train.py" and "43"
-  /// If the script's line called into a library, which the user cannot edit, the library's file:
-  /// "timm/layers.py". Otherwise empty.
+  /// The library file that the script's line called into, such as "timm/layers.py", or empty if
+  /// there was no such call. Unlike the script, the user cannot edit this file.
   std::string library_file = {};
 
   bool is_in_library() const { return !library_file.empty(); }

@@ -9,8 +9,9 @@
 namespace stepcast {
 
 struct ServerShares {
-  /// The fraction of the reduced bytes that each dedicated parameter server handles. The last GPUs
-  /// of the simulated network represent these servers, one node each.
+  /// The fraction of the reduced bytes that each dedicated parameter server handles. In the
+  /// simulated network, each server is a separate node with one GPU, numbered after the workers'
+  /// GPUs.
   std::vector<double> apart;
   /// Whether the workers' nodes act as parameter servers too. The bytes are then split so that all
   /// NICs are busy equally long.

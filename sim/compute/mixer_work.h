@@ -37,7 +37,8 @@ inline KernelDims to_dims(const ScanDims& d) {
   return {d.batch, d.seq, d.key_heads, d.value_heads, d.key_dim, d.value_dim, d.decays};
 }
 
-/// The chunk length, in tokens, of the GPU kernels of the delta rule and of Mamba-2.
+/// The chunk lengths, in tokens, that the GPU kernels use for delta-rule linear attention
+/// (DeltaNet) and for Mamba-2.
 inline constexpr std::int64_t kDeltaRuleChunk = 64, kMambaChunk = 128;
 
 /// The dimensions of the sparse attention kernels. All of these kernels are causal, with the last
@@ -66,8 +67,9 @@ inline KernelDims to_dims(const SparseDims& d) {
   return {d.batch, d.queries, d.keys, d.chosen, d.heads, d.head_dim, d.value_dim};
 }
 
-/// These functions implement flops_of() and bytes_of() for KernelFamily::kMixer. A scan's FLOPs are
-/// those of the GEMMs in its chunked algorithm; its backward pass has twice as many.
+/// These functions return the FLOPs and the memory traffic of a token-mixer kernel
+/// (KernelFamily::kMixer), such as a recurrent scan or sparse attention. A scan's FLOPs are those
+/// of the GEMMs in its chunked algorithm; its backward pass has twice as many.
 Flops mixer_flops(const Kernel& kernel);
 Bytes mixer_bytes(const Kernel& kernel);
 

@@ -13,8 +13,10 @@
 namespace stepcast {
 
 struct OperatorWork {
-  std::string_view report_class = "other";  ///< such as "gemm", "norm" or "elementwise"
-  Dtype dtype = Dtype::kBf16;               ///< selects the device's peak FLOP/s
+  /// The kernel category under which reports list this work, such as "gemm", "norm" or
+  /// "elementwise".
+  std::string_view report_class = "other";
+  Dtype dtype = Dtype::kBf16;  ///< selects the device's peak FLOP/s
   std::int64_t flops = 0;
   Bytes bytes{0};  ///< the traffic to device memory
   KernelPass pass = KernelPass::kForward;
@@ -24,16 +26,19 @@ struct OperatorWork {
   bool is_streaming = false;  ///< The kernel only reads and writes contiguous vectors.
   /// The measured CPU time of the launch. If 0, the software stack's default launch time is used.
   std::int64_t issue_ns = 0;
-  /// The class of CUDA kernel. The members below are used only if the class is known.
+  /// The kind of CUDA kernel that implements the operator, such as a vectorized or a strided
+  /// elementwise kernel. The members below are ignored if it is kUnknown.
   CudaKernel cuda_kernel{};
   std::int64_t accesses = 0;  ///< the number of elements loaded and stored by all threads
   std::int64_t blocks = 0;    ///< the number of thread blocks; 0 means enough to fill all SMs
   std::int64_t launches = 1;  ///< the number of consecutive kernel launches that share the work
 };
 
-/// Returns the kernel that does `work`. An unknown report class counts as "other".
+/// Returns a generic Kernel with the FLOPs and memory traffic given in `work`. If
+/// `work.report_class` is not a known kernel category, reports list the kernel under "other".
 Kernel operator_kernel(const OperatorWork& work);
-/// Returns the work of a kernel that operator_kernel() has made.
+/// The inverse of operator_kernel(): returns the FLOPs, memory traffic and other properties stored
+/// in a generic operator kernel.
 OperatorWork work_of_operator(const Kernel& kernel);
 
 }  // namespace stepcast

@@ -9,9 +9,10 @@ using enum ScaleRecipe;
 constexpr std::int64_t kTensorScale = 4;
 
 // The formats follow Transformer Engine (transformer_engine/common/recipe/__init__.py) and, for
-// blockwise scaling, the DeepSeek-V3 Technical Report (2024), section 3.3.2. NVFP4 leaves
-// `weight_square` at 0: its weights share a scale per 16 x 16 tile, but store that scale once per
-// row, so they take as much memory as other tensors.
+// blockwise scaling, the DeepSeek-V3 Technical Report (2024), section 3.3.2.
+//
+// NVFP4 weights use one scale per 16 x 16 tile, but store a copy of it for each row of the tile.
+// They thus have as many stored scales as other NVFP4 tensors, so `weight_square` stays 0.
 constexpr ScaledFormat kFormats[] = {
     {.recipe = kDelayed, .name = "delayed", .dtype = Dtype::kFp8, .has_tensor_scale = true},
     {.recipe = kCurrent,

@@ -26,8 +26,8 @@ struct ScaledFormat {
   std::int64_t bits = 8;  ///< bits per element
   /// Number of consecutive elements that share a scale; 0 means one scale per tensor.
   std::int64_t in_a_row = 0;
-  /// The side of the square tile of weights that shares a scale; 0 means that weights are scaled
-  /// like other tensors.
+  /// For weights, the edge length of the square tiles whose elements share a scale. 0 means that
+  /// weights are scaled like other tensors.
   std::int64_t weight_square = 0;
   std::int64_t scale_bytes = 0;   ///< size of one block scale
   bool has_tensor_scale = false;  ///< the tensor has one fp32 scale for all its elements

@@ -64,7 +64,8 @@ DeviceProfile captured_profile(DeviceProfile profile, const Device& device,
   for (std::vector<AttentionModel>& models : profile.attention)
     for (AttentionModel& model : models) model.tile = kAttentionTile;
   limit_overheads(profile, half->overhead);
-  // Apply a clock boost only if it was fitted on this GPU, because it depends on the power limit.
+  // GEMMs run at a higher clock if the rest of the step draws little power. This boost depends on
+  // the power limit, so apply it only if the GEMM model was fitted on this GPU.
   if (!is_timed_on(profile, device.name) || worst(half->grade, Grade::kFitted) != Grade::kFitted)
     return profile;
   const double boost = boost_of(*half, std::min(tensor_core_load, 1.0));

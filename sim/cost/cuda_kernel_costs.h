@@ -31,7 +31,8 @@ inline constexpr std::pair<std::string_view, double CudaKernelModel::*> kCudaKer
     {"block_clocks", &CudaKernelModel::block_clocks},
     {"latency_clocks", &CudaKernelModel::latency_clocks}};
 
-/// The terms of a kernel's time if all parameters of its CudaKernelModel are 1.
+/// The four limits and the launch latency from the formula at the top of this file, before the
+/// fitted parameters are applied: every parameter of CudaKernelModel is taken to be 1.
 struct IdealTimes {
   Seconds memory{}, arithmetic{}, instructions{}, block{}, latency{};
 };

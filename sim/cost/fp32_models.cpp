@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the bf16 model, or else the fp16 model, as a substitute for TF32, which runs on the same
-/// tensor cores. The result is marked Grade::kAssumed, and its uncertainty is at least kLeastSigma.
+/// Returns a kernel time model for TF32 by reusing the one for bf16, or else fp16, since all three
+/// run on the same tensor cores. The result is marked as assumed (Grade::kAssumed), and its
+/// uncertainty is at least kLeastSigma.
 template <typename Model>
 std::optional<Model> tf32_from_16_bits(const std::array<std::optional<Model>, kNumDtypes>& models) {
   constexpr double kLeastSigma = 0.15;
@@ -39,7 +40,8 @@ std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device
 }
 
 std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile, Dtype dtype) {
-  // The FP32 parameters are the V100's fit, with efficiencies reduced as in assumed_gemm().
+  // The FP32 parameters were fitted to V100 measurements. The efficiencies are lowered, because
+  // most other GPUs have a smaller power budget per FP32 unit.
   if (dtype == Dtype::kFp32)
     return ConvolutionModel{.forward_efficiency = 0.68,
                             .dgrad_efficiency = 0.57,
@@ -61,14 +63,14 @@ std::optional<ConvolutionModel> assumed_convolution(const DeviceProfile& profile
 std::optional<AttentionModel> assumed_attention(const DeviceProfile& profile, const Device& device,
                                                 Dtype dtype) {
   if (size_of(dtype) != 4 || device.peak(dtype).value() <= 0) return std::nullopt;
-  // Cap the efficiency at that of FlashAttention-2 on this GPU. Both kernels were written for
-  // Ampere, so the memory-efficient kernel loses as much efficiency on later GPUs as
-  // FlashAttention-2 does.
+  // FP32 attention uses the memory-efficient attention kernel. Cap its efficiency at that of
+  // FlashAttention-2 on this GPU: both kernels were written for Ampere, so they lose equally much
+  // on later GPUs.
   double efficiency = 0.45;
   if (const AttentionModel* flash = find_attention(profile, Dtype::kBf16, "FA2"))
     efficiency = std::min(efficiency, flash->efficiency.front());
-  // On GPUs with TF32, the kernel emulates an FP32 GEMM with three TF32 GEMMs, regardless of
-  // allow_tf32.
+  // On GPUs with TF32, the memory-efficient attention kernel emulates an FP32 GEMM with three TF32
+  // GEMMs, regardless of PyTorch's allow_tf32 setting.
   const FlopsPerSec peak = std::max(device.peak(Dtype::kFp32), device.peak(Dtype::kTf32) / 3.0);
   const double of_peak = efficiency * (peak / device.peak(dtype));
   return AttentionModel{.head_dims = {64},

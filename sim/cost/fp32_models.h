@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-// These functions return an assumed timing model of FP32 or TF32 kernels. Each returns nothing for
-// any other dtype, or if the model cannot be derived.
+// These functions derive a fallback timing model for FP32 or TF32 kernels that were not measured on
+// this GPU. Each returns nullopt for any other dtype, or if the model cannot be derived.
 
 std::optional<GemmModel> assumed_gemm(const DeviceProfile& profile, const Device& device,
                                       Dtype dtype);

@@ -36,9 +36,9 @@ Cost operator_cost(const Kernel& kernel, const Device& device, const DeviceProfi
 FlopsPerSec large_gemm_rate(Dtype dtype, const Device& device, const DeviceProfile& profile,
                             const StackProfile& stack);
 
-/// Returns whether the software stack uses the same implementation of the kernels in `family` that
-/// `profile` measured. This is always true for GEMMs. It is also true for convolutions, except in a
-/// profile that stepcast measured on a GPU.
+/// Returns whether `stack` runs the kernels of `family` with the implementation that was measured
+/// for `profile`. In general, both must name the same kernel library. GEMMs always count as the
+/// same implementation. So do convolutions, unless stepcast itself measured the profile on a GPU.
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family);
 

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the bytes of memory traffic of `kernel` in this stack's implementation. The default is
-/// the minimum traffic, bytes_of().
+/// Returns the memory traffic of `kernel` in bytes, as the training software `stack` implements it.
+/// Unless a case below applies, this is the kernel's minimum traffic.
 double traffic_of(const Kernel& kernel, const StackProfile& stack) {
   const double elements = static_cast<double>(kernel.dims[0]);
   const double least = static_cast<double>(bytes_of(kernel).value());
@@ -39,15 +39,16 @@ double traffic_of(const Kernel& kernel, const StackProfile& stack) {
   return moe_traffic_factor(kernel, stack) * least;
 }
 
-/// A point of a timing curve: a kernel's memory traffic, and its time without the fixed overhead.
+/// A point on the curve of kernel time versus memory traffic. The time excludes the fixed overhead.
 struct Knot {
   double bytes, seconds;
 };
 
-/// Interpolates the time for `bytes` between two points. It approximates the power law through them
-/// by the hyperbola that matches it at both points and at their geometric mean. The error is under
-/// 1 % for sizes a factor of 2 apart and exponents up to 2. This avoids logarithms, whose last bits
-/// differ between machines. The interpolation is linear if `left` has zero size or time.
+/// Interpolates the time for `bytes` between two points, approximately following the power law
+/// through them. An exact power law would need logarithms, whose last bits differ between machines.
+/// So this uses the hyperbola that matches the power law at both points and at their geometric
+/// mean. The error is under 1 % for sizes a factor of 2 apart and exponents up to 2. The
+/// interpolation is linear if `left` has zero size or time.
 double between(const Knot& left, const Knot& right, double bytes) {
   const double share = (bytes - left.bytes) / (right.bytes - left.bytes);
   double bend = 1;
@@ -56,8 +57,9 @@ double between(const Knot& left, const Knot& right, double bytes) {
   return left.seconds + (right.seconds - left.seconds) * share * bend / (1 + share * (bend - 1));
 }
 
-/// Returns the seconds for `bytes` on the model's timing curve, without `overhead`. Beyond the
-/// largest measured size, the time is proportional to the bytes.
+/// Returns the seconds that a kernel needs for `bytes` of memory traffic, interpolated from the
+/// measured times in `model`. The fixed `overhead` is excluded. Beyond the largest measured size,
+/// the time is proportional to the bytes.
 double streaming_time(const MemoryKernelModel& model, double bytes, Seconds overhead) {
   Knot left{0, 0};
   for (std::size_t i = 0; i < model.sizes.size(); ++i) {
@@ -86,8 +88,8 @@ std::optional<Cost> library_cost(const Kernel& kernel, const Device& device,
 }
 
 /// Returns whether `kind` is an optimizer kernel and the profile has timed at least one optimizer
-/// kernel. If so, and `kind` itself was not timed, the caller marks its estimate as
-/// Grade::kTransferred.
+/// kernel. If `kind` itself was not timed, the caller then lowers the accuracy grade of its
+/// estimate to Grade::kTransferred.
 bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
   const auto timed_by_itself = [](const MemoryKernelModel& model) {
     return info(model.kind).pass == KernelPass::kUpdate;
@@ -117,10 +119,10 @@ void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& prof
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family) {
   if (family == KernelFamily::kGemm || family == KernelFamily::kBatchedGemm) return true;
-  // A profile that stepcast measured on a GPU (`profile.library` is set) has times of deterministic
-  // NCHW convolutions, so they apply only to stacks with the same kernel library. Other frameworks
-  // may choose among all of cuDNN's algorithms and use NHWC, which tensor cores read without a
-  // transpose.
+  // Convolution times apply to every stack, unless stepcast measured the profile on a GPU
+  // (`profile.library` is set). Those measurements use deterministic NCHW convolutions, so they
+  // apply only to stacks with the same kernel library. Other frameworks may choose among all of
+  // cuDNN's algorithms and use NHWC, which tensor cores read without a transpose.
   if (family == KernelFamily::kConvolution && !profile.library) return true;
   return !profile.kernel_library.empty() && profile.kernel_library == stack.kernel_library;
 }

@@ -113,9 +113,10 @@ const MixerGpu& nearest_mixer_gpu(const Device& device, const std::string& name)
   return *std::ranges::min_element(mixer_gpus(), {}, distance);
 }
 
-/// Scales a timing model from the GPU `from` to the GPU `to`. These kernels saturate neither
-/// compute nor memory, so throughput is scaled by the geometric mean of the peak FLOP/s ratio and
-/// the memory bandwidth ratio. The serial step time is unchanged.
+/// Adapts the time model of a sequence-mixing kernel, such as a state-space scan, from the GPU
+/// `from` to the GPU `to`. These kernels saturate neither compute nor memory, so throughput is
+/// scaled by the geometric mean of the peak FLOP/s ratio and the memory bandwidth ratio. The
+/// latency of each sequential step (MixerModel::step_time) is unchanged.
 MixerModel scaled_mixer_model(MixerModel model, const MixerGpu& from, const Device& to) {
   model.rate *=
       std::sqrt((to.memory_bandwidth / from.memory_bandwidth) * (tensor_core_peak(to) / from.peak));
@@ -125,9 +126,10 @@ MixerModel scaled_mixer_model(MixerModel model, const MixerGpu& from, const Devi
   return model;
 }
 
-/// Returns the kernel's work in the unit of `model.rate`: bytes or FLOPs. The FLOP rates were
-/// measured with 16-bit elements (8-bit for the indexer's forward pass), so FLOPs on wider elements
-/// are scaled up by the ratio of the element sizes.
+/// Returns the kernel's work in bytes or FLOPs, whichever the throughput `model.rate` is measured
+/// in. The FLOP/s were measured with 16-bit elements (8-bit for the forward pass of sparse
+/// attention's indexer), so FLOPs on wider elements are scaled up by the ratio of the element
+/// sizes.
 double rated_work(Kernel kernel, const MixerModel& model) {
   using enum KernelKind;
   if (kernel.kind == kCausalConvForward || kernel.kind == kCausalConvBackward ||
@@ -175,9 +177,9 @@ Cost mixer_cost(const Kernel& kernel, const Device& device, const StackProfile& 
 
 double scan_launches(const Kernel& kernel, const StackProfile& stack) {
   if (!is_scan(kernel)) return 1;
-  // The chunked scan algorithms launch one Triton kernel per step, and the backward pass reruns the
-  // kernels that compute the recurrent states. FlashQLA fuses steps, and needs about half as many
-  // launches.
+  // The chunked scan algorithms launch one Triton kernel for each of their stages, and the backward
+  // pass reruns the kernels that compute the recurrent states. The FlashQLA implementation fuses
+  // stages, and needs about half as many launches.
   const bool forward = info(kernel.kind).pass == KernelPass::kForward;
   if (!is_delta_rule(kernel)) return forward ? 5 : 13;
   const double launches = forward ? 8 : 9;

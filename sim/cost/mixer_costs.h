@@ -21,15 +21,17 @@ struct MixerModel {
   double relative_sigma = 0;
 };
 
-/// Returns the time of `kernel` on the device that `model` is for.
+/// Returns the time of `kernel` on `device`. `model` must hold the cost parameters for that device.
 Seconds mixer_time(const Kernel& kernel, const Device& device, const MixerModel& model);
 
-/// Returns the time of a scan or sparse-attention kernel. A GPU without fitted parameters uses
-/// those of the most similar GPU, scaled and graded as assumed. Throws Error(kUnsupported) if the
-/// stack's implementation does not exist for the GPU.
+/// Returns the time of a sparse-attention kernel, or of the scan of a state-space or
+/// linear-attention layer. For a GPU without fitted parameters, it scales those of the most similar
+/// GPU and marks the result Grade::kAssumed. Throws Error(kUnsupported) if the kernel library that
+/// `stack` selects does not support the GPU.
 Cost mixer_cost(const Kernel& kernel, const Device& device, const StackProfile& stack);
 
-/// Returns how many GPU kernels the CPU launches for `kernel`; 1 unless it is a scan.
+/// Returns how many GPU kernels the CPU launches for `kernel`: several for the scan of a
+/// state-space or linear-attention layer, and otherwise 1.
 double scan_launches(const Kernel& kernel, const StackProfile& stack);
 
 }  // namespace stepcast

@@ -77,16 +77,17 @@ double tiled_work(const GemmShape& s, const GemmModel& model, double num_sms, do
 }
 
 double smooth_work(const GemmShape& s, const GemmModel& model, double rate) {
-  // Batching fills the GPU just as a larger m does, so the overhead m0 is amortized over the whole
-  // batch. Each GEMM of the batch pays the overheads n0 and k0 in full.
+  // m0, n0 and k0 model the inefficiency of small GEMMs as if each dimension were larger by that
+  // amount (see GemmModel). A batch fills the GPU just as a larger m does, so m0 counts once for
+  // the whole batch, whereas n0 and k0 count for each GEMM.
   const double edges =
       (1 + model.m0 / (s.m * s.batch)) * (1 + model.n0 / s.n) * (1 + model.k0 / s.k);
   return 2 * s.m * s.n * s.k * s.batch / rate * edges;
 }
 
-/// Adjusts a cost that was estimated with the model of a different attention implementation than
-/// the stack uses. It gets the same lower grade and extra uncertainty as a time that is transferred
-/// from another GPU.
+/// Returns `cost` marked as less reliable, for use when the cost model of another attention
+/// implementation substitutes for that of the stack. The grade is lowered and the uncertainty
+/// raised as for a kernel time that is derived from another GPU's measurements.
 Cost standing_in(Cost cost) {
   const double more = transfer_sigma(KernelFamily::kAttention).plain;
   cost.grade = worst(cost.grade, Grade::kTransferred);
@@ -94,9 +95,9 @@ Cost standing_in(Cost cost) {
   return cost;
 }
 
-/// Attention with head_dim 64 has half the GEMM work of head_dim 128 for the same softmax. On H100,
-/// FlashAttention-3 and cuDNN then reach 0.73 and 0.68 of their FLOP/s at head_dim 128
-/// (topologies/calibrations/h100.json).
+/// kSmallHeadRate is the FLOP/s of attention at head_dim 64 relative to head_dim 128. It is below 1
+/// because the GEMM work is halved while the softmax work stays the same. On H100, the ratio is
+/// 0.73 for FlashAttention-3 and 0.68 for cuDNN (topologies/calibrations/h100.json).
 constexpr std::int64_t kSmallHeadDim = 64, kUsualHeadDim = 128;
 constexpr double kSmallHeadRate = 0.7;
 
@@ -130,7 +131,8 @@ bool runs_cudnn_attention(const DeviceProfile& profile, const StackProfile& stac
   return stack.kernel_library.empty() && first && first->implementation == kCudnnAttention;
 }
 
-/// The token dimension is not checked, because it is not the contiguous dimension of any operand.
+/// Checks only the layer's input and output widths. The number of tokens does not affect alignment,
+/// because it is not the contiguous dimension of any operand.
 bool has_unaligned_widths(const Kernel& kernel) {
   if (size_of(kernel.dtype) != 2) return false;
   const std::int64_t other = kernel.dims[kernel.kind == KernelKind::kGemmWgrad ? 0 : 2];
@@ -188,7 +190,8 @@ Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProf
   const double tiles = batch * heads * static_cast<double>(tiles_per_head);
   const double waves = std::max(1.0, static_cast<double>(device.num_sms) / tiles);
   double row = kernel.causal ? length / found->causal_s0_factor : length;
-  // A sliding window shortens each row of tiles, so the row's fixed startup cost weighs more.
+  // `row` is the number of keys that one tile of queries processes. A sliding window reduces it, so
+  // the tile's fixed startup cost becomes a larger share of the time.
   if (const std::int64_t window = attention_dims(kernel).window; window > 0)
     row = std::min(row, static_cast<double>(window));
   const double rate = device.peak(kernel.dtype).value() * stack.attention_efficiency *

@@ -20,20 +20,20 @@ namespace {
 
 constexpr double kNoLimit = std::numeric_limits<double>::infinity();
 
-// The simulation budget per job at an effort of 1, in the work units of job_timer.h. The budget for
-// simulating designs is kAllWork minus the cost of the first plan search, clamped to [kLeastWork,
-// kMaxWork].
+// The search's budget per training job at an effort of 1, in units of roughly one CPU second
+// (job_timer.h). kAllWork is the total. What remains after the first search for parallelism plans
+// is clamped to [kLeastWork, kMaxWork], and is spent on simulating network designs.
 constexpr double kAllWork = 13.5, kLeastWork = 5.5, kMaxWork = 11;
 constexpr double kWorkOfOneStep = 1;
 
 /// A design is simulated only if it is estimated to lower the best cost so far by more than this
 /// fraction.
 constexpr double kLeastGain = 0.0003;
-/// Estimated slowdowns are uncertain, so they are multiplied by this factor before they are used to
-/// rule out a design.
+/// When the search checks whether an unsimulated design could still win, it counts only this
+/// fraction of the design's estimated slowdown, because the estimate is uncertain.
 constexpr double kSureShareOfDelay = 0.5;
-/// The search for parallelism plans is repeated on a network only if its step is slower than on an
-/// ideal network by more than this fraction.
+/// The search for parallelism plans is repeated for a candidate network only if a training step on
+/// that network is slower than on an ideal network by more than this fraction.
 constexpr double kSlowEnoughToReplan = 0.005;
 /// Designs whose oversubscription ratio exceeds this value seldom win, so explore() tries to rule
 /// them out with a cheaper simulation.
@@ -98,8 +98,8 @@ class DesignSearch {
     // The network in the user's topology comes first, so that it wins ties.
     if (!all_.front().design) add(&all_.front());
     add(best);
-    // compare_fabrics() limits the slowdown relative to its fastest row, so include the fastest
-    // design.
+    // Include the fastest design, because compare_fabrics() uses the fastest of these rows as the
+    // baseline when it checks whether a network is too slow.
     if (limit() < kNoLimit && std::ranges::count(rows, fastest()) == 0 &&
         !is_like_own(*fastest())) {
       labels.insert(design_label(*fastest()->design));
@@ -157,8 +157,9 @@ class DesignSearch {
            std::abs(trial.delay - own.delay) < kRounding;
   }
 
-  /// Returns a filter for the designs of `kind` that are unlikely to be slow. The search tries
-  /// these first, because the budget may allow only one simulation per network technology.
+  /// Returns a filter for the designs with the network technology `kind` that are unlikely to slow
+  /// the step: for example, they are no more oversubscribed than the best design so far. The search
+  /// tries these first, because its budget may allow only one simulation per technology.
   Filter is_safe_choice_of(const NetworkKind& kind) const {
     const DesignTrial* const best = best_of(is_any);
     const double ratio = best == nullptr ? 1 : best->design->oversubscription;
@@ -168,15 +169,16 @@ class DesignSearch {
     };
   }
 
-  /// Returns the remaining budget, less a reserve for simulating each shown network with a failed
-  /// uplink.
+  /// Returns how much simulation work the search may still spend on new designs. Some work is held
+  /// back, because each network in the result is later simulated again with a failed uplink.
   double work_left() const {
     double left = end_of_work_ - trials_.work();
     for (const DesignTrial* trial : rows()) left -= trial->work();
     return left;
   }
 
-  /// Returns the budget for a single simulation, in the work units of job_timer.h.
+  /// Returns the most work that one simulation may cost. A unit of work is roughly one CPU second
+  /// (job_timer.h).
   double step_work() const {
     return std::max(kWorkOfOneStep * question_.effort,
                     work_left() / 4 / static_cast<double>(question_.jobs.size()));
@@ -215,8 +217,9 @@ class DesignSearch {
     return figure_at(trial, std::min(least_delay_, 0.0));
   }
 
-  /// Returns an optimistic objective for an unsimulated design, counting only part of its estimated
-  /// delay.
+  /// Returns an optimistic cost for a design that has not been simulated. Only the fraction
+  /// kSureShareOfDelay of its estimated slowdown relative to the fastest simulated network is
+  /// counted.
   double hope(const DesignTrial& trial) const {
     return figure_at(trial, least_delay_ + kSureShareOfDelay * (trial.delay - least_delay_));
   }
@@ -253,9 +256,10 @@ class DesignSearch {
     });
   }
 
-  /// Returns the greatest common divisor of the node count and the nodes per leaf or pod. The
-  /// smaller it is, the fewer ranks are equivalent, and the slower the simulation. Returns 0 if
-  /// leaves and pods divide the cluster evenly, or never limit a transfer.
+  /// Returns a measure of the design's symmetry: the greatest common divisor of the node count and
+  /// the nodes per leaf switch or pod. A smaller value means a slower simulation, because fewer
+  /// ranks behave identically and can be merged. The special value 0 means that the network costs
+  /// no symmetry: its leaves and pods divide the cluster evenly, or never limit a transfer.
   std::int64_t grain(const NetworkDesign& design) const {
     const std::int64_t nodes = trials_.num_nodes();
     const std::int64_t pod = design.pod_nodes > 0 ? design.pod_nodes : nodes;
@@ -274,9 +278,10 @@ class DesignSearch {
     if (const DesignTrial* const first = fastest()) least_delay_ = first->delay;
   }
 
-  /// Simulates designs that pass `filter`, in order of estimated cost. Stops when no design is
-  /// expected to be better, or when the fraction `share` of the remaining budget is spent. The
-  /// budget is ignored until at least one design that passes `filter` has been simulated.
+  /// Simulates the network designs that pass `filter`, in order of estimated cost. Stops when no
+  /// remaining design is expected to beat the best so far, or after spending the fraction `share`
+  /// of the search's remaining simulation budget. That limit applies only once a design that passes
+  /// `filter` has been simulated.
   void explore(const Filter& filter, double share) {
     const double to_keep = question_.exhaustive ? 0 : std::max(0.0, work_left() * (1 - share));
     while (best_of(filter) == nullptr || (share > 0 && work_left() > to_keep)) {
@@ -288,8 +293,9 @@ class DesignSearch {
         return is_first || figure(trial) < best * (1 - kLeastGain);
       });
       if (next == nullptr) return;
-      // A design whose leaves or pods do not divide the cluster evenly is slow to simulate. First
-      // simulate a similar design that divides it evenly, whose result may rule out `next`.
+      // A design is slow to simulate if the nodes do not divide evenly among its leaf switches or
+      // pods. First simulate a similar design in which they do. Its result may make simulating
+      // `next` unnecessary.
       if (grain(*next->design) > 0 && next->design->oversubscription > kOftenSlow)
         if (DesignTrial* const twin = regular_twin(*next->design);
             twin != nullptr && !twin->is_simulated())
@@ -298,8 +304,8 @@ class DesignSearch {
     }
   }
 
-  /// Spends the remaining budget on designs that would win if their slowdown were smaller than
-  /// estimated (see hope()).
+  /// Spends the rest of the simulation budget on designs that are estimated to lose, but would win
+  /// under the optimistic slowdown estimate of hope().
   void explore_uncertain() {
     while (work_left() > 0) {
       const double best = best_figure(is_any);
@@ -310,9 +316,9 @@ class DesignSearch {
     }
   }
 
-  /// If the best design has several planes, simulates single-plane alternatives. The budget may
-  /// allow only one simulation, so start with a design that has as many rails as the best design
-  /// and is no more oversubscribed.
+  /// If the best design has several network planes, simulates single-plane alternatives. The search
+  /// budget may allow only one more simulation, so the first alternative stays close to the best
+  /// design: it has the same number of rails and no higher oversubscription.
   void find_single_plane() {
     const DesignTrial* const best = best_of(is_any);
     if (best == nullptr || has_one_plane(*best->design)) return;
@@ -327,9 +333,10 @@ class DesignSearch {
     explore(has_one_plane, 0.5);
   }
 
-  /// Looks for the fastest network, which is the baseline for the slowdown limit. The cheapest
-  /// non-blocking design may be slowed by ECMP collisions, so this also simulates a design with
-  /// adaptive routing, which avoids them, and a rail-optimized design, which makes them rare.
+  /// Looks for the fastest network, because the limit on a design's slowdown is relative to it. The
+  /// cheapest non-blocking design may be slowed by ECMP collisions, so this also simulates a design
+  /// with adaptive routing, which avoids collisions, and a rail-optimized design, which makes them
+  /// rare.
   void find_fastest() {
     for (const bool is_hashed : {false, true})
       if (least_delay_ > kLeastGain)
@@ -341,8 +348,9 @@ class DesignSearch {
             0);
   }
 
-  /// Returns the cheapest design that resembles `design` but is quick to simulate. Its
-  /// oversubscription may differ slightly, because a leaf has an integer number of uplinks.
+  /// Returns the cheapest design that has the same technology, shape and rails as `design`, but is
+  /// symmetric enough to simulate quickly. Returns null if there is none. The oversubscription may
+  /// differ slightly, because a leaf has an integer number of uplinks.
   DesignTrial* regular_twin(const NetworkDesign& design) const {
     DesignTrial* twin = nullptr;
     const auto key = [&](const DesignTrial& trial) {
@@ -360,9 +368,9 @@ class DesignSearch {
     return twin;
   }
 
-  /// Repeats the search for parallelism plans on up to two slow networks: the best slow design that
-  /// could still win, and the network in the user's topology. Then simulates the already simulated
-  /// designs with the new plans, starting with the designs that could win.
+  /// Repeats the search for parallelism plans on up to two networks that slow the step: the best
+  /// such design that could still win, and the network in the user's topology. Then tries the new
+  /// plans on the designs that were simulated earlier, starting with those that could win.
   void replan() {
     const double best = best_figure(is_any);
     std::vector<const DesignTrial*> slow;
@@ -386,8 +394,9 @@ class DesignSearch {
       DesignTrial* next = lowest([&](const DesignTrial& trial) {
         return trials_.has_untried_plans(trial) && bound(trial) < to_beat;
       });
-      // Then update the other designs. With an outdated plan they would look too slow, and so would
-      // the designs that are estimated from them.
+      // If no design that could still win has untried parallelism plans, try the new plans on the
+      // other designs. With an outdated plan they would look too slow, and so would the unsimulated
+      // designs whose step times are estimated from theirs.
       if (next == nullptr)
         next = lowest([&](const DesignTrial& trial) { return trials_.has_untried_plans(trial); });
       if (next == nullptr) return;
@@ -400,7 +409,8 @@ class DesignSearch {
   std::deque<DesignTrial>& all_;
   const bool by_tokens_;
   double end_of_work_;
-  double least_delay_ = 0;  ///< the smallest DesignTrial::delay of the simulated networks
+  /// The smallest slowdown relative to an ideal network, over all networks simulated so far.
+  double least_delay_ = 0;
   std::int64_t too_fine_grain_ = 0;
 };
 
@@ -421,8 +431,8 @@ std::vector<DesignFamily> families_of(const std::deque<DesignTrial>& trials) {
   return families;
 }
 
-/// Returns a note for the user if the network in the user's topology wins with a switch that was
-/// not available to the generated designs. Returns "" otherwise.
+/// Returns a note for the user if their own network ranks first but uses a leaf switch model that
+/// is not in `offers`, the switches from which the search builds its designs. Returns "" otherwise.
 std::string note_on_own_switch(const DesignResult& result, const SwitchOffers& offers,
                                const Topology& own) {
   const std::string part = switches_of(own, own.fabric).leaf.name;
@@ -434,8 +444,8 @@ std::string note_on_own_switch(const DesignResult& result, const SwitchOffers& o
   return "Row 1 needs the switch " + part + ", which is not on offer.";
 }
 
-/// Returns the smallest number of planes with which a network can be built from any switch in
-/// `offers`, or 0 if no network can be built.
+/// Returns the smallest number of network planes (a power of two) with which at least one switch
+/// model in `offers` can connect `nodes` nodes. Returns 0 if none can.
 std::int64_t fewest_planes(const DesignSite& site, std::int64_t nodes, const SwitchOffers& offers) {
   for (std::int64_t planes = 1; planes <= kMaxDesignedPlanes; planes *= 2)
     for (const SwitchOffer& offer : offers.all)
@@ -468,8 +478,9 @@ SimulatedDesign shown_design(const DesignTrial& trial, const FabricCandidate& ca
   return shown;
 }
 
-/// Adds the switch's name to ambiguous labels. A row's label is ambiguous if a different switch is
-/// used by another row of its family, or by the best design with the same kind of network.
+/// Appends the switch model to a row's label if a similar row uses a different switch model. A row
+/// is similar if it has the same network technology and shape, such as "Ethernet, rail-only", or if
+/// it is the best design and has the same technology.
 void name_switches(std::vector<FabricCandidate>& rows,
                    const std::vector<SimulatedDesign>& designs) {
   const auto best = std::ranges::find_if(

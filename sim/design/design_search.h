@@ -20,8 +20,9 @@ namespace stepcast {
 
 struct DesignJob {
   std::string name;
-  std::string scenario;  ///< a name, a path or JSON text
-  /// The job's fraction of the cluster's time on an ideal network; the fractions sum to 1.
+  std::string scenario;  ///< the scenario's name, its file path or its JSON text
+  /// The fraction of the cluster's time that this job would use if the network were ideal. The
+  /// fractions of all jobs sum to 1.
   double share = 1;
 };
 
@@ -51,8 +52,8 @@ struct SimulatedDesign {
   std::optional<NetworkDesign> design;
   std::string topology;        ///< the JSON text of the topology with this network
   std::vector<JobStep> steps;  ///< each job's step on this network
-  /// Set only for the network in the user's topology: a generated design with the same fabric kind,
-  /// price and step time, if there is one. That design is then not listed separately.
+  /// A generated design that matches the user's existing network in fabric kind, price and step
+  /// time, and is therefore not listed separately. Set only in the entry for the user's network.
   std::optional<NetworkDesign> same_design = {};
   /// The number of nodes under one leaf switch if their NICs use copper cables, or else 0.
   std::int64_t copper_nodes = 0;
@@ -63,16 +64,19 @@ struct DesignCounts {
   std::int64_t buildable = 0;
   std::int64_t simulated = 0;
   std::int64_t bounded = 0;    ///< designs that would lose even with an ideal network's step time
-  std::int64_t estimated = 0;  ///< designs ruled out by the step times of similar designs
-  std::int64_t left = 0;       ///< designs that could win, but exceeded the simulation budget
+  std::int64_t estimated = 0;  ///< designs not simulated because similar designs were too slow
+  /// Designs that might be best, but were skipped when the simulation budget ran out.
+  std::int64_t left = 0;
 };
 
-/// Summarizes the buildable designs that have the same design_family().
+/// Summarizes the buildable network designs that share a technology and a shape, such as "Ethernet,
+/// fat tree".
 struct DesignFamily {
   std::string name;
   std::int64_t designs = 0, simulated = 0;
   Dollars least_price{};
-  /// The lowest cost of ownership at an ideal network's step time; 0 without a server price.
+  /// The lowest cost of ownership among the family's designs, assuming that each were as fast as an
+  /// ideal network. It is 0 if the server price is unknown.
   Dollars least_cost{};
 };
 
@@ -88,9 +92,10 @@ struct DesignResult {
   FabricComparison simulated;            ///< all simulated networks
   DesignCounts counts;
   std::vector<DesignFamily> families;  ///< the cheapest first
-  /// The largest fraction of the cost that the designs skipped for lack of budget might save.
+  /// The most that a design might save among those skipped when the simulation budget ran out, as a
+  /// fraction of the best cost found.
   double left_saving = 0;
-  /// Whether any job's plan search skipped plans that its lower bounds did not rule out.
+  /// Whether the plan search for any job skipped plans that might still have been better.
   bool has_left_plans = false;
   std::int64_t searched_networks = 0;  ///< the number of networks on which plans were searched
   /// Notes for the user about the available switches and the nodes.

@@ -114,7 +114,8 @@ std::string DesignSite::text_with(std::int64_t nodes, const Replaced& replaced) 
 std::string DesignSite::own_text(std::int64_t nodes) const {
   const std::optional<JsonValue> fabric = file_.member("fabric");
   if (!fabric) return text_with(nodes, {.fabric = R"({"kind": "single_switch"})"});
-  // A fabric of the kind "graph" lists every node's NICs explicitly, so it cannot have fewer nodes.
+  // A fabric of the kind "graph" lists every node's NICs explicitly, so the node count cannot be
+  // reduced below that of the original topology.
   if (own_.fabric.kind == FabricKind::kGraph) nodes = std::max(nodes, own_.num_nodes);
   return text_with(nodes, {.fabric = patched(fabric, R"({"faults": null})")});
 }

@@ -19,15 +19,18 @@ class DesignSite {
   /// NICs.
   DesignSite(const std::string& topology, const Library& library);
 
-  /// Returns the topology as the user gave it, with its own number of nodes.
+  /// Returns the topology as the user gave it, with the number of nodes unchanged.
   const Topology& own() const { return own_; }
 
-  /// Returns a topology of `nodes` nodes with the user's own fabric, without its faults.
+  /// Returns the JSON text of the user's topology, resized to `nodes` nodes and without its
+  /// configured network faults.
   std::string own_text(std::int64_t nodes) const;
-  /// Returns a topology of `nodes` nodes on one ideal switch, with the network profile of `offer`.
+  /// Returns the JSON text of a topology in which one ideal switch connects `nodes` nodes. The
+  /// topology uses the network calibration profile of `offer`.
   std::string ideal_text(std::int64_t nodes, const SwitchOffer& offer) const;
-  /// Returns a topology of `nodes` nodes with the network `design`. A tier of cables is copper only
-  /// if it is copper in the user's topology, and spans no more nodes than it does there.
+  /// Returns the JSON text of a topology of `nodes` nodes with the network `design`. A network tier
+  /// gets copper cables only if the same tier of the user's topology has copper cables that span at
+  /// least as many nodes.
   std::string text(std::int64_t nodes, const NetworkDesign& design) const;
 
   /// Returns how many nodes copper cables can connect to one leaf switch, which may be 0.

@@ -111,8 +111,9 @@ class DesignList {
     add(with_leaves(kind, rails, nics_on_rail(rails)));
   }
 
-  /// Returns the leaf sizes to try, in NICs: a full leaf, the largest that divides the rail evenly,
-  /// and the largest whose nodes are within reach of copper cables.
+  /// Returns the numbers of NICs per leaf switch to try: the maximum, the largest number that
+  /// divides a rail's NIC count, and the largest number for which copper cables reach all of the
+  /// leaf's nodes.
   std::set<std::int64_t, std::greater<>> leaf_sizes(const FabricSpec& fabric) const {
     const std::int64_t on_rail = nics_on_rail(fabric.rails);
     const std::int64_t full = std::min(on_rail, max_nics_per_leaf(fabric, nics_, switches_));
@@ -147,9 +148,10 @@ class DesignList {
     }
   }
 
-  /// Returns whether a design's top level may connect `children` switches. If they exceed the
-  /// radix, the parts list adds more levels of switches, which the simulation treats as
-  /// non-blocking. That ignores ECMP collisions, so such designs are rejected with ECMP routing.
+  /// Returns whether a design may have `children` leaves or pods below its top level of switches.
+  /// If `children` exceeds the switch radix, extra levels of switches are needed. They are priced,
+  /// but simulated as non-blocking. That would hide ECMP collisions, so such designs are rejected
+  /// with ECMP routing.
   bool allows_top(std::int64_t children, std::int64_t radix) const {
     return children <= radix || !base_.fabric.hashed;
   }
@@ -158,8 +160,9 @@ class DesignList {
     const std::int64_t rails = design.fabric.rails;
     const std::int64_t per_rail = divided_up(nics_on_rail(rails), design.fabric.nics_per_leaf);
     const std::int64_t radix = ports_at(switches_.spine, design.fabric.uplink_bandwidth);
-    // Uplinks that are slower than the NICs' ports make the network more expensive. Use them only
-    // if the resulting higher spine radix saves a level of switches.
+    // A spine switch has more ports at a lower port speed, but uplinks that are slower than the
+    // NICs' ports make the network more expensive. Use them only if the extra ports save a level of
+    // switches.
     const std::int64_t usual_radix = ports_at(switches_.spine, switches_.port);
     const auto is_worthwhile = [&](std::int64_t leaves) {
       return radix <= usual_radix || (leaves > usual_radix && leaves <= radix);
@@ -178,7 +181,8 @@ class DesignList {
                 std::int64_t ratio) {
     FabricSpec& fabric = design.fabric;
     const std::int64_t radix = ports_at(switches_.spine, fabric.uplink_bandwidth);
-    // All leaves of a node must be in the same pod, so pod sizes are multiples of this many leaves.
+    // All leaf switches to which one node connects must be in the same pod, so a pod's leaf count
+    // is a multiple of `unit`.
     const std::int64_t unit = std::max(fabric.rails, nics_.count / fabric.nics_per_leaf);
     const std::int64_t full = radix * ratio / (ratio + 1) / unit * unit;
     const std::int64_t even =
@@ -208,7 +212,7 @@ class DesignList {
     add(std::move(design));
   }
 
-  /// Adds the dragonflies whose routers give up to `nic_ports` ports to NICs.
+  /// Adds the dragonfly designs in which each router uses at most `nic_ports` ports for NICs.
   void add_dragonflies(std::int64_t nic_ports) {
     const std::int64_t per_router = largest(
         nic_ports / cables_per_nic_, [&](std::int64_t size) { return suits_nodes(size, 1); });
@@ -254,7 +258,7 @@ class DesignList {
   std::vector<NetworkDesign> designs_;
 };
 
-/// Returns the user's topology with the switch of `offer`.
+/// Returns a copy of `topology` that uses the candidate switch model `offer`.
 Topology with_offer(Topology topology, const SwitchOffer& offer) {
   if (offer.is_own) return topology;
   topology.hardware.leaf_switch = offer.part;
@@ -269,8 +273,8 @@ bool suits_planes(const Topology& own, const SwitchOffer& offer, const FabricSpe
   const BytesPerSec of_plane = own.node.nic_bandwidth / static_cast<double>(fabric.planes);
   const BytesPerSec stated = own.hardware.port_bandwidth;
   const BytesPerSec port = stated > BytesPerSec{} ? stated : of_plane;
-  // A custom switch, or a single price for all links, is valid only at the port speed of the user's
-  // topology, so reject other speeds.
+  // If the user's topology defines a custom switch, or one price for all links, that data holds
+  // only for the topology's own port speed. Reject other speeds.
   if (offer.part.empty() || quotes_one_link_speed(own.hardware)) {
     if (switches.port != switches_of(own, own.fabric).port) return false;
     if (fabric.planes == own.fabric.planes && offer.is_own) return true;

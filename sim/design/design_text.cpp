@@ -45,7 +45,8 @@ std::string less_or_more(double excess) {
   return printed(excess > 0 ? "%.1f %% more" : "%.1f %% less", 100 * std::abs(excess));
 }
 
-/// Returns the index of the best shown network for which `suits` is true.
+/// Returns the index in `result.designs` of the best-ranked network that satisfies the predicate
+/// `suits`. Only the networks shown to the user are considered.
 template <typename Suits>
 std::optional<std::size_t> first_shown(const DesignResult& result, Suits suits) {
   for (const std::size_t index : result.shown.ranking)
@@ -188,8 +189,8 @@ std::string planes_caveat(const DesignResult& result) {
 }
 
 std::string copper_text(const DesignResult& result) {
-  // Each entry holds a number of nodes that a leaf's copper cables must reach, and the table rows
-  // with that number.
+  // Group the table rows by the number of nodes that are connected to one leaf switch with copper
+  // cables. Each entry is (number of nodes, rows).
   std::vector<std::pair<std::int64_t, std::vector<std::size_t>>> spans;
   bool has_fiber = false;
   for (const std::size_t index : result.shown.ranking) {
@@ -290,7 +291,7 @@ std::string assumptions_text(const FabricComparison& shown) {
                            : ""});
 }
 
-/// Returns each job's step and plan on each shown network.
+/// Returns a table with the step time and the plan of each job on each network of the ranking.
 Table jobs_table(const DesignResult& result) {
   Table table{.columns = {"row", text_column("job"), "step", text_column("plan")}, .wraps = true};
   for (const std::size_t index : result.shown.ranking)
@@ -303,7 +304,8 @@ Table jobs_table(const DesignResult& result) {
   return table;
 }
 
-/// Returns a table of all design families, which shows why some have no row in the comparison.
+/// Returns a table with the number of designs and the lowest price of each family of network
+/// designs. It lets the user see why some families are missing from the ranking.
 Table families_table(const DesignResult& result) {
   const Dollars best = chosen_of(result.shown).owned_cost;
   Table table{.columns = {text_column("family"), "designs", "simulated", "least price"}};

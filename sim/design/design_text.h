@@ -14,8 +14,8 @@ namespace stepcast {
 /// document's chart has the name "networks".
 Document design_document(const DesignResult& result, Detail detail);
 
-/// Returns the result as JSON: the comparison of the shown networks, as fabric_json() writes it,
-/// and the member "design".
+/// Returns the result as JSON of the schema "stepcast.networks/1". It compares the networks in
+/// `result.shown`, and describes the search in the member "design".
 std::string design_json(const DesignResult& result, const std::vector<Note>& warnings);
 
 }  // namespace stepcast

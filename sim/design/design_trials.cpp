@@ -43,9 +43,9 @@ void DesignTrials::tell(const std::string& work) const {
 
 void DesignTrials::plan_on_ideal_network(const SwitchOffer& offer) {
   const std::int64_t per_node = site_.own().node.gpus;
-  // If the GPUs fill whole nodes, design for exactly those nodes. Otherwise offer the plan search
-  // up to twice as many nodes, because a plan may leave some GPUs of each NVLink domain idle, as it
-  // may in an ordinary prediction.
+  // If the GPUs fill a whole number of nodes, design the network for exactly those nodes. Otherwise
+  // let the plan search use up to twice the minimum number of nodes, because a plan may leave some
+  // GPUs of each NVLink domain idle, just as in `stepcast predict`.
   const std::int64_t filled = divided_up(question_.num_gpus, per_node);
   const std::int64_t roomy =
       question_.num_gpus % per_node == 0
@@ -129,7 +129,8 @@ FabricCandidate DesignTrials::candidate_on(Topology topology,
   topology.electricity_price = first.topology.electricity_price;
   topology.power_usage_effectiveness = first.topology.power_usage_effectiveness;
   const Dollars per_gpu = server_price_per_gpu(topology);
-  // The parts list covers only the nodes that the job occupies, so spread the GPUs over all nodes.
+  // The network's bill of materials covers only the nodes that the job occupies. Spread the job's
+  // GPUs over all nodes, so that the entire network is priced.
   if (divided_up(question_.num_gpus, topology.node.gpus) < nodes_)
     topology.node = with_gpus_in_use(topology.node, divided_up(question_.num_gpus, nodes_));
   return {.name = "",
@@ -200,7 +201,8 @@ void DesignTrials::update_estimates() {
 
 void DesignTrials::search_plans(const DesignTrial& trial, double effort) {
   tell("searching plans for " + trial_label(trial, site_.own()));
-  // The result is not checked: if a search finds no plan, the known plans remain.
+  // Ignore the return value. If a search finds no plan, the timer keeps the plans from earlier
+  // searches.
   for (JobTimer& timer : timers_) timer.search(topology_text(trial), effort);
   ++searched_networks_;
 }

@@ -17,7 +17,8 @@ struct DesignTrial {
   /// Nullopt if this is the network that the user's topology already has.
   std::optional<NetworkDesign> design;
   Dollars price{};
-  /// The cost of ownership at an ideal network's step time; 0 without a server price.
+  /// The cost of ownership with this network's price, assuming that it is as fast as an ideal
+  /// network. It is 0 if the server price is unknown.
   Dollars ideal_cost{};
   Dollars cost{};                ///< the cost of ownership at the simulated step time
   std::vector<JobStep> steps{};  ///< each job's step; empty until simulated
@@ -26,12 +27,13 @@ struct DesignTrial {
   /// The fraction by which the mean step is longer than on an ideal network. It is an estimate
   /// until the trial is simulated.
   double delay = 0;
-  /// Set if simulating this network would exceed the budget, because too few ranks behave
-  /// identically and can be merged.
+  /// True if this network is too expensive to simulate within the budget. The simulator saves work
+  /// by merging ranks that behave identically, and too few ranks do on this network.
   bool is_too_irregular = false;
 
   bool is_simulated() const { return !steps.empty(); }
-  /// Returns the cost of simulating all jobs once more, in the work units of JobTimer.
+  /// Returns the estimated cost of simulating all jobs once more, in units of roughly one CPU
+  /// second.
   double work() const {
     double sum = 0;
     for (const JobStep& step : steps) sum += step.work;
@@ -42,7 +44,8 @@ struct DesignTrial {
 /// Prices and simulates the candidate networks. The constructor's arguments must outlive it.
 class DesignTrials {
  public:
-  /// Searches the plans on an ideal network, and prices all designs.
+  /// Searches for each job's best parallelism plan on an ideal network (a single switch). Then
+  /// lists all candidate network designs and computes their prices.
   DesignTrials(const DesignQuestion& question, const DesignSite& site, const SwitchOffers& offers,
                const Library& library);
 
@@ -56,19 +59,20 @@ class DesignTrials {
   bool has_left_plans() const { return std::ranges::any_of(timers_, &JobTimer::has_left_plans); }
   double work_of_first_search() const { return work_of_first_search_; }
 
-  /// Simulates each job on the trial's network with every plan not yet tried there, and keeps the
-  /// fastest plan. Then updates the estimated delays of the unsimulated trials. `max_work` is the
-  /// budget for each simulation.
+  /// Simulates each job on the trial's network with every parallelism plan not yet tried there, and
+  /// keeps the fastest plan. Then updates the estimated slowdown (DesignTrial::delay) of the
+  /// networks that have not been simulated. `max_work` is the budget for each simulation.
   void simulate(DesignTrial& trial, double max_work);
   bool has_untried_plans(const DesignTrial& trial) const;
-  /// Searches the plans of all jobs on the trial's network.
+  /// Searches for each job's fastest parallelism plan on the trial's network.
   void search_plans(const DesignTrial& trial, double effort);
   /// Returns the factor by which a failed uplink lengthens the mean step, or nothing if the network
   /// has no redundant uplink.
   std::optional<double> failed_uplink(const DesignTrial& trial, double max_work);
 
   std::string topology_text(const DesignTrial& trial) const;
-  /// Converts a simulated trial to an input for compare_fabrics().
+  /// Returns the name, topology and results of a simulated trial, in the form that
+  /// compare_fabrics() needs to compare networks.
   FabricCandidate candidate(const DesignTrial& trial) const;
 
  private:

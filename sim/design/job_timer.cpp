@@ -21,14 +21,15 @@ constexpr double kUnlimitedWork = std::numeric_limits<double>::infinity();
 // are fitted to the CPU time of simulating Llama 3 70B and Qwen3 235B on 4,096 and 32,768 GPUs.
 // They affect only how many designs are simulated.
 
-/// Returns the work of routing a job's transfers and of finding its equivalent ranks.
+/// Estimates the cost, roughly in CPU seconds, of preparing a simulation: routing the job's
+/// transfers and finding the ranks that behave identically.
 double work_of_preparing(std::int64_t num_gpus) {
   return 0.02 + 1.2e-5 * static_cast<double>(num_gpus);
 }
 
-/// Returns the cost of simulating `ranks` ranks, in work units. The cost is superlinear in `ranks`,
-/// because each transfer changes the bandwidth of all transfers that share its links. With ECMP,
-/// fewer transfers affect each other, so the quadratic term is smaller.
+/// Estimates the cost of simulating `ranks` ranks, roughly in CPU seconds. The cost is superlinear
+/// in `ranks`, because each transfer changes the bandwidth of all transfers that share its links.
+/// With ECMP, fewer transfers affect each other, so the quadratic term is smaller.
 double work_of_running(const Job& job, std::size_t ranks, const FabricSpec& fabric) {
   std::size_t ops = 0;
   for (const Program& program : job.programs)
@@ -38,7 +39,8 @@ double work_of_running(const Job& job, std::size_t ranks, const FabricSpec& fabr
   return 1.1e-7 * per_rank * count * (1 + count / (fabric.hashed ? 500 : 100));
 }
 
-/// Converts SearchResult::work, given as `ops`, into the work units of JobTimer.
+/// Estimates the cost, roughly in CPU seconds, of a plan search that generated or simulated `ops`
+/// operations (SearchResult::work).
 double work_of_searching(double ops, std::int64_t num_gpus) {
   return ops * (7e-7 + 7e-11 * static_cast<double>(num_gpus));
 }
@@ -104,8 +106,9 @@ std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, d
   const double preparing = work_of_preparing(num_gpus_);
   const double running = work_of_running(*known.job, ranks, scenario.topology.fabric);
   work_ += preparing;
-  // Skip a simulation that exceeds the budget, but only if more than two ranks per program remain
-  // after merging equivalent ranks. Otherwise no other network would be much cheaper to simulate.
+  // Skip a simulation that exceeds the budget, unless it is already close to the smallest possible
+  // size: at most two ranks per program after equivalent ranks are merged. In that case no other
+  // network would be much cheaper to simulate.
   if (running > max_work && ranks > 2 * known.job->programs.size()) return std::nullopt;
   Report report = timer.report(scenario, *known.job, known.memory);
   const double all_runs = running * static_cast<double>(timer.simulations());
@@ -126,8 +129,8 @@ std::optional<JobStep> JobTimer::time(const std::string& topology, std::size_t p
 }
 
 std::optional<Seconds> JobTimer::time_with_failed_uplink(const JobStep& step, double max_work) {
-  // The typical factor by which one failed link increases the number of ranks to simulate, because
-  // it splits each class of equivalent ranks.
+  // A failed link breaks the symmetry that lets the simulator merge identical ranks. This is the
+  // typical factor by which it increases the number of ranks to simulate.
   constexpr std::size_t kUsualSplit = 4;
   Scenario scenario = *step.scenario;
   Topology& topology = scenario.topology;

@@ -15,22 +15,22 @@
 
 namespace stepcast {
 
-/// A job's step on one network.
+/// The predicted training step of one job on one candidate network.
 struct JobStep {
-  std::size_t plan = 0;  ///< an index among the plans of the JobTimer
+  std::size_t plan = 0;  ///< an index into the plans that JobTimer::search() has found
   /// The overrides, in the syntax of --set, that apply the GPU count and this plan to the job's
   /// scenario.
   std::vector<std::string> settings;
   std::shared_ptr<const Scenario> scenario;
   Report report;
   std::size_t simulated_ranks = 0;  ///< the number of ranks after equivalent ones are merged
-  double work = 0;                  ///< the cost of the simulation, in the work units of JobTimer
+  double work = 0;                  ///< the simulation's estimated cost, in CPU seconds
 };
 
-/// Searches plans for one job, and simulates them on topologies that are given as JSON text. It
-/// counts the cost of this as "work", of which one unit is roughly one CPU second. Work is
-/// estimated from the size of each simulation, not measured, so results do not depend on the
-/// machine.
+/// Searches for parallelism plans for one job, and simulates them on topologies that are given as
+/// JSON text. The cost of the searches and simulations is counted in "work" units of roughly one
+/// CPU second. Work is estimated from the size of each simulation, not measured, so results do not
+/// depend on the machine.
 class JobTimer {
  public:
   using OptionsFor = std::function<SearchOptions(const Scenario&)>;
@@ -44,9 +44,9 @@ class JobTimer {
   ClusterAnswer search(const std::string& topology, double effort);
   std::size_t num_plans() const { return plans_.size(); }
 
-  /// Predicts a step on `topology` with the known plan of index `plan`. Returns nullopt if the
-  /// simulation would cost more than `max_work`, because too few ranks behave identically and can
-  /// be merged.
+  /// Predicts a step on `topology`. `plan` is an index into the plans that search() has found.
+  /// Returns nullopt if the simulation would cost more than `max_work`. That happens if the
+  /// simulator finds too few identically behaving ranks to merge.
   std::optional<JobStep> time(const std::string& topology, std::size_t plan, double max_work);
   /// Returns the simulated time of `step` when one uplink of the first leaf switch has failed. If
   /// that simulation would cost more than `max_work`, fails one uplink on every leaf instead, which
@@ -55,7 +55,8 @@ class JobTimer {
   std::optional<Seconds> time_with_failed_uplink(const JobStep& step, double max_work);
 
   double work() const { return work_; }
-  /// Returns whether a search has skipped plans that its lower bounds did not rule out.
+  /// Returns whether any call of search() may have missed the fastest plan, because it skipped
+  /// plans that the lower bounds on the step time did not rule out.
   bool has_left_plans() const { return has_left_plans_; }
 
  private:

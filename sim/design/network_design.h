@@ -41,15 +41,17 @@ struct NetworkDesign {
   bool is_dragonfly() const {
     return fabric.kind == FabricKind::kDragonfly || fabric.kind == FabricKind::kDragonflyPlus;
   }
-  /// Returns whether any two NICs have a path at their full speed.
+  /// Returns whether the network is non-blocking: every pair of NICs has a path at the NICs' full
+  /// speed.
   bool is_non_blocking() const {
     return oversubscription <= 1 && !is_dragonfly() && fabric.kind != FabricKind::kRailOnly;
   }
 };
 
-/// Returns the kind of network and its shape: "Ethernet, rail-only".
+/// Returns the network's technology and shape, such as "Ethernet, rail-only".
 std::string design_family(const NetworkDesign& design);
-/// Returns a short name: "Ethernet, rail-only, 3:1".
+/// Returns the network's technology, shape and oversubscription, such as "Ethernet, rail-only,
+/// 3:1".
 std::string design_label(const NetworkDesign& design);
 /// Returns a description that uniquely identifies the design, such as "Ethernet with tomahawk5, 8
 /// rails, 96 NICs per leaf at 3:1, uplinks of 800 Gb/s".

@@ -6,22 +6,24 @@
 namespace stepcast {
 namespace {
 
-/// A simulated design's delay is multiplied by one of these factors for each advantage that the
-/// estimated design has over it, such as more rails.
+/// The slowdown of an unsimulated network design is estimated from that of a simulated one. For
+/// each advantage of the unsimulated design, such as more rails, the slowdown is multiplied by one
+/// of these factors.
 constexpr double kMayHelpMuch = 0.3, kMayHelp = 0.6, kMayHelpLittle = 0.8;
 
-/// Returns the factor by which the delay changes if the oversubscription changes from `known` to
-/// `ratio`. Communication that is not hidden by overlap loses time in proportion to ratio - 1. A
-/// lower ratio also lets overlap hide more, so the delay falls more than proportionally and may
-/// vanish before the ratio reaches 1.
+/// Estimates the factor by which a network's delay (its slowdown of the step) changes if the
+/// oversubscription changes from `known` to `ratio`. Exposed communication loses time in proportion
+/// to ratio - 1. A lower ratio also lets compute hide more of the communication, so the delay falls
+/// more than proportionally, and may vanish before the ratio reaches 1.
 double factor_of_ratio(double ratio, double known) {
   if (ratio >= known) return std::sqrt(ratio / known);
   const double share = (ratio - 1) / (known - 1);
   return share * share;
 }
 
-/// Returns the factor by which the delay changes if a leaf or pod has `nodes` instead of `known`
-/// nodes. A larger leaf or pod keeps more traffic off the uplinks, which reduces the delay.
+/// Estimates the factor by which a network's delay (its slowdown of the step) changes if each leaf
+/// switch or pod connects `nodes` nodes instead of `known`. A larger leaf or pod keeps more traffic
+/// off the uplinks, which reduces the delay.
 double factor_of_size(std::int64_t nodes, std::int64_t known) {
   if (nodes <= known || known == 0) return 1;
   return std::sqrt(static_cast<double>(known) / static_cast<double>(nodes));

@@ -26,8 +26,8 @@ SwitchOffer described_offer(const Topology& topology) {
 
 SwitchOffer catalog_offer(const Topology& topology, const NetworkKind& kind,
                           const NetworkPart& part) {
-  // Keep the topology's network profile if it already describes this kind of network, or if it is
-  // not an NCCL profile. RCCL has a single profile for all networks, which then differ only in
+  // Keep the topology's network profile if it already describes this kind of network. Also keep a
+  // non-NCCL profile: AMD's RCCL has one profile for all kinds of network, so they differ only in
   // their routing.
   const bool keeps_profile =
       !has_nccl_profile(topology) ||

@@ -37,8 +37,9 @@ struct SwitchOffers {
 /// requested kind has no switch.
 SwitchOffers switch_offers(const Topology& topology, std::span<const NetworkKind* const> kinds);
 
-/// Returns whether the topology states one price for all cables or transceivers, which holds only
-/// for the topology's port speed.
+/// Returns whether the topology specifies one price for all cables, or one price or power for all
+/// transceivers. These values are valid only for the topology's port speed, so network designs must
+/// then keep that speed.
 bool quotes_one_link_speed(const NetworkHardware& hardware);
 
 }  // namespace stepcast

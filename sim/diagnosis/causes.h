@@ -26,7 +26,7 @@ struct Cause {
 /// A collective or GEMM is reported as slow if it takes more than this multiple of its expected
 /// time. The margin is about twice the prediction error of the network and device profiles.
 inline constexpr double kSlowFactor = 1.25;
-/// The limit on the items that a cause lists as evidence.
+/// The maximum number of items that a Cause lists in its evidence.
 inline constexpr std::size_t kMaxEvidence = 3;
 
 /// Maps the name of a kernel or of a CPU event to its total time per step.
@@ -34,7 +34,8 @@ using TimeByName = std::map<std::string_view, Micros>;
 Micros total_of(const TimeByName& times);
 /// Returns the time of `name` in `table`, or 0 if it has no entry.
 double entry_of(const TimeByName& table, std::string_view name);
-/// Returns the name of the event that covers `span`, or a description if there is none.
+/// Returns the name of the trace event that the CPU was running during `span`, or "code outside any
+/// traced event".
 std::string_view name_of(const RankTimeline& trace, const HostSpan& span);
 TimeByName host_time(const TracedRun& run, const RankTimeline& trace, HostActivity activity);
 /// Returns the largest entries as a text such as "aten::item 3.2 ms, cudaFree 1 ms".
@@ -58,7 +59,7 @@ Cause host_stalls(const TracedRun& run, const RankExcess& excess);
 /// Finds the cost of CPU-GPU synchronization. Time spent on data loading, kernel launches and CPU
 /// stalls is excluded, even where synchronization exposes it, because those are separate causes.
 Cause host_synchronization(const TracedRun& run);
-/// Finds kernels that begin late although the CPU has launched them.
+/// Finds idle gaps on the GPU: kernels that start late although the CPU has already launched them.
 Cause unexplained_gaps(const TracedRun& run);
 
 /// Returns the expected duration of each transfer in TracedRun::meetings, as predicted for

@@ -12,15 +12,15 @@
 
 namespace stepcast {
 
-/// Causes that cost less than this share of the step are not reported.
+/// A cause of lost time is not reported if it costs less than this fraction of the step time.
 inline constexpr double kLeastCauseShare = 0.01;
 
 struct Diagnosis {
   std::string device;           ///< empty if the trace does not name it
   std::int64_t world_size = 0;  ///< 0 if the trace does not state it
   double steps = 0;
-  StepSplit measured;            ///< the step of DiagnoseOptions::rank
-  std::vector<StepSplit> ranks;  ///< the step of each traced rank
+  StepSplit measured;  ///< the step-time breakdown of the rank that DiagnoseOptions::rank selects
+  std::vector<StepSplit> ranks;  ///< the step-time breakdown of each traced rank
   std::optional<StepSplit> predicted;
   /// The components of the step, by decreasing difference from the prediction. Without a
   /// prediction, they are ordered by decreasing measured time.

@@ -17,11 +17,12 @@ using TextTable = std::vector<std::vector<std::string>>;
 TextTable parts_table(const Diagnosis& diagnosis);
 TextTable ranks_table(const std::vector<StepSplit>& ranks);
 
-/// Returns a text such as "rank 0 of 8 on NVIDIA H100, 3 steps".
+/// Describes which ranks and steps were traced, such as "rank 0 of 8 on NVIDIA H100, 3 steps".
 std::string subject_text(const Diagnosis& diagnosis);
 /// Returns a sentence with the shares of compute, exposed communication and idle time.
 std::string shares_text(const StepSplit& split);
-/// Returns a text such as "slow rank (rank 3): 12 ms per step, 9 %".
+/// Returns a one-line summary of a slowdown's cause and cost, such as "slow rank (rank 3): 12 ms
+/// per step, 9 %".
 std::string headline(const Cause& cause, const Diagnosis& diagnosis);
 inline constexpr const char* kNoCauseText = "No cause costs more than 1 % of the step.";
 inline constexpr const char* kCausesText =

@@ -8,8 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// `times` has one value per trace. Adds to `cause.ranks` each rank whose value exceeds half of the
-/// maximum, and returns the index of the trace with the maximum.
+/// Adds the most affected ranks to `cause.ranks`: those whose entry in `times` exceeds half of the
+/// maximum. `times` has one entry per trace. Returns the index of the trace with the maximum.
 std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& times, Cause& cause) {
   const auto worst = std::ranges::max_element(times);
   for (std::size_t t = 0; t < times.size(); ++t)
@@ -17,9 +17,10 @@ std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& tim
   return static_cast<std::size_t>(worst - times.begin());
 }
 
-/// Sets the cost of `cause` to the time saved by removing `activity` from the CPU timelines. `kept`
-/// optionally gives, per trace and event name, a fraction of the time that is not removed. Returns
-/// the trace with the most removed time, and that time by event name.
+/// Sets `cause.cost` to the step time that would be saved if the CPUs spent no time on `activity`.
+/// If `kept` is not empty, kept[t][name] is the fraction of the time of the events `name` in trace
+/// t that is not removed. Returns the trace from which the most CPU time was removed, and its
+/// removed time per event name.
 std::pair<const RankTimeline&, TimeByName> price_activity(
     const TracedRun& run, HostActivity activity, Cause& cause,
     const std::vector<TimeByName>& kept = {}) {
@@ -102,10 +103,10 @@ Cause launch_bound(const TracedRun& run) {
                   "Use CUDA graphs, torch.compile, fused operators or larger microbatches. The "
                   "profiler slows launches down itself, most of all with stacks and shapes."};
   const auto [worst, times] = price_activity(run, HostActivity::kLaunchBound, cause);
-  // Launches that are now hidden behind GPU work may become the bottleneck once the exposed
-  // launches are removed, so the cost above may be too low. Compute a second estimate, the gain
-  // from removing all CPU time minus the gain from removing data loading and stalls, and use the
-  // larger one.
+  // The estimate above removes only the launches that leave the GPU idle. Launches that currently
+  // overlap with GPU work may then become the bottleneck, so it may understate the cost of
+  // launches. A second estimate is the time saved by removing all CPU work, minus that saved by
+  // removing only data loading and stalls. Use the larger estimate.
   const auto pauses = [](std::size_t, const HostSpan& span) {
     return span.activity == HostActivity::kDataLoading || span.activity == HostActivity::kStall
                ? 1.0

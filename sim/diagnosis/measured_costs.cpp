@@ -54,7 +54,8 @@ Seconds launch_time(const Program& program, const CostModel& costs) {
 
 class StackOverrides {
  public:
-  /// Overrides the efficiency `key`, scaled so that the predicted time becomes the measured one.
+  /// Overrides the stack's efficiency factor `key`. Its current value, `efficiency`, is scaled so
+  /// that the predicted time matches the measured time.
   void scale_efficiency(const char* key, double efficiency, Seconds predicted, Seconds measured) {
     if (predicted <= Seconds(0) || measured <= Seconds(0)) return;
     const double scaled = efficiency * (predicted / measured);

@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Matches the sends and receives in `messages`. Adds a MatchedTransfer to `run` for each set of
-/// them that end at about the same time in one process group. The collectives of `run` must already
-/// be matched, because they are used to align the ranks' clocks.
+/// Matches the point-to-point sends and receives in `messages`. Ops of one process group that end
+/// at about the same time are added to `run` as one MatchedTransfer. The collectives of `run` must
+/// already be matched, because they are used to align the ranks' clocks.
 void match_messages(TracedRun& run, const std::vector<MatchedTransfer::Member>& messages);
 
 }  // namespace stepcast

@@ -99,9 +99,9 @@ std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<
   return all;
 }
 
-/// Tracks which kernels benefit when collectives become faster. For each trace, stores the
-/// intervals in which the accelerated collectives transfer data, and the fraction by which each
-/// interval shrinks.
+/// Estimates how much less the compute kernels would overlap with communication if some collectives
+/// were faster. For each trace, stores the intervals in which those collectives transfer data, and
+/// the fraction by which each interval would shrink.
 class SavedTransfers {
  public:
   SavedTransfers(const TracedRun& run, const std::vector<Micros>& saved)
@@ -118,7 +118,8 @@ class SavedTransfers {
       std::ranges::stable_sort(periods, {}, &Period::end);
   }
 
-  /// Returns the fraction of a kernel's time that no longer overlaps with a collective.
+  /// Returns the fraction of the kernel `op`'s time that would no longer overlap with a collective
+  /// if the collectives were faster.
   double share_of(std::size_t trace, const DeviceOp& op) const {
     const std::vector<Period>& periods = periods_[trace];
     Micros freed = 0;

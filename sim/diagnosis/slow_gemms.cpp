@@ -56,7 +56,8 @@ Cause slow_gemms(const TracedRun& run, const Hardware& hardware) {
     if (cause.evidence.size() < kMaxEvidence)
       cause.evidence.push_back(evidence_of(*gemm, hardware));
 
-  // The fraction of each kernel's time to remove, indexed by trace and kernel.
+  // The fraction of each kernel's time that would be saved if slow GEMMs ran at their expected
+  // speed, indexed by trace and kernel.
   std::vector<std::vector<double>> shares;
   for (const RankTimeline& trace : run.traces) {
     cause.ranks.push_back(trace.process.rank);

@@ -27,8 +27,9 @@ bool is_work(const RankTimeline& trace, const DeviceOp& op) {
 struct OwnWork {
   TimeByName kernels, stalls;
   Micros total = 0;
-  /// The number of calls of each collective and, with pipeline parallelism, of each kernel. Ranks
-  /// with equal counts are peers, and are compared with each other.
+  /// A signature of this rank's role in the job: how often it calls each collective and, with
+  /// pipeline parallelism, each kernel. Ranks with the same signature are peers, whose times can be
+  /// compared.
   std::map<std::string_view, std::size_t> role;
 };
 
@@ -52,8 +53,9 @@ OwnWork own_work(const TracedRun& run, const RankTimeline& trace) {
   return work;
 }
 
-/// Returns, for each name, the time by which `own` exceeds `usual`. Names without an excess are
-/// omitted, and the remaining values are scaled to sum to total_of(own) - total_of(usual).
+/// Attributes the time by which the total of `own` exceeds the total of `usual` to event names.
+/// Each name that takes longer in `own` gets a share proportional to its own excess. Other names
+/// are omitted.
 TimeByName excess_over(const TimeByName& own, const TimeByName& usual) {
   const Micros difference = total_of(own) - total_of(usual);
   TimeByName excess;
@@ -71,10 +73,10 @@ TimeByName as_shares(TimeByName parts, const TimeByName& whole) {
   return parts;
 }
 
-/// Pipeline stages are compared at these percentiles of each kernel's durations. Several are used
-/// because a kernel runs with several tensor shapes, and a stage may have an extra shape. An extra
-/// shape shifts only the percentiles that fall between two shapes, whereas a slow GPU shifts all of
-/// them.
+/// To find a slow GPU, pipeline stages are compared at these percentiles of each kernel's
+/// durations. One percentile is not enough: a kernel's durations form one cluster per tensor shape,
+/// and a stage may have a shape that the others lack. Such a shape shifts only the percentiles near
+/// the boundary of two clusters, whereas a slow GPU shifts all of them.
 constexpr std::array kDurationPercentiles = {0.1, 0.3, 0.55, 0.8};
 using DurationsByName = std::map<std::string_view, std::array<Micros, kDurationPercentiles.size()>>;
 
@@ -90,9 +92,10 @@ DurationsByName usual_durations(const RankTimeline& trace) {
   return usual;
 }
 
-/// Returns the ratio of the kernel durations in `own` to those in `other`. It is the median over
-/// all kernel names and percentiles, weighted by each kernel's time in `times`. Returns 1 if the
-/// kernels common to both account for less than half of that time.
+/// Returns the factor by which the kernels in `own` are slower than those in `other`. A ratio of
+/// durations is computed for each kernel name and percentile. The result is the median of these
+/// ratios, weighted by each kernel's time in `times`. Returns 1 if the kernels that occur in both
+/// account for less than half of the total of `times`.
 double slowdown(const DurationsByName& own, const DurationsByName& other, const TimeByName& times) {
   std::multimap<double, Micros> ratios;
   Micros common = 0;

@@ -16,7 +16,7 @@ struct StepSplit {
   std::int64_t rank = 0;
   Seconds step_time = {};
   Seconds compute = {}, exposed_communication = {}, idle = {};
-  /// A trace's time before its first kernel and after its last, per step.
+  /// The time in a profiler trace before the first kernel and after the last kernel, per step.
   Seconds outside_kernels = {};
   /// `compute`, broken down by kernel class.
   std::array<Seconds, kNumComputeClasses> by_class = {};

@@ -39,9 +39,9 @@ std::int64_t step_of(const RankTimeline& trace, Micros launch) {
 }
 
 /// Matches collectives across ranks, and adds them to `run.meetings`. For each operation, process
-/// group and step, the k-th call on one rank matches the k-th call on every rank with the same
-/// number of calls. Returns the sends and receives unmatched, because their order differs from rank
-/// to rank.
+/// group and step, the k-th call on one rank matches the k-th call on every rank that made equally
+/// many such calls. Sends and receives cannot be matched this way, because their order differs from
+/// rank to rank, so they are returned to the caller.
 std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
   using Series = std::tuple<std::int64_t, TracedCollective::GroupId, std::string_view>;
   std::map<std::pair<Series, std::size_t>, std::size_t> first_meeting;

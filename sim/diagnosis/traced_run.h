@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// One collective, or one exchange of messages, on all traced ranks that take part.
+/// One call of a collective, or one point-to-point exchange. Its members are the matching ops in
+/// the traces of the participating ranks.
 struct MatchedTransfer {
   struct Member {
     std::uint32_t trace = 0;  ///< index into TracedRun::traces
@@ -20,8 +21,9 @@ struct MatchedTransfer {
   /// The shortest duration of the op on any member rank. That rank is taken to have arrived last,
   /// and the other ranks to have spent their extra time waiting for it.
   Micros shortest = 0;
-  /// The part of `shortest` that is attributed to waiting for untraced ranks, because the same
-  /// collective is much faster at other times.
+  /// The part of `shortest` that is attributed to waiting for ranks without a trace. If this call
+  /// of a collective is much slower than its fastest call, this is the difference; otherwise it is
+  /// 0.
   Micros untraced_wait = 0;
 
   Micros transfer() const { return shortest - untraced_wait; }

@@ -12,7 +12,8 @@ constexpr Micros kUnknownShift = std::numeric_limits<Micros>::quiet_NaN();
 constexpr Micros kLongestUsualDelay = 100;
 constexpr Micros kLongAgo = -std::numeric_limits<Micros>::infinity();
 
-/// Tracks the maximum of several timestamps, both as traced and after their simulated shifts.
+/// Computes how far the latest of several events moves in the simulation: the maximum of their
+/// shifted timestamps minus the maximum of their traced timestamps.
 class LatestMoment {
  public:
   void add(Micros traced, Micros shift) {
@@ -25,12 +26,14 @@ class LatestMoment {
   Micros traced_ = kLongAgo, moved_ = kLongAgo;
 };
 
-/// The progress of the simulation on one rank. A negative shift means earlier than traced.
+/// The progress of one rank while its trace is replayed with a hypothetical speedup. A shift is a
+/// simulated time minus the traced time, so a negative shift means earlier.
 struct RankState {
-  std::vector<Micros> end_shift;  ///< how far each op's end has shifted
+  std::vector<Micros> end_shift;  ///< each op's simulated minus traced end time
   Micros host_time = 0, host_shift = 0;
-  /// `op`, `wait`, `span` and `meeting` are the indices of the rank's next device op, wait for the
-  /// device, CPU span and matched transfer.
+  /// The rank's position in its trace. `op` indexes its next GPU op, `wait` its next CPU-GPU
+  /// synchronization, `span` its next CPU interval, and `meeting` its next communication op that
+  /// was matched with other ranks.
   std::uint32_t op = 0;
   std::size_t wait = 0, span = 0, meeting = 0;
   /// The index of the communication op that must end before the rank can continue.
@@ -38,7 +41,8 @@ struct RankState {
 };
 
 struct MeetingState {
-  Micros shift = kLongAgo;  ///< how far the arrival of the last rank has shifted
+  /// The simulated minus the traced time at which the last rank reaches the collective.
+  Micros shift = kLongAgo;
   std::size_t arrived = 0;
   bool has_ended = false;
 };
@@ -68,8 +72,8 @@ class WhatIf {
   Micros local(std::size_t t, Micros time) const { return time - trace(t).host_begin; }
 
   /// Advances every rank until it blocks, and returns whether all ranks have finished. If no rank
-  /// makes progress, collectives were matched wrongly. The deadlock is then broken by ending one
-  /// collective without its missing ranks.
+  /// makes progress, the collectives of different traces were matched incorrectly. To break this
+  /// deadlock, one collective is completed without the ranks that have not reached it.
   bool run_ranks() {
     const std::size_t before = progress_;
     std::size_t blocked = ranks_.size();
@@ -110,8 +114,8 @@ class WhatIf {
     return trace(t).on_cpu && !op.communicates();
   }
 
-  /// Advances the CPU of trace `t` to the traced time `until`, and subtracts from `host_shift` the
-  /// CPU time that the remedy removes on the way.
+  /// Advances the CPU of trace `t` to the traced time `until`. If the hypothetical speedup
+  /// `remedy_` removes CPU work in this interval, subtracts that time from `host_shift`.
   void advance_host(std::size_t t, Micros until) {
     RankState& rank = ranks_[t];
     const std::vector<HostSpan>& spans = trace(t).spans;

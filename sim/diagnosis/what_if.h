@@ -21,9 +21,10 @@ inline Seconds from_micros(Micros time) { return Seconds(time / 1e6); }
 struct Remedy {
   /// Returns the fraction of the CPU interval `span` to remove.
   std::function<double(std::size_t trace, const HostSpan& span)> host = {};
-  /// Returns the share of a kernel's time that is removed.
+  /// Returns the fraction of the duration of kernel `op` to remove.
   std::function<double(std::size_t trace, const DeviceOp& op)> kernel = {};
-  /// Returns the time that is taken off a collective. `meeting` indexes TracedRun::meetings.
+  /// Returns the time to remove from a collective or point-to-point transfer. `meeting` is its
+  /// index in TracedRun::meetings.
   std::function<Micros(std::size_t meeting)> transfer = {};
   bool removes_synchronization = false;
   bool removes_unexplained_delays = false;

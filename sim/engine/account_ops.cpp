@@ -15,7 +15,8 @@ AccountOp::Kind kind_of(const Op& op, const RankTiming& timing, bool is_paced) {
   return orders_streams(op) ? kOrder : kIssue;
 }
 
-/// Appends `next` to `stretch`, unless their transfers are on different streams.
+/// Merges two consecutive runs of ops by appending `next` to `stretch`. Does nothing if their
+/// transfers use different streams, because a KernelStretch can have only one transfer stream.
 void extend(KernelStretch& stretch, const KernelStretch& next) {
   if (next.num_ops == 0) return;
   if (next.stream != Stream::kCompute) {
@@ -66,7 +67,8 @@ class StretchFinder {
            releases_only(ops_[kernel], next);
   }
 
-  /// Returns the shortest stretch that begins with op `first`, and sets `exposed` of its transfers.
+  /// Returns the shortest run of ops from op `first` whose timing can be precomputed (see
+  /// KernelStretch). Also stores each transfer's exposed time, for which the kernels wait for it.
   KernelStretch shortest_from(std::size_t first) {
     KernelStretch stretch;
     const auto issue = [&](const AccountOp& op) {

@@ -19,11 +19,14 @@ struct KernelStretch {
   std::uint32_t num_ops = 0;  ///< the number of ops in the stretch, or 0 if there is no stretch
   Stream stream = Stream::kCompute;  ///< the stream of the transfers, if there are any
   Channel last_channel{};            ///< the channel of the last transfer
-  /// The seconds by which the CPU's launches must be ahead of the GPU when the stretch starts.
+  /// The head start, in seconds, that the CPU needs at the beginning of this op sequence so that
+  /// the GPU never waits for a launch within it.
   double lead = 0;
-  /// The stretch's launch time on the CPU and its duration on the compute stream, in seconds.
+  /// `issue` is the CPU time needed to launch all ops of this sequence, and `duration` is the time
+  /// that they take on the compute stream. Both are in seconds.
   double issue = 0, duration = 0;
-  /// The start and end of the last transfer, in seconds after the stretch's start.
+  /// The start and end of the last transfer in this op sequence, in seconds after the sequence
+  /// starts.
   double last_begin = 0, last_end = 0;
 };
 
@@ -37,13 +40,18 @@ struct AccountOp {
     kOwnTransfer,  ///< a transfer among equivalent ranks, which are simulated as one
     kMeeting,      ///< a transfer that synchronizes with ranks that are simulated separately
   };
-  double issue = 0;             ///< CPU seconds to launch the op
-  double duration = 0;          ///< seconds of a kernel, a host copy or a kOwnTransfer
-  double unmeasured_sigma = 0;  ///< relative standard deviation of an unmeasured kernel's time
-  std::uint32_t position = 0;   ///< index of the op in its program block
+  double issue = 0;  ///< CPU seconds to launch the op
+  /// The op's duration in seconds, if it is a kernel, a host copy, or a transfer among ranks that
+  /// are simulated as one (kOwnTransfer).
+  double duration = 0;
+  /// The relative standard deviation of the kernel's predicted time, or 0 if its time was measured.
+  double unmeasured_sigma = 0;
+  std::uint32_t position = 0;  ///< index of the op in its program block
   std::uint32_t first_wait = 0, num_waits = 0;
   std::uint32_t signal = kNone;  ///< index among the block's event signals, or kNone
-  std::uint32_t ordinal = 0;     ///< index among the block's kMeeting ops
+  /// For a transfer that synchronizes with separately simulated ranks (kMeeting), its index among
+  /// such ops in the same program block.
+  std::uint32_t ordinal = 0;
   /// The index of `channel` in the list of channels that the op's block uses (BlockIndex::place).
   std::uint8_t place = 0;
   Kind kind{};
@@ -52,10 +60,13 @@ struct AccountOp {
   KernelKind kernel{};
   bool host_waits = false;  ///< the CPU waits for `stream` after this op
   /// Whether this is a compute-stream kernel that neither waits for nor signals an event, and is
-  /// followed by another compute-stream kernel.
+  /// followed by another compute-stream kernel. Time attribution has a fast path for such ops.
   bool is_plain = false;
-  double exposed = 0;  ///< seconds for which the kernels of a stretch wait for this transfer
-  KernelStretch stretch = {};  ///< the longest stretch that begins with this op
+  /// For a transfer inside a KernelStretch, its exposed time: the seconds for which the stretch's
+  /// kernels wait for it.
+  double exposed = 0;
+  /// The longest op sequence that starts with this op and can be accounted for as one unit.
+  KernelStretch stretch = {};
 
   bool is_kernel() const { return kind == Kind::kKernel || kind == Kind::kPacedKernel; }
 };

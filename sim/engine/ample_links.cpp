@@ -10,8 +10,9 @@ constexpr std::uint32_t kNoSide = ~0u;
 /// The tolerance for rounding errors when sums of capacities or loads are compared.
 constexpr double kRounding = 1 + 1e-9;
 
-/// The links that enter and leave a switch. Traffic never returns to the switch that it came from,
-/// so a link's reverse direction is not counted among its upstream or downstream links.
+/// The links that enter and leave a switch. When AmpleLinks adds up the capacity that can feed or
+/// drain a link, it skips that link's reverse direction, because traffic never returns to the
+/// switch that it came from.
 struct SwitchWires {
   std::vector<const Wire*> in, out;
 };

@@ -48,13 +48,15 @@ class AmpleLinks {
     LinkId link = 0;
     std::vector<LinkId> others = {};
     bool holds = true;
-    double carried = 0;  // load of the current transfer on `others`
+    double carried = 0;  // total load on `others` of the transfer that check() is examining
   };
   double part(const LinkWeight& load) const { return load.weight / parts_[load.link]; }
 
-  /// For each link, the value of LinkWeight::weight that means the link carries a whole transfer.
+  /// For each link, the LinkWeight::weight of a transfer that sends all of its bytes over that
+  /// link. A transfer that is spread over several paths has a smaller weight.
   std::vector<double> parts_;
-  /// Each candidate link has up to two adjacent entries, for its upstream and its downstream side.
+  /// The sides of the links that may be ample. Each such link has up to two consecutive entries:
+  /// one for its upstream links and one for its downstream links.
   std::vector<Side> sides_;
   /// A reverse index: for each network link, the entries of `sides_` that list it as an upstream or
   /// downstream link (Side::others).

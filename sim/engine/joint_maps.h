@@ -35,8 +35,9 @@ class JointInputs {
   JointInputs(std::size_t members, std::function<void()> complete)
       : members_(members), complete_(std::move(complete)) {}
 
-  /// Submits one member's start times for the next joint map of `lane`. Returns a reference to a
-  /// flag that changes from kUnknown to 0 when all members have submitted theirs.
+  /// Submits the start times of one group member for the next op sequence (joint map) on the
+  /// streams of `lane`. Returns a reference to a flag that changes from kUnknown to 0 once all
+  /// members have submitted their times.
   const double& post(std::uint32_t lane, std::span<const double> inputs) {
     Round& round = rounds_[lane];
     if (round.posted++ == 0) round.gathered.assign(inputs.begin(), inputs.end());
@@ -55,8 +56,8 @@ class JointInputs {
     return flag;
   }
 
-  /// Returns the elementwise maximum of the members' start times in the last completed round of
-  /// `lane`.
+  /// Returns the elementwise maximum of the start times that the group's members passed to post()
+  /// for `lane`. The result belongs to the most recent round in which every member has posted.
   const double* latest(std::uint32_t lane) const { return rounds_[lane].latest.data(); }
 
  private:
@@ -69,7 +70,9 @@ class JointInputs {
 
   std::size_t members_;
   std::function<void()> complete_;
-  std::array<Round, kMaxStreams> rounds_;  // indexed by lane
+  // The start times being collected for each lane (a set of streams that are evaluated in issue
+  // order).
+  std::array<Round, kMaxStreams> rounds_;
 };
 
 }  // namespace stepcast

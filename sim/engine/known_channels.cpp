@@ -12,9 +12,9 @@ Bytes size_of(const std::vector<std::uint32_t>& key, const JobChannels& channels
   return Bytes(static_cast<std::int64_t>(numbers * sizeof(std::uint32_t)));
 }
 
-/// Returns whether the job's channels can be cached. Jobs with parameter servers, or with options
-/// that distinguish ranks (such as per-rank slowdowns), cannot, because the cache key does not
-/// encode these.
+/// Returns whether the job's communicators and connections (channels) can be cached. The cache key
+/// does not encode parameter servers, or options that distinguish ranks, such as per-rank
+/// slowdowns. Jobs that use either are therefore not cached.
 bool has_key(const Job& job, const SimulateOptions& options) {
   return options.fidelity == Fidelity::kFluid && options.folding == Folding::kFull &&
          options.slowdown.empty() && options.start.empty() &&

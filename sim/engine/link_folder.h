@@ -1,5 +1,6 @@
-// Symmetry reduction of link loads. Equivalent links form a class, of which one is simulated, and
-// so do equivalent communicators. Computes the load of a communicator class on each simulated link.
+// Computes link loads under symmetry reduction. Links and communicators are each grouped into
+// equivalence classes, and only one member of each class is simulated. A simulated communicator
+// must therefore carry the load of its whole class.
 #pragma once
 
 #include <cstdint>
@@ -21,9 +22,10 @@ class LinkFolder {
   LinkFolder(const Classes& links, const std::vector<bool>& left_out)
       : links_(links), left_out_(left_out), weights_(links.count(), 0) {}
 
-  /// Returns the path to simulate for `members` equivalent communicators, given the link loads
-  /// `links` of one of them. The path lists the classes of equivalent links in order of first
-  /// occurrence, and repeats each class according to its load.
+  /// Returns one path that carries the combined load of `members` equivalent communicators. `links`
+  /// is the load of one of them. The path lists link equivalence classes in order of first
+  /// occurrence in `links`. A class appears k times if the combined weight on each of its links is
+  /// k.
   std::vector<std::uint32_t> fold(std::span<const LinkWeight> links, std::uint32_t members);
 
  private:

@@ -12,9 +12,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the label of a channel's traffic in reports, normally its report key. The "model"
-/// process group only reduces the gradient norm, so it uses its `report_line`, which names that
-/// purpose.
+/// Returns the label of a channel's traffic in reports. This is normally its short name, such as
+/// "tensor". The "model" process group only reduces the gradient norm, which its name does not
+/// show, so it gets the longer description in `report_line`.
 std::string whose(const ChannelRow& channel) {
   return channel.report_key == "model" ? channel.report_line : channel.report_key;
 }
@@ -59,7 +59,8 @@ std::map<std::uint32_t, std::uint32_t> times_asked(const PreparedJob& job, std::
   return times;
 }
 
-/// Returns a canonical member of `channel`: the one with the lowest rank class and port.
+/// Returns a representative participant of `channel`: the rank whose equivalence class has the
+/// lowest index. Ties are broken by `port`, the role that the channel has for that rank.
 FoldGraph::Member first_member(const JobChannels& channels, std::uint32_t channel) {
   const auto members = channels.graph.members_of(channel);
   return *std::ranges::min_element(members, {}, [&](const FoldGraph::Member& member) {
@@ -67,7 +68,8 @@ FoldGraph::Member first_member(const JobChannels& channels, std::uint32_t channe
   });
 }
 
-/// Computes the total load that a class of equivalent channels puts on one link of each link class.
+/// Computes the link loads of a set of symmetric communicators. Symmetric links carry equal loads,
+/// so the total is computed for only one link of each equivalence class.
 class AlikeLoads {
  public:
   explicit AlikeLoads(const PreparedJob& job)

@@ -10,10 +10,10 @@
 
 namespace stepcast {
 
-/// Computes how long an exchange with asynchronous parameter servers takes, from a simulated step
-/// without exchanges, and stores it in the job's groups (ServerShares::taken). `of_worker` is the
-/// number of replicas that synchronize with each other to form one worker. Returns nullopt if the
-/// job has no asynchronous group.
+/// Computes how long an exchange with asynchronous parameter servers takes, based on a step
+/// simulated without exchanges. Stores that time in the job's process groups (ServerShares::taken).
+/// `of_worker` is the number of replicas that synchronize with each other to form one worker.
+/// Returns nullopt if the job has no asynchronous group.
 std::optional<ServerPace> settle_server_pace(Job& job, const Fabric& fabric, const JobCosts& costs,
                                              const SimulateOptions& options,
                                              std::int64_t of_worker);

@@ -15,8 +15,8 @@ using Column = std::vector<double>;
 using Triangle = std::vector<Column>;
 
 /// The relative standard deviation of measurement noise. Repeats of one run differ by about 1 %.
-/// The assumed value is larger, because runs with equal Regimes may differ in settings that Regime
-/// does not record.
+/// The assumed value is larger, because two runs that look identical to the error model may differ
+/// in settings that it does not record (see Regime).
 constexpr double kRepeatSigma = 0.025;
 /// Correlation lengths: the distances between two runs (see RegimePoint) at which the correlation
 /// of an error term falls to 1 / e. kNearbyDistance applies to ErrorScope::kNearby and kLayer, and
@@ -25,11 +25,12 @@ constexpr double kNearbyDistance = 1.5, kSameRunDistance = 0.02;
 /// The error ln(measured / simulated) of a published run is clamped to this magnitude, a factor of
 /// 1.65. Larger errors mostly come from settings that the publication omits.
 constexpr double kLargestPublishedError = 0.5;
-/// The predicted variance is rescaled according to how large the errors of the user's runs are. In
-/// that estimate, the prior has the weight of this many runs (see variance_scale()). It is a tuning
-/// choice.
+/// The predicted variance is scaled up or down according to how large the prediction errors of the
+/// user's measured runs are (see variance_scale()). In that estimate, the prior counts as much as
+/// this many runs. The value is a tuning choice.
 constexpr double kRunsOfPrior = 6;
-/// kSlowdownChance is the assumed prior probability of each Slowdown. It is divided equally among
+/// kSlowdownChance is the assumed prior probability that a given component, such as the network, is
+/// much slower than described (a Slowdown). That probability is divided equally among
 /// kSlowdownFactors possible slowdown factors, which are spaced geometrically starting at
 /// kSmallestSlowdown.
 constexpr double kSlowdownChance = 0.02, kSmallestSlowdown = 1.25;
@@ -47,9 +48,9 @@ struct Exception {
   /// to `largest_factor`. `weight` is the prior weight of this hypothesis.
   double sign, largest_factor, weight;
 };
-/// The kinds of outlier: a run up to 4 times as slow, or up to twice as fast. Their weights and
-/// kExceptionDistance were tuned on the shipped runs, by predicting each source's runs from its
-/// smallest one.
+/// The kinds of outlier: a run up to 4 times as slow as predicted, or up to twice as fast. Their
+/// weights and kExceptionDistance were tuned on the built-in published runs, by using the smallest
+/// run of each data source to predict that source's other runs.
 constexpr Exception kExceptions[] = {{1, 4, 0.3}, {-1, 2, 0.15}};
 constexpr double kExceptionDistance = 0.75;
 /// Several runs that agree with each other are rarely all outliers. The prior weight of an outlier
@@ -71,8 +72,9 @@ double odds_of(double log_odds) {
   return exponential(std::clamp(log_odds, -kMaxLogOdds, kMaxLogOdds));
 }
 
-/// Returns the fraction of the error of an outlier run at `from` that also applies to a run at
-/// `to`. It decays as a Gaussian of their distance.
+/// Returns the fraction of an outlier run's prediction error that carries over to another run.
+/// `from` is the outlier's configuration, and `to` is the other run's. The fraction decays as a
+/// Gaussian of the distance between the two configurations.
 double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {
   /// Beyond this distance the result is treated as 0, because exp(-6^2) is about the rounding error
   /// of a double.
@@ -98,7 +100,8 @@ void factorize(Triangle& matrix) {
     }
 }
 
-/// Solves `factor` x = `right` by forward substitution, which whitens `right`.
+/// Returns the solution x of `factor` * x = `right`, by forward substitution. `factor` is a lower
+/// triangular Cholesky factor, so x is the whitened `right` (see error_model.h).
 Column solved(const Triangle& factor, Column right) {
   for (std::size_t i = 0; i < right.size(); ++i) {
     for (std::size_t k = 0; k < i; ++k) right[i] -= factor[i][k] * right[k];
@@ -124,7 +127,9 @@ std::string_view label_in(ErrorScope scope, const Regime& regime) {
 struct ErrorModel::Run {
   const Regime* regime;
   RegimePoint point;
-  Vector weights = {};  ///< each term's weight times its sigma; 0 for the terms in `shared`
+  /// For each error term, its weight in this run times its prior standard deviation. The entry is 0
+  /// for terms that all teams share, which are in `shared` instead.
+  Vector weights = {};
   /// The run's row of X (error_model.h) as (column, weight) pairs: its weights for the constants
   /// that all teams share, which are learned from published runs.
   std::vector<std::pair<std::size_t, double>> shared = {};
@@ -133,9 +138,10 @@ struct ErrorModel::Run {
 /// Conditions the Gaussian process on the user's runs (step 3 in error_model.h).
 class ErrorModel::OwnRuns {
  public:
-  /// A run, and its row of X (error_model.h) whitened with the posterior precision A. The dot
-  /// product of two runs' `whitened` vectors is the covariance that the shared constants
-  /// contribute.
+  /// A run and its whitened regression weights. In the notation of error_model.h, `whitened` is
+  /// L^-1 x, where x is the run's row of X and L L' is the posterior precision A. The dot product
+  /// of two runs' `whitened` vectors is the covariance of their errors due to the constants that
+  /// all teams share.
   struct Entry {
     Run run;
     Vector whitened;
@@ -148,7 +154,8 @@ class ErrorModel::OwnRuns {
     const Slowdown* slowdown = nullptr;
     const RegimePoint* exception = nullptr;
     double factor = 1;
-    /// The whitened residuals: each run's error minus its prior mean and minus shift().
+    /// The errors that this hypothesis leaves unexplained: each run's error minus its prior mean
+    /// and minus shift(). They are whitened (decorrelated and scaled; see error_model.h).
     Vector surprises = {};
     double weight = 1;
 
@@ -250,7 +257,8 @@ class ErrorModel::OwnRuns {
     const double squares =
         (dot_product(errors, errors) - count * mean * mean) / noise + count * mean * mean / of_mean;
     double log_odds = -((count - 1) * natural_log(noise) + natural_log(of_mean) + squares) / 2;
-    // Divide by the full model's density, det(C)^(-1/2) (1 + r' C^-1 r / v)^(-(v + n) / 2).
+    // Divide by the full error model's density, det(C)^(-1/2) (1 + r' C^-1 r / v)^(-(v + n) / 2),
+    // for n runs with residuals r and covariance C, and v = kRunsOfPrior.
     for (std::size_t run = 0; run < errors.size(); ++run)
       log_odds += natural_log(factor_[run].back());
     const Vector& usual = explanations_.front().surprises;
@@ -258,8 +266,9 @@ class ErrorModel::OwnRuns {
                                   natural_log(1 + dot_product(usual, usual) / kRunsOfPrior));
   }
 
-  /// Considers the hypothesis that `slowdown` affects the user's runs, once for each candidate
-  /// slowdown factor.
+  /// Evaluates the hypothesis that one slow component, `slowdown`, explains the prediction errors
+  /// of the user's measured runs. Each of kSlowdownFactors possible slowdown factors is a separate
+  /// hypothesis.
   void add_slowdowns(const Slowdown& slowdown) {
     for (int i = 0; i < kSlowdownFactors; ++i) {
       Explanation explanation{
@@ -275,8 +284,9 @@ class ErrorModel::OwnRuns {
     }
   }
 
-  /// Considers the hypothesis that the run at `point` is an outlier, once for each candidate factor
-  /// by which it may be slower or faster.
+  /// Evaluates the hypothesis that the user's run with the configuration `point` is an outlier.
+  /// Each candidate factor by which it may be slower or faster than predicted is a separate
+  /// hypothesis.
   void add_exceptions(const RegimePoint& point) {
     Vector reach;
     double others = 0;
@@ -299,13 +309,13 @@ class ErrorModel::OwnRuns {
       }
   }
 
-  /// Adds `explanation` if it fits the runs better than the Gaussian terms alone, that is, if its
-  /// likelihood ratio R exceeds 1. For n runs, the Student-t likelihood is proportional to
-  /// variance_scale()^(-(kRunsOfPrior + n) / 2).
+  /// Keeps the hypothesis `explanation` if it fits the user's runs better than the baseline without
+  /// any slowdown or outlier, that is, if its likelihood ratio R exceeds 1. For n runs, the
+  /// Student-t likelihood is proportional to variance_scale()^(-(kRunsOfPrior + n) / 2).
   ///
-  /// The weight uses R - 1 where Bayes' rule has R. A slowdown that would not affect the measured
-  /// runs has R = 1 and thus gets no weight. This avoids counting its risk twice, since the errors
-  /// of published runs already include it.
+  /// The hypothesis is weighted by R - 1, although Bayes' rule would use R. A slowdown that would
+  /// not affect the measured runs has R = 1 and thus gets no weight. This avoids counting its risk
+  /// twice, since the errors of published runs already include it.
   void consider(Explanation explanation, double prior_weight, double further_odds = 0) {
     const double power = (kRunsOfPrior + static_cast<double>(surprises_.size())) / 2;
     const double log_odds =
@@ -347,8 +357,9 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
       if (terms[term].is_shared())
         columns_.try_emplace({term, label_in(terms[term].scope, regime)}, columns_.size());
   }
-  // Initialize the precision matrix of the shared constants to the identity. Their prior variance
-  // is 1, because the sigmas are folded into the weights.
+  // Initialize the precision matrix (inverse covariance) of the regression's constants to the
+  // identity. Each constant has a prior variance of 1, because its real prior standard deviation is
+  // multiplied into the runs' weights instead.
   for (std::size_t i = 0; i < columns_.size(); ++i) factor_.emplace_back(i + 1).back() = 1;
   means_.resize(columns_.size());
   std::vector<Run> team;
@@ -380,7 +391,9 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
 ///   log_likelihood_ -= (y' K^-1 y + ln det K) / 2
 [[gnu::flatten]] void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
   Triangle covariance(runs.size());
-  std::map<std::size_t, Vector> weights;  // the runs' weights for each column of X
+  // This team's part of the regression matrix X (error_model.h), stored by columns: maps a column
+  // index to one weight per run.
+  std::map<std::size_t, Vector> weights;
   for (std::size_t i = 0; i < runs.size(); ++i) {
     covariance[i].resize(i + 1);
     for (std::size_t j = 0; j <= i; ++j) covariance[i][j] = team_covariance(runs[i], runs[j]);
@@ -430,7 +443,8 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   const double layer = exponential(-a.point.layer_distance_to(b.point) / kNearbyDistance);
   // Skip the exponential beyond a distance of 1, where it is too small to change the sum.
   const double run = distance > 1 ? 0 : exponential(-distance / kSameRunDistance);
-  // The correlation of a term's constant between the two runs, indexed by ErrorScope.
+  // How strongly an error term is correlated between the two runs, for each ErrorScope. For
+  // example, a term with the scope kFramework is shared by runs of the same framework.
   const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};
   double sum = 0;
   for (std::size_t term = 0; term < terms_.size(); ++term)

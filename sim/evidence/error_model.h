@@ -54,8 +54,8 @@ struct ErrorEstimate {
 struct ErrorForecast {
   ErrorEstimate all;
   double sigma_without_own_runs = 0;
-  /// The components of the error (kernels, network, CPU, ...) that are specific to the user's team,
-  /// indexed by Unknown.
+  /// The error that is specific to the user's own setup, split by source (kernels, network, CPU,
+  /// ...). The index is a value of the enum Unknown.
   std::array<ErrorEstimate, std::size(kUnknownNames)> parts;
 };
 
@@ -70,7 +70,7 @@ class ErrorModel {
              double Observation::*ratio, std::span<const Observation* const> published,
              std::span<const Slowdown> slowdowns = {});
 
-  /// Returns the log density of the published errors, up to a constant.
+  /// Returns the log-likelihood of the simulation errors on the published runs, up to a constant.
   double log_likelihood() const { return log_likelihood_; }
 
   /// Predicts the simulation error for a run with the characteristics `regime`, given the user's
@@ -99,8 +99,9 @@ class ErrorModel {
   std::span<const Slowdown> slowdowns_;
   Vector sigmas_;
   double Observation::*ratio_;  ///< the measurement that is modeled: time or memory
-  /// Maps (index of a shared term, framework or GPU name) to its column in the design matrix X; see
-  /// the file comment.
+  /// Maps each constant that all teams share to its column in the design matrix X (see the file
+  /// comment). The key is the term's index and, for a term with one constant per framework or GPU,
+  /// the name of that framework or GPU.
   std::map<std::pair<std::size_t, std::string_view>, std::size_t> columns_;
   /// The posterior of the constants that all teams share. `factor_` is the Cholesky factor L of its
   /// precision matrix, and `means_` is L^T times its mean.

@@ -17,7 +17,8 @@ namespace {
 using Terms = std::span<const ErrorTerm>;
 using Ratio = double Observation::*;
 
-/// The assumed standard deviation of ln(sigma) around a term's prior_sigma.
+/// The width of the log-normal prior on each error term's sigma: the standard deviation of ln(sigma
+/// / prior_sigma).
 constexpr double kPriorSpread = 0.5;
 
 double rounded(double figure) { return std::round(1000 * figure) / 1000; }
@@ -30,9 +31,11 @@ std::vector<const Observation*> without_team(std::span<const Observation> runs,
   return others;
 }
 
-/// Returns the maximum a posteriori sigmas under log-normal priors. They maximize
+/// Fits the standard deviation (sigma) of each error term to `runs`. Returns the maximum a
+/// posteriori values under log-normal priors, which maximize
 ///   log likelihood - sum over terms of (ln(sigma / prior_sigma) / kPriorSpread)^2 / 2.
-/// A coordinate search with shrinking steps stops when no change of 4 % improves the result.
+/// Uses a coordinate search with shrinking steps, which stops when changing any sigma by 4 % brings
+/// no improvement.
 std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Observation> runs) {
   const std::vector<const Observation*> all = without_team(runs, std::nullopt);
   const auto density = [&](const std::vector<double>& sigmas) {
@@ -58,8 +61,9 @@ std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Obse
   return sigmas;
 }
 
-/// Returns the standardized error of `run`: ln(run.*scored), divided by the standard deviation
-/// predicted by a model that is fitted only to the runs of other teams.
+/// Returns the standardized error of `run`: ln(run.*scored) divided by its predicted standard
+/// deviation. The error model that predicts this deviation is fitted without any runs from the team
+/// that published `run`.
 double standardized(const Observation& run, Ratio scored, Terms terms,
                     const std::vector<double>& sigmas, Ratio ratio,
                     std::span<const Observation> runs) {
@@ -85,9 +89,10 @@ double median_size(std::vector<double> errors) {
   return median(errors);
 }
 
-/// Returns the standardized error of each run's first prediction. These predictions come from
-/// several versions of stepcast, some with defects that `commit` no longer has. Each version's
-/// errors are therefore scaled to the same median magnitude as the errors of `commit`.
+/// Returns the standardized error of the first prediction for each run, made before stepcast was
+/// tuned to that run. These predictions come from several versions of stepcast, some with defects
+/// that the version `commit` no longer has. Each version's errors are therefore scaled to the same
+/// median magnitude as the errors of `commit`.
 std::vector<double> first_errors(const std::vector<double>& sigmas,
                                  std::span<const Observation> runs, std::string_view commit) {
   std::map<std::string_view, std::vector<double>> by_commit;
@@ -149,7 +154,8 @@ ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view
   scales.memory_sigmas = fitted_sigmas(memory, &Observation::memory_ratio, runs);
   const std::vector<double> errors = first_errors(scales.time_sigmas, runs, commit);
   const Percentiles ends = percentiles_of(errors);
-  // Center the quartiles on the errors' median, so that the expected time stays between them.
+  // Subtract the median error from the quartiles, so that the expected step time always lies
+  // between them.
   const double bias = median(errors);
   scales.time_percentiles = {std::min(ends[0], kNormalPercentiles.front()), rounded(ends[1] - bias),
                              rounded(ends[2] - bias), std::max(ends[3], kNormalPercentiles.back())};

@@ -27,15 +27,20 @@ struct ErrorScales {
   Percentiles time_percentiles, memory_percentiles;
 };
 
-/// The fewest errors from which a 95th percentile is estimated; a rule of thumb.
+/// The minimum number of prediction errors needed to estimate their 95th percentile. The value is a
+/// rule of thumb.
 inline constexpr std::size_t kFewestErrors = 30;
 
-/// Fits the error terms' standard deviations and the interval percentiles to `runs`, which must be
-/// ordered by team. The time percentiles come from the errors of all first predictions, rescaled to
-/// the median magnitude of the errors that the git commit `commit` made. The 90 % time interval is
-/// at least as wide as a normal distribution's. The memory percentiles come from all runs with a
-/// measured peak memory. Throws Error(kInput) if there are fewer than kFewestErrors such runs, or
-/// first predictions by `commit`.
+/// Fits the error terms' standard deviations and the percentiles of the prediction intervals to
+/// `runs`, which must be sorted by team.
+///
+/// The time percentiles come from the error of each run's first prediction, made before stepcast
+/// was tuned to that run. These errors are rescaled to the median magnitude of the first-prediction
+/// errors of the git commit `commit`. The 90 % time interval is at least as wide as a normal
+/// distribution's. The memory percentiles come from all runs with a measured peak memory.
+///
+/// Throws Error(kInput) if fewer than kFewestErrors runs have a measured peak memory, or fewer than
+/// that were first predicted by `commit`.
 ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit);
 
 std::string to_json(const ErrorScales& scales);

@@ -20,9 +20,9 @@ double network_weight(const Regime& regime) {
   return std::max(regime.network_wait, regime.network_load);
 }
 
-/// Returns the weight of network effects that appear only at scale, such as the latency of long
-/// rings and contention in the fabric. It is assumed to grow logarithmically, from 0 at 16 GPUs
-/// (two nodes) to `network_wait` at 512 GPUs.
+/// Returns the sensitivity of the step time to network effects that appear only at scale, such as
+/// the latency of long rings and contention in the fabric. It is assumed to grow logarithmically,
+/// from 0 at 16 GPUs (two nodes) to `regime.network_wait` at 512 GPUs.
 double scale_weight(const Regime& regime) {
   constexpr double kTwoNodeGpus = 16, kFullWeightGpus = 512;
   return regime.network_wait * natural_log(std::max(regime.gpus / kTwoNodeGpus, 1.0)) /
@@ -33,10 +33,10 @@ double scale_weight(const Regime& regime) {
 /// CPU matters little until it is nearly the bottleneck.
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
-/// Returns the weight of the error in a framework's operator dispatch time when it trains on CPUs.
-/// The modeled dispatch times are fitted to GPU runs, which hide most of that time, so they may be
-/// several times too short. The weight is capped, because the overhead adds to the step time,
-/// whereas an error term multiplies it.
+/// Returns the sensitivity of the step time to the framework's operator dispatch overhead when
+/// training runs on CPUs. The modeled overhead is fitted to GPU runs, which hide most of it, so it
+/// may be several times too small. The result is capped, because the overhead adds to the step
+/// time, whereas the error model applies it as a factor.
 double dispatch_weight(const Regime& regime) {
   constexpr double kMaxWeight = 0.25;  // a tuning choice
   return std::min(regime.dispatch, kMaxWeight);
@@ -45,8 +45,8 @@ double dispatch_weight(const Regime& regime) {
 using enum ErrorScope;
 using enum Unknown;
 
-/// The sigmas here and in kMemoryTerms are assumed priors. Predictions use the fitted sigmas in
-/// data/scales.json.
+/// The terms of the error model for the step time. The standard deviations here and in kMemoryTerms
+/// are assumed priors. Predictions use the fitted values in data/scales.json.
 constexpr ErrorTerm kTimeTerms[] = {
     {"all.offset", kAll, kKernels, 0.03, whole_step},
     {"all.network", kAll, kNetwork, 0.1, network_weight},
@@ -75,7 +75,8 @@ constexpr ErrorTerm kTimeTerms[] = {
     {"run.inputs", kRun, kKernels, 0.3, weight_of<&Regime::input_sigma>},
 };
 
-/// Returns the factor on the step time if its fraction `share` takes `factor` times as long.
+/// Returns the factor by which the step time changes if one component of the step takes `factor`
+/// times as long. `share` selects the field that holds this component's fraction of the step time.
 template <double Regime::*share>
 double with_longer(const Regime& regime, double factor) {
   return 1 + (factor - 1) * (regime.*share);
@@ -91,8 +92,9 @@ double with_slower_cpu(const Regime& regime, double factor) {
   return std::max(1.0, factor * regime.cpu_load);
 }
 
-/// The candidate slowdowns, in order: the whole step, GEMMs, attention, memory-bound kernels, the
-/// CPU, intra-node links and inter-node links. The maximum factor of each is an assumption.
+/// The components of a step that may be several times slower on a user's cluster than simulated. In
+/// order: the whole step, GEMMs, attention, memory-bound kernels, the CPU, intra-node links and
+/// inter-node links. The number in each entry is the assumed maximum slowdown factor.
 constexpr Slowdown kSlowdowns[] = {
     {kKernels, 4, [](const Regime&, double factor) { return factor; }},
     {kKernels, 4, with_longer<&Regime::gemm>},

@@ -14,8 +14,8 @@
 
 namespace stepcast {
 
-/// The set of runs that share one value of an error term's unknown constant. The first three scopes
-/// include runs of different teams.
+/// Specifies which measured runs share one value of an error term's unknown constant. With kAll,
+/// kFramework and kGpu, runs share it even if different teams measured them.
 enum class ErrorScope : std::uint8_t {
   kAll,
   kFramework,
@@ -23,8 +23,9 @@ enum class ErrorScope : std::uint8_t {
   kTeam,
   kSetup,    ///< the runs of one team with the same framework and GPU model
   kCluster,  ///< the runs of one team on the same cluster
-  /// The constant varies between one team's runs, with a correlation that decays with the distance
-  /// between their configurations (RegimePoint::distance_to()).
+  /// Each run of a team has its own value of the error term's constant. The values of two runs are
+  /// more strongly correlated the more similar their configurations are
+  /// (RegimePoint::distance_to()).
   kNearby,
   /// Like kNearby, but the distance considers only how one GPU executes a layer, and ignores the
   /// size of the job (RegimePoint::layer_distance_to()).
@@ -42,18 +43,22 @@ struct ErrorTerm {
   std::string_view name;
   ErrorScope scope;
   Unknown unknown;
-  double prior_sigma;  ///< the standard deviation of the constant before the fit to the runs
+  /// The prior standard deviation of this term's unknown constant, before the error model is fitted
+  /// to measured runs.
+  double prior_sigma;
   double (*weight)(const Regime&);
 
   bool is_shared() const { return scope < ErrorScope::kTeam; }
 };
 
-/// A part of the step that may be several times as slow as simulated on a user's cluster, as when
-/// NCCL falls back to sockets. The linear error terms cannot represent so large an effect.
+/// A component of the step time that may be several times as long on a user's cluster as in the
+/// simulation, such as communication when NCCL falls back to sockets. The error model's linear
+/// terms cannot represent so large an effect.
 struct Slowdown {
   Unknown unknown;
   double largest_factor;
-  /// Returns the factor on the step time if the part takes `factor` times as long.
+  /// Returns the factor by which the step time grows if this component takes `factor` times as
+  /// long.
   double (*step_factor)(const Regime&, double factor);
 };
 

@@ -27,11 +27,13 @@ constexpr EmbeddedFile kScalesFile[] = {
 #include "evidence_scales.inc"
 };
 
-/// An UnknownPart with a sigma below this is only rounding error, and is not reported.
+/// A component of the prediction error is not reported if its standard deviation is below this
+/// value, which is only floating-point noise.
 constexpr double kRoundingSigma = 1e-9;
 
-/// Returns the cached error model for step times. It is fitted to all published runs, except those
-/// of teams that published the run `regime` or one of the runs in `own`.
+/// Returns a cached model of the error of predicted step times, fitted to the published runs. If
+/// the predicted run (`regime`) or one of the user's runs (`own`) comes from a publication, all
+/// runs of that publication's team are held out of the fit.
 const ErrorModel& time_model(const Regime& regime, std::span<const Observation> own) {
   std::set<std::string_view> left_out;
   for (const Observation& run : shipped_runs()) {
@@ -54,9 +56,10 @@ const ErrorModel& time_model(const Regime& regime, std::span<const Observation> 
       .first->second;
 }
 
-/// Returns the factor by which to multiply the forecast's standard deviations, normally 1. If the
-/// user has calibrated the cluster and software, the errors of published runs do not apply. The
-/// factor then makes the prior standard deviation equal to the uncertainty of the inputs.
+/// Returns the factor by which to scale the standard deviations in `forecast`, normally 1. They are
+/// learned from published runs, so they do not apply if the user has calibrated the cluster and
+/// software. The factor then scales the standard deviation without the user's measured runs to
+/// `regime.input_sigma`, the uncertainty of inputs such as the calibration profiles.
 double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
   return regime.is_calibrated ? regime.input_sigma / forecast.sigma_without_own_runs : 1;
 }
@@ -101,7 +104,8 @@ void find_nearest(const Regime& regime, std::span<const Observation> own, Eviden
   if (nearest) evidence.nearest = *nearest;
 }
 
-/// Returns `own` with `is_calibrated` copied from `regime`. Stored runs do not record that flag.
+/// Returns a copy of the user's measured runs, `own`. Stored runs do not record whether the cluster
+/// was calibrated, so each copy takes `is_calibrated` from the predicted run, `regime`.
 std::vector<Observation> runs_beside(const Regime& regime, std::span<const Observation> own) {
   std::vector<Observation> runs(own.begin(), own.end());
   for (Observation& run : runs) run.regime.is_calibrated = regime.is_calibrated;
@@ -145,8 +149,9 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
   evidence.time = correction_of(
       forecast.all.mean, scale * forecast.all.sigma,
       regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_percentiles);
-  // A measured run can determine the total error better than its parts. Scale the parts down, so
-  // that their variances add up to at most the total variance.
+  // The user's measured runs can constrain the total prediction error more tightly than its
+  // components (kernels, network, CPU and so on). Scale the components down, so that their
+  // variances add up to at most the total variance.
   double squares = 0;
   for (const ErrorEstimate& part : forecast.parts) squares += part.sigma * part.sigma;
   const double share = squares > 0 ? std::min(forecast.all.sigma / std::sqrt(squares), 1.0) : 1;
@@ -173,8 +178,9 @@ double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evi
   const auto part = std::ranges::find(evidence.unknowns, unknown, &UnknownPart::unknown);
   const double exposure = exposure_to(unknown, regime);
   if (part != evidence.unknowns.end() && exposure > 0) return part->sigma / exposure;
-  // The step time does not depend on this component, so its uncertainty cannot be derived from the
-  // step's. Use the fitted sigmas of the component's per-cluster error terms instead.
+  // The step time is insensitive to the component `unknown`, such as the network, so the
+  // component's uncertainty cannot be derived from that of the step time. Use the fitted variation
+  // of its error between clusters instead.
   double variance = 0;
   const std::span<const ErrorTerm> terms = time_error_terms();
   for (std::size_t i = 0; i < terms.size(); ++i)

@@ -14,8 +14,9 @@
 
 namespace stepcast {
 
-/// A measured run counts as similar to the predicted run if RegimePoint::distance_to() is at most
-/// this value. It is a tuning choice.
+/// A measured run counts as similar to the predicted run if the distance between their
+/// configurations (RegimePoint::distance_to()) is at most this value, which is a tuning choice. For
+/// scale, using about seven times as many GPUs is a distance of 1.
 inline constexpr double kNearRunDistance = 1.5;
 /// At or above these utilizations, the inter-node network and the CPU are reported as close to
 /// being the bottleneck. Both thresholds are tuning choices.
@@ -47,8 +48,9 @@ struct Evidence {
   Correction time;
   std::vector<UnknownPart> unknowns;  ///< sorted by sigma, the largest first
   std::int64_t own_runs = 0;  ///< the number of the user's runs that have a measured step time
-  /// The most similar run with a measured step time, published or the user's. With
-  /// Regime::is_calibrated, only the user's runs are considered.
+  /// The most similar run with a measured step time, published or the user's. If the user has
+  /// calibrated this cluster and software (Regime::is_calibrated), only the user's runs are
+  /// considered.
   std::optional<Observation> nearest;
   double distance = 0;
   bool nearest_is_own = false;
@@ -62,9 +64,12 @@ std::span<const Observation> shipped_runs();
 const ErrorScales& shipped_error_scales();
 
 /// Estimates the step time correction for a run with the properties `regime`, from the published
-/// runs and the user's measured runs `own`. If that run or one of `own` is itself a built-in
-/// published run, all published runs of its team are excluded, so that no run is used to predict
-/// itself. `planned` lists runs that are yet to be measured; they narrow the interval but do not
+/// runs and the user's measured runs `own`.
+///
+/// No run may be used to predict itself. If the predicted run or one of `own` is a built-in
+/// published run, all published runs by the same team are therefore excluded.
+///
+/// `planned` lists runs that are yet to be measured. They narrow the prediction interval but do not
 /// move it.
 Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
                         std::span<const Regime> planned = {});
@@ -73,12 +78,12 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
 /// user's measured runs `own` shift it.
 Correction memory_correction(const Regime& regime, std::span<const Observation> own);
 
-/// Returns the relative standard deviation of the speed of the component `unknown`, such as the
-/// network's bandwidth, given the measured runs that `evidence` was computed from.
+/// Returns how uncertain the speed of the component `unknown` (such as the network) still is after
+/// the measured runs in `evidence`, as a relative standard deviation.
 double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evidence);
 
-/// Returns kNetwork or kCpu if that resource is close to being the bottleneck in `regime`, and
-/// otherwise nothing.
+/// Returns kNetwork or kCpu if that resource is close to being the bottleneck of a run with the
+/// properties `regime`. Returns nullopt otherwise.
 std::optional<Unknown> close_limit(const Regime& regime);
 
 /// A plan ties with the best one if it has at least this probability of really being better.

@@ -18,12 +18,14 @@ namespace {
 // scales are tuning choices: fit_error_scales() takes them as given, so repeat that fit after a
 // change.
 
-/// The scale of the logarithms of GPUs, parameters, seq_len and cp: a factor of e^2 = 7.4.
+/// The divisor for the logarithms of the GPU count, parameter count, seq_len and cp. Two runs that
+/// differ by a factor of e^2 = 7.4 in one of these have a distance of 1.
 constexpr double kLogSizeScale = 2;
-/// The scale of the logarithms of tp, pp, ep and the microbatch size: a factor of e^3 = 20.
+/// The divisor for the logarithms of tp, pp, ep and the microbatch size. Two runs that differ by a
+/// factor of e^3 = 20 in one of these have a distance of 1.
 constexpr double kLogDegreeScale = 3;
-/// The ZeRO coordinate is max(stage - 1, 0) divided by this scale. ZeRO-0 and ZeRO-1 thus coincide,
-/// and ZeRO-3 is at a distance of 1 from them.
+/// In the distance between two runs, ZeRO counts as max(stage - 1, 0) divided by this value. ZeRO-0
+/// and ZeRO-1 thus coincide, and ZeRO-3 is at a distance of 1 from them.
 constexpr double kZeroStageScale = 2;
 constexpr double kLowPrecisionScale = 2, kRecomputeScale = 3;
 constexpr double kNetworkLoadScale = 0.4, kCpuLoadScale = 0.8;
@@ -105,8 +107,9 @@ double squared_distance(std::span<const double> a, std::span<const double> b) {
   return sum;
 }
 
-/// Formats a number for the table. A fraction (kShareRange) is rounded to three decimals, a number
-/// with four to seven digits to an integer, and any other number to four significant digits.
+/// Formats a number for the table of measured runs. A fraction (`range` is kShareRange) is rounded
+/// to three decimals. A number in [1e3, 1e7) is rounded to an integer, and any other number to four
+/// significant digits.
 std::string table_figure(double figure, NumberRange range) {
   if (range.max == kShareRange.max) return number_text(std::round(1000 * figure) / 1000);
   if (figure >= 1000 && figure < 1e7) return number_text(std::round(figure));

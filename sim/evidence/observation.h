@@ -29,11 +29,14 @@ struct Regime {
   double gemm = 0, attention = 0, memory_bound = 0, node_wait = 0, network_wait = 0;
   double network_load = 0;  ///< the utilization of the busiest link between nodes
   double cpu_load = 0;      ///< the share of the step in which the CPU launches work
-  /// The share of the step in which a framework that trains on CPUs dispatches operators. It equals
-  /// `cpu_load` if the kernels run on the launching core, and is 0 otherwise. It is a source of
-  /// error, because the simulation overlaps that work with the kernels, as on a GPU.
+  /// For training on CPUs: the fraction of the step that the framework spends dispatching
+  /// operators. It equals `cpu_load` if one core both dispatches and runs the kernels, and is 0
+  /// otherwise. Such a core cannot do both at once, but the simulation overlaps them as on a GPU,
+  /// which causes prediction error.
   double dispatch = 0;
-  double input_sigma = 0;  ///< the relative uncertainty of the inputs (Report::input_sigma)
+  /// The relative uncertainty that comes from the simulation's inputs: profiles, unset framework
+  /// options and ECMP routes (Report::input_sigma).
+  double input_sigma = 0;
   /// The fraction of the reserved memory that does not stay allocated for the whole step, such as
   /// activations.
   double transient_memory = 0;
@@ -52,13 +55,15 @@ struct Observation {
   /// The ratio measured / simulated for the step time and for the peak memory. Each is 0 if it was
   /// not measured.
   double time_ratio = 0, memory_ratio = 0;
-  /// The measured step time divided by the run's first prediction, made before the model was
-  /// adapted to the run; 0 if unknown. `first_commit` is the commit that made that prediction.
+  /// The measured step time divided by the first prediction for this run, made before stepcast was
+  /// tuned to the run; 0 if unknown. `first_commit` is the stepcast commit that made that
+  /// prediction.
   double first_ratio = 0;
   std::string first_commit = {};
 };
 
-/// Returns the team of a run with this name or id: the text before the first "-" or "/".
+/// Returns the team that published a measured run. This is the part of the run's name or ID before
+/// the first "-" or "/".
 std::string_view team_of(std::string_view name);
 
 /// Maps a run's properties to a point, so that the similarity of two runs can be measured as a
@@ -69,16 +74,17 @@ class RegimePoint {
  public:
   explicit RegimePoint(const Regime& regime);
   double distance_to(const RegimePoint& other) const;
-  /// Returns the distance without the coordinates that depend on the plan.
+  /// Returns the distance between two runs, ignoring the properties that depend on the parallelism
+  /// plan.
   double workload_distance_to(const RegimePoint& other) const;
   /// Returns the distance using only the coordinates that describe how one GPU executes a layer.
   /// The size of the job is ignored.
   double layer_distance_to(const RegimePoint& other) const;
 
  private:
-  /// The coordinates, split into four arrays so that each distance function can select the ones it
-  /// needs. `job_*` describe the whole job, and `layer_*` one layer. `*_workload_` are given by the
-  /// workload, and `*_plan_` depend on the parallelism plan.
+  /// The run's coordinates, split into four arrays so that each distance function can select the
+  /// ones it needs. `job_*` describe the whole job (such as the GPU count), and `layer_*` one layer
+  /// (such as the hidden size). `*_plan_` depend on the parallelism plan, and `*_workload_` do not.
   std::array<double, 2> job_workload_;
   std::array<double, 5> layer_workload_;
   std::array<double, 4> job_plan_;

@@ -68,11 +68,12 @@ inline BaseWeights base_weights_of(const Training& training) {
 /// kind of model.
 const Model& text_model_of(const Model& model);
 
-/// Returns `scenario` with its model replaced by text_model_of(scenario.model).
+/// Returns a copy of `scenario` in which a vision-language model is replaced by its language model.
+/// Any other model is kept.
 Scenario with_text_model(Scenario scenario);
 
-/// Returns one entry for each layer of `model`. Its `experts` is true only in an MoE layer, and a
-/// layer without attention has the mixer kNone.
+/// Returns one entry for each layer of `model`. An entry's `experts` field is true only for an MoE
+/// layer. Its `mixer` field is kNone for a layer without attention.
 std::vector<LayerRun> listed_layers_of(const Model& model);
 
 }  // namespace stepcast

@@ -14,9 +14,9 @@ namespace stepcast {
 std::vector<Problem> check_framework(Framework framework, const Scenario& scenario,
                                      const Plan& plan);
 
-/// Like check_framework(), but returns only the limits of the framework itself, which concern the
-/// plan or quantized base weights. Omits the problems that only prevent stepcast from exporting a
-/// configuration.
+/// Returns the reasons why `framework` itself cannot run the scenario with `plan`. They concern the
+/// parallelism plan or quantized base weights. Unlike check_framework(), omits the problems that
+/// only prevent stepcast from exporting a configuration.
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan);
 

@@ -18,7 +18,8 @@ bool has_one_size_of_layer(const Model& model) {
 }
 
 /// Returns whether Megatron-LM can build the model's layers. In a model with Mamba layers, each
-/// layer must be either a token mixer or an MLP. In any other model, each layer must have both.
+/// layer must be either a sequence-mixing block (such as attention or Mamba) or an MLP. In any
+/// other model, each layer must have both.
 bool has_megatron_blocks(const Model& model) {
   return std::ranges::all_of(model.layer_runs, [&](const LayerRun& run) {
     const Mixer mixer = run.used_mixer();

@@ -25,7 +25,7 @@ std::string titan_schedules_text() {
 struct TitanFamily {
   std::string_view name;
   std::int64_t vocab_size = 0, head_dim = 0;
-  std::int64_t max_seq_len = 0;  ///< The main branch rejects longer sequences.
+  std::int64_t max_seq_len = 0;  ///< torchtitan's main branch rejects longer sequences.
   QkNorm qk_norm = QkNorm::kNone;
   LatentAttention latent_attention = {};
 };
@@ -66,8 +66,8 @@ constexpr TitanSizes kTitanModels[] = {
     {"qwen3", "235B-A22B", 94, 4096, 64, 4, 0, false, {128, 8, 1536}},
     {"deepseek_v3", "671B", 61, 7168, 128, 128, 18'432, false, kDeepseekExperts}};
 
-/// The smallest vocabulary that can be exported. It must cover the tokenizer of torchtitan's test
-/// data.
+/// The smallest vocabulary size that can be exported to torchtitan. The embedding must cover every
+/// token ID of the tokenizer that torchtitan uses for its test data.
 constexpr std::int64_t kLeastTitanVocabulary = 2048;
 
 const TitanFamily& family_named(std::string_view name) {
@@ -107,8 +107,8 @@ std::string_view titan_family_for(const Model& model, TitanVersion version) {
   const bool is_llama =
       !experts.are_used() && model.head_dim * model.num_heads == model.hidden_size;
   if (version == TitanVersion::kMain) return is_llama ? "llama3" : "";
-  // In the release, only the Qwen3 family supports tied embeddings. Its QK norm can be turned off,
-  // so use that family for any model that the Llama 3 family cannot represent.
+  // In the released version of torchtitan, only the Qwen3 family supports tied embeddings. Its QK
+  // norm can be turned off, so use Qwen3 for any model that the Llama 3 family cannot represent.
   return is_llama && !model.tied_embeddings ? "llama3" : "qwen3";
 }
 
@@ -281,10 +281,10 @@ class TorchtitanCheck : public FrameworkCheck {
     static const std::string kNoSuchSchedule =
         "does not have this schedule; use " + titan_schedules_text();
     reject_if(!has_schedule, "plan.schedule", kNoSuchSchedule);
-    // Reject schedules that split the backward pass (into input and weight gradients) with
-    // torch.compile or on torchtitan's main branch. PyTorch rejects them for compiled blocks
-    // (_check_torch_compile_compatibility). On the main branch they fail on FlexAttention's
-    // BlockMask, and their tests are disabled (tests/integration_tests/features.py).
+    // Schedules that split the backward pass into input and weight gradients fail in two cases.
+    // With torch.compile, PyTorch rejects them (_check_torch_compile_compatibility). On
+    // torchtitan's main branch, they fail on FlexAttention's BlockMask, and their tests are
+    // disabled (tests/integration_tests/features.py).
     reject_if(has_schedule && schedule.splits_backward && (is_main_ || scenario_.traits.fused_norm),
               "plan.schedule",
               is_main_ ? "cannot run this schedule with FlexAttention; use interleaved"

@@ -23,7 +23,7 @@ constexpr std::string_view name_of(TitanVersion version) {
 /// a model that matches none of torchtitan's built-in sizes.
 inline constexpr std::string_view kCustomTitanFlavor = "stepcast";
 
-/// A model in torchtitan's terms.
+/// The model family and size by which torchtitan identifies a model.
 struct TitanModel {
   std::string_view name;    ///< the model family: "llama3", "qwen3" or "deepseek_v3"
   std::string_view flavor;  ///< the model size, such as "8B", or kCustomTitanFlavor
@@ -33,8 +33,8 @@ struct TitanModel {
 /// `version` of torchtitan lacks the architecture.
 std::optional<TitanModel> find_titan_model(const Model& model, TitanVersion version);
 
-/// Returns the torchtitan version to export a scenario for: the release, unless the scenario uses a
-/// feature that only torchtitan's main branch has.
+/// Returns the torchtitan version that an export of `scenario` targets. This is the released
+/// version, unless the scenario uses a feature that only torchtitan's main branch has.
 TitanVersion titan_version_for(const Scenario& scenario);
 
 /// Returns every reason why `version` of torchtitan cannot run the scenario with `plan`.

@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the index of the DecodeGroup for a batch size, from its three leading bits. Sizes below
-/// 8 have a group each, and the sizes within any other group differ by less than 25 %.
+/// Returns the histogram bucket (DecodeGroup) of a decoding batch size, based on its three leading
+/// bits. Sizes below 8 have a bucket each, and the sizes within any other bucket differ by less
+/// than 25 %.
 std::size_t group_of(std::int64_t batch) {
   const auto size = static_cast<std::uint64_t>(batch);
   const auto shift =
@@ -78,7 +79,8 @@ class Scheduler {
       const bool adds_prompt = sharers_[next / samples_] == 0;
       const std::int64_t generated = offsets_[next], in_window = std::min(generated, own_window_);
       const double for_prompt = adds_prompt ? taken_by_prompt() : 0;
-      // The cache must also hold the next token of every running sequence, and of this one.
+      // The KV cache must also have space for the next token of every running sequence and of the
+      // sequence being admitted.
       const double needed =
           for_prompt + taken_by(generated, in_window) + limits_.use.state + growth() + 1;
       if (batch() > 0 && needed > free_tokens()) return;
@@ -105,7 +107,8 @@ class Scheduler {
     if (--sharers_[sequence / samples_] == 0) --prompts_;
   }
 
-  /// Decodes until a sequence completes, and preempts the newest one whenever the cache is full.
+  /// Simulates decoding until a sequence completes. Whenever the KV cache is full, preempts the
+  /// newest running sequence.
   void decode_until_a_completion() {
     while (true) {
       const std::int64_t end = ends_.begin()->first;
@@ -143,8 +146,9 @@ class Scheduler {
   std::size_t samples_;
   BatchLimits limits_;
   std::int64_t own_window_;
-  /// A waiting sequence has generated offsets_[i] tokens, and a running one offsets_[i] + now_.
-  /// Decoding thus needs no update per sequence.
+  /// Encodes how many tokens sequence i has generated: offsets_[i] while it waits, and offsets_[i]
+  /// + now_ while it runs. A decoding iteration then only advances now_, instead of updating every
+  /// sequence.
   std::vector<std::int64_t> offsets_;
   /// For each prompt, the number of running sequences that share it.
   std::vector<std::int64_t> sharers_;
@@ -155,9 +159,9 @@ class Scheduler {
   /// For each running sequence whose sliding window is not yet full, the pair (iteration in which
   /// it will be full, sequence index).
   std::set<std::pair<std::int64_t, std::size_t>> filling_;
-  /// `now_` is the current iteration, and `prompts_` is the number of prompts in the KV cache.
-  /// `generated_` counts the tokens that the running sequences have generated, of which the
-  /// sliding-window layers store `in_windows_`.
+  /// `now_` is the current decoding iteration, and `prompts_` is the number of prompts in the KV
+  /// cache. `generated_` counts the tokens that the running sequences have generated, and
+  /// `in_windows_` counts how many of those the sliding-window layers still store.
   std::int64_t now_ = 0, prompts_ = 0, generated_ = 0, in_windows_ = 0;
   BatchSchedule schedule_;
 };

@@ -38,9 +38,10 @@ Kernel decoding_gemm(Kernel gemm, std::int64_t tokens, const Model& model, std::
   return gemm;
 }
 
-/// Returns the batched GEMM over the experts that receive a token. If each of n tokens chooses k of
-/// E experts uniformly and independently, an expert is idle with the probability (1 - k / E)^n. So
-/// E (1 - (1 - k / E)^n) experts are active on average, and they share the n k rows.
+/// Converts `gemm` to a batched GEMM over the MoE experts that receive at least one token. If each
+/// of n tokens chooses k of E experts uniformly and independently, an expert is idle with
+/// probability (1 - k / E)^n. So E (1 - (1 - k / E)^n) experts are active on average, and the n k
+/// input rows are divided among them.
 Kernel for_active_experts(Kernel gemm, const Experts& experts) {
   const auto count = static_cast<double>(experts.count);
   const auto tokens = static_cast<double>(gemm.dims[0]);
@@ -94,8 +95,8 @@ double workspace_of(const Model& model, const EngineSettings& settings, double b
   const std::int64_t width = model.experts.are_used()
                                  ? model.experts.per_token * model.experts.ffn_hidden_size
                                  : model.ffn_hidden_size;
-  // The assumed peak per token equals three 16-bit tensors of the MLP's width (gate, up and their
-  // product), and four of the hidden size.
+  // Assume that prefill's peak memory per token is three 16-bit activations of the MLP's width
+  // (gate, up and gate * up), plus four of the hidden size.
   constexpr double kBytesPerMlpElement = 6, kBytesPerHiddenElement = 8;
   const double prefill =
       kPrefillChunk *
@@ -105,8 +106,9 @@ double workspace_of(const Model& model, const EngineSettings& settings, double b
                                                                            model.vocab_size));
 }
 
-/// Returns one rank's FLOPs to attend to one cached token in one layer: a multiply-add per head for
-/// each element of the key and the value. MLA uses the latent vector as both.
+/// Returns one rank's FLOPs to attend to one cached token in one layer: one multiply-add per head
+/// for each element of the key and of the value. In multi-head latent attention (MLA), the latent
+/// vector serves as both key and value.
 double attention_flops_of(const Model& layer, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
   const std::int64_t width =

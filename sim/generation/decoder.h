@@ -55,8 +55,9 @@ struct EngineCosts {
 struct Iteration {
   double sequences = 0;
   Seconds gemms, experts, attention;
-  /// The time to move one byte per hidden-state element in every layer. Multiplying it by
-  /// EngineCosts::layer_bytes gives the time of the elementwise kernels.
+  /// The time that the iteration's elementwise kernels would take if each layer moved one byte per
+  /// hidden-state element. EngineCosts::layer_bytes is the actual number of bytes, and scales this
+  /// time.
   Seconds vector_pass;
   Seconds all_reduces;
 };
@@ -70,18 +71,21 @@ std::string why_not_divisible(const Model& model, std::int64_t tp);
 
 class Decoder {
  public:
-  /// `model` must be decodable. Throws Error(kUnsupported) if the profile cannot time its GEMMs.
+  /// `model` must be one for which why_not_decodable() returns "". Throws Error(kUnsupported) if
+  /// `profile` cannot predict the times of the model's GEMMs.
   Decoder(const Model& model, const Topology& topology, const DeviceProfile& profile,
           const NetworkProfile& network, const EngineSettings& settings);
 
-  /// These return the size of the weights, the KV cache's capacity in tokens, and how sequences use
-  /// that capacity, for one GPU of the engine. The KV cache gets memory_utilization times the GPU's
-  /// memory, minus the weights and the workspace.
+  /// These values are for one GPU of the engine. weights() returns the size of the weights, and
+  /// cache_tokens() the KV cache's capacity in tokens. cache_use() describes how much of that
+  /// capacity a sequence occupies. The KV cache gets memory_utilization times the GPU's memory,
+  /// minus the weights and the workspace.
   Bytes weights() const { return weights_; }
   std::int64_t cache_tokens() const { return cache_tokens_; }
   const CacheUse& cache_use() const { return cache_use_; }
-  /// Returns the KV cache's capacity in tokens with the vLLM releases whose sampler sorts all
-  /// logits. The sort needs extra workspace, so this is at most cache_tokens().
+  /// Returns a pessimistic KV cache capacity in tokens, at most cache_tokens(). It applies to the
+  /// vLLM releases whose sampler sorts all logits, because the sort's workspace leaves less memory
+  /// for the cache.
   std::int64_t least_cache_tokens() const { return least_cache_tokens_; }
 
   /// Returns the work of an iteration that generates one token for each of `sequences` sequences

@@ -12,9 +12,13 @@ namespace stepcast {
 struct CacheUse {
   double windowed_share = 0;  ///< the fraction of a token's bytes in sliding-window layers
   std::int64_t window = 0;
-  double state = 0;  ///< the size of one sequence's state in all recurrent layers
+  /// The size of one sequence's state in all recurrent layers, expressed as the number of tokens
+  /// whose KV cache is equally large.
+  double state = 0;
 
-  /// Returns the cache tokens that `tokens` consecutive tokens occupy.
+  /// Returns the KV cache space of `tokens` consecutive tokens, in units of one token's keys and
+  /// values in all attention layers. It is less than `tokens` if sliding-window layers have dropped
+  /// old tokens.
   double of_tokens(double tokens) const {
     return tokens - windowed_share * std::max(tokens - static_cast<double>(window), 0.0);
   }

@@ -65,7 +65,8 @@ ClippedLogNormal with_mean(double mean, double sigma, double clip_ratio) {
     if (natural < clip_ratio) lengths.excess = (clip_ratio - natural) / (1 - natural);
     return lengths;
   };
-  // The median e^mu is sought between 2e-9 and 148 times the limit.
+  // Search for mu by bisection. These bounds put the median length e^mu between 2e-9 and 148 times
+  // the length limit.
   constexpr double kMinMu = -20, kMaxMu = 5;
   return at(turning_point(kMinMu, kMaxMu, [&](double mu) { return at(mu).mean() < mean; }));
 }

@@ -16,7 +16,8 @@
 namespace stepcast {
 
 struct RolloutRequests {
-  std::span<const std::int64_t> responses;  ///< lengths in tokens, grouped by prompt
+  /// Each response's length in tokens. The responses to one prompt are consecutive.
+  std::span<const std::int64_t> responses;
   std::int64_t prompt_tokens = 0;
   std::int64_t samples = 1;  ///< the number of responses per prompt
   std::int64_t engines = 1;

@@ -6,8 +6,8 @@
 namespace stepcast {
 
 Plan forward_first(Plan plan) {
-  // The result has no virtual stages, so replace a layer assignment that was made for them with a
-  // balanced one.
+  // Interleaving is turned off below. The plan's assignment of layers to virtual stages then no
+  // longer applies, so balance the layers across the stages instead.
   if (plan.virtual_stages > 1) {
     plan.stages = nullptr;
     plan.stage_balance = StageBalance::kBalanced;

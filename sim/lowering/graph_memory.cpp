@@ -17,8 +17,8 @@ namespace {
 
 using Kind = GraphStep::Kind;
 
-/// Returns whether a collective writes `output`. The operator's kernels then write partial sums or
-/// shards to another tensor.
+/// Returns whether `output` is written by one of `op`'s collectives. If so, the operator's kernels
+/// write their partial sums or shards to a separate tensor, which is the collective's input.
 bool is_made_by_collective(const Operator& op, TensorId output) {
   return std::ranges::any_of(op.exchanges, [&](const SlotExchange& exchange) {
     return exchange.to == Slot{output, false} && exchange.from != exchange.to;
@@ -38,14 +38,14 @@ bool is_inner(const Operator& op, TensorId tensor) {
   return std::ranges::find(op.inner, tensor) != op.inner.end();
 }
 
-/// Consecutive steps that belong to one operator.
+/// The consecutive graph steps (kernels, collectives and waits) of one execution of an operator.
 struct Bundle {
   Pass pass{};
   std::size_t begin = 0, end = 0;  ///< the range of indices in the pass's step list
   bool forward = false;            ///< whether these are forward steps, including recomputed ones
 };
 
-/// A step's read or write of a tensor or gradient.
+/// A read or write of a tensor or gradient by a kernel or collective.
 struct Touch {
   Slot slot;
   bool reads = false;
@@ -123,7 +123,8 @@ class MemoryPlacer {
     };
     if (step.kind == Kind::kCollective || step.kind == Kind::kWait) {
       const SlotExchange& exchange = step.exchange;
-      touches.push_back({exchange.from, true});  // The input must live until the wait.
+      // A collective's input must stay allocated until the wait for that collective.
+      touches.push_back({exchange.from, true});
       touches.push_back({exchange.to, false});
       if (exchange.more_to.tensor == kNoTensor) return;
       touches.push_back({exchange.more_from, true});
@@ -156,11 +157,12 @@ class MemoryPlacer {
     const Bundle& bundle = bundles_[b];
     for (std::size_t i = bundle.begin; i < bundle.end; ++i)
       for (const auto& [slot, reads] : touches_of(bundle, i)) {
-        // Only a bundle's first access is recorded: if it writes a slot and then reads it, it does
-        // not need the slot's earlier value.
+        // Record only the operator's first access to each tensor. If it writes the tensor and then
+        // reads it, it does not need the tensor's earlier value.
         std::vector<std::pair<std::uint32_t, bool>>& of_slot = touches_[number(slot)];
-        // Count a wait as a read. If it is the bundle's first access, an earlier bundle started the
-        // collective, and the collective's output must stay allocated until here.
+        // Count a wait for a collective as a read. If the wait is this operator's first access to
+        // the tensor, the collective was started earlier, and its output must stay allocated until
+        // here.
         const bool waits = step(bundle, i).kind == Kind::kWait;
         of_slot.reserve(4);
         if (of_slot.empty() || of_slot.back().first != b) of_slot.emplace_back(b, reads || waits);
@@ -182,8 +184,9 @@ class MemoryPlacer {
   }
   bool is_at_end_of_again() const { return now_ > 0 && is_again(now_ - 1) && !is_again(now_); }
 
-  /// Ignores the recomputation's read of the layer's input, so that the input is not saved. The
-  /// preceding layer of the recompute group produces it again.
+  /// Prevents the layer's input from being saved for recomputation, by ignoring that the
+  /// recomputation reads it. This layer is recomputed together with the preceding layer, which
+  /// produces the input again.
   void forget_input() {
     for (auto& [b, reads] : touches_[number({graph_.input, false})]) {
       if (!is_again(b)) continue;
@@ -192,8 +195,9 @@ class MemoryPlacer {
     }
   }
 
-  /// Gives the recomputed tensors per-layer buffers, because other layers of the recompute group
-  /// run before this layer's backward steps.
+  /// Gives this layer's recomputed tensors their own buffers, instead of buffers that all layers
+  /// share. Several layers are recomputed together, so the others run before this layer's backward
+  /// pass reads the tensors.
   void hand_over_within_group() {
     if (!group_.last) set_alive({graph_.output, false}, false);
     for (std::size_t n = 0; n < alive_.size(); ++n)
@@ -216,8 +220,8 @@ class MemoryPlacer {
     });
   }
 
-  /// Returns whether the slot's value is read after the current bundle, before another pass
-  /// overwrites it.
+  /// Returns whether the tensor or gradient `slot` is read after the current operator, before
+  /// another pass overwrites it.
   bool is_needed_later(const Slot& slot) const {
     const Pass pass = bundles_[now_].pass;
     if (is_left_to_others(slot, pass)) return true;
@@ -232,9 +236,10 @@ class MemoryPlacer {
     return false;
   }
 
-  /// Updates the liveness state at the start of the pass `next`. The previous pass's result (the
-  /// output or the input gradient) now belongs to the adjacent layer, which frees it. All slots
-  /// that are still allocated are marked as outliving their pass.
+  /// Updates which tensors are live at the start of the pass `next`. The previous pass's result
+  /// (the output or the input gradient) now belongs to the adjacent layer, which frees it. All
+  /// other live tensors outlive their pass, and are marked as needing a buffer per layer and
+  /// microbatch.
   void hand_over(Pass next) {
     const bool first_backward = next == Pass::kBackward;
     set_alive(first_backward ? Slot{graph_.output, false} : Slot{graph_.input, true}, false);
@@ -263,7 +268,7 @@ class MemoryPlacer {
 
   void place(const Bundle& bundle, StepList& list) {
     take_results(bundle, list);
-    std::vector<Slot> own;  // temporaries that this bundle allocates
+    std::vector<Slot> own;  // the temporary tensors that this operator allocates
     for (std::size_t i = bundle.begin; i < bundle.end; ++i) {
       for (const auto& [slot, reads] : touches_of(bundle, i))
         if (!reads && !alive(slot)) {
@@ -281,10 +286,10 @@ class MemoryPlacer {
       end_backward(bundle, list);
   }
 
-  /// Allocates an operator's results before its first step. In the backward pass, the results are
-  /// the input gradients, which autograd functions that overlap a collective with a GEMM also
-  /// allocate first. In the forward pass, the results are the outputs, except that a collective's
-  /// output is allocated only when the collective starts.
+  /// Allocates an operator's results before its first kernel or collective. In the forward pass,
+  /// these are its outputs, except that a collective's output is allocated only when the collective
+  /// starts. In the backward pass, they are its input gradients. Real autograd functions that
+  /// overlap a collective with a GEMM allocate these gradients just as early.
   void take_results(const Bundle& bundle, StepList& list) {
     const Operator& op = op_of(bundle);
     if (!bundle.forward) {
@@ -336,14 +341,18 @@ class MemoryPlacer {
   const OperatorGraph& graph_;
   GraphSteps& steps_;
   RecomputeGroup group_;
-  std::vector<Bundle> bundles_;  // the bundles of all passes, in execution order
+  // The operator executions of all passes, in order. Each is a range of consecutive graph steps.
+  std::vector<Bundle> bundles_;
   std::uint32_t now_ = 0;
-  std::vector<Touch> step_touches_;  // the accesses of all steps, in execution order
-  /// The index of each step's first entry in `step_touches_`, indexed by pass and step.
+  // Every read and write of a tensor or gradient, in execution order.
+  std::vector<Touch> step_touches_;
+  /// For each pass and each of its graph steps, the index in `step_touches_` of that step's first
+  /// tensor access.
   std::array<std::vector<std::size_t>, kNumPasses> first_touch_;
-  // For each slot, the bundles that access it, and whether each begins with a read.
+  // For each tensor and gradient, the operators that access it (as indices into `bundles_`), and
+  // whether each operator's first access is a read.
   std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;
-  std::vector<bool> alive_;  // whether each slot is currently allocated
+  std::vector<bool> alive_;  // whether each tensor or gradient is currently allocated
 };
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Derives when a graph's tensors are allocated and freed from the steps that access them.
+// Determines when each tensor of an operator graph is allocated and freed, based on which
+// operations access the tensor.
 #pragma once
 
 #include "sim/lowering/graph_steps.h"

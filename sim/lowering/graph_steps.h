@@ -29,9 +29,10 @@ struct GraphStep {
     kGiveBack,  ///< frees `slot`
   };
   Kind kind{};
-  std::uint32_t op = 0;  ///< index into OperatorGraph::operators; its steps are contiguous
-  bool again = false;    ///< a forward step that is recomputed in the backward pass
-  Work work{};           ///< for kKernels: which of the operator's kernels run
+  /// The operator's index in OperatorGraph::operators. The steps of one operator are consecutive.
+  std::uint32_t op = 0;
+  bool again = false;  ///< a forward step that is recomputed in the backward pass
+  Work work{};         ///< for kKernels: which of the operator's kernels run
   /// If this step launches kernels (kKernels): the range [first, last) of its operator's kernels
   /// that it launches. An operator takes several steps if collectives run between its kernels.
   std::uint32_t first = 0, last = ~std::uint32_t{0};
@@ -65,8 +66,8 @@ inline std::size_t slot_number(const OperatorGraph& graph, const Slot& slot) {
 /// need it and is waited for immediately.
 GraphSteps plain_steps(const OperatorGraph& graph);
 
-/// A tensor or gradient that an operator's kernels read or write, according to their operands.
-/// The functions below list each combination of slot and access once.
+/// A tensor or gradient that is an operand of an operator's kernels, and how the kernels access it.
+/// touched_slots() returns each pair of slot and access only once.
 struct TouchedSlot {
   Slot slot;
   Access access{};

@@ -30,10 +30,12 @@ GraphWriter::GraphWriter(StageWriter& writer, const Step& step, const GroupChann
       instance_(instance),
       overwrites_(has_fresh_gradients(step, role)) {}
 
-/// Returns the index of the first step that a CUDA graph captures, or the number of steps if
-/// nothing is captured. Only layers are captured, not the embedding or the head. Dropless experts
-/// have dynamic shapes and cannot be captured. So the forward capture ends where the CPU waits for
-/// the experts' token counts, and the backward capture begins after the operator that waits.
+/// Returns the index of the first GraphStep of this pass that a CUDA graph captures, or the number
+/// of GraphSteps if nothing is captured. Only layers are captured, not the embedding or the head.
+///
+/// Dropless MoE experts have dynamic shapes and cannot be captured. The forward capture thus ends
+/// at the operator where the CPU waits for the experts' token counts, and the backward capture
+/// begins after that operator.
 std::size_t GraphWriter::first_captured_step() const {
   const StepList& steps = instance_.entry->steps.of(pass_);
   if (!step_.traits.layer_graphs || instance_.layer < 0) return steps.size();
@@ -47,8 +49,8 @@ void GraphWriter::write(Pass pass) {
   pass_ = pass;
   const StepList& steps = instance_.entry->steps.of(pass);
   const std::size_t first_captured = first_captured_step();
-  // Allocate the weight-gradient buffers up front if passes are interleaved, because the
-  // weight-gradient pass may then start before this pass ends.
+  // To overlap MoE communication with compute, passes pause and interleave. The weight-gradient
+  // pass may then start before this pass ends, so allocate its gradient buffers up front.
   if (step_.takes_turns()) allocate_once();
   std::vector<std::uint32_t> stops;
   if (step_.takes_turns()) stops = stops_before(instance_.entry->steps, pass);
@@ -123,7 +125,8 @@ std::vector<CollectivePart> GraphWriter::parts_of(const SlotExchange& exchange, 
   };
   narrow(parts.front().from, exchange.from_part);
   narrow(parts.front().to, exchange.to_part);
-  // Record the write, so that later kernels accumulate into this gradient.
+  // Mark this gradient as written, so that later kernels accumulate into it instead of overwriting
+  // it.
   if (exchange.to.gradient && exchange.to != exchange.from)
     gradients_written_.add(exchange.to.tensor,
                            exchange.to_part.shifted

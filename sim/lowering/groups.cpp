@@ -30,7 +30,8 @@ bool travels_by_node(const Model& model, const Plan& plan) {
 /// Returns the rank-grid axes along which the ranks of one pipeline stage differ, in the order in
 /// which ExpertGrid numbers those ranks.
 std::vector<Axis> ranks_of_stage() { return {Axis::kData, Axis::kContext, Axis::kTensor}; }
-/// Adapts `kPart`, a function of a rank's position in the expert grid, for use as GroupRow::part.
+/// Returns the subgroup index (like the color of MPI_Comm_split) of the rank at `at`. `kPart`
+/// computes it from the rank's position in the grid of expert-parallel ranks.
 template <auto kPart>
 std::int64_t on_grid(const Plan& plan, const RankCoordinates& at) {
   const ExpertGrid grid(plan);
@@ -87,7 +88,8 @@ std::vector<GroupRow> table() {
            [](const Plan& plan, const RankCoordinates& at) {
              return at[Axis::kData] % replicas_that_share(plan);
            }},
-      // ZeRO++: neighboring ranks that shard a second copy of the weights.
+      // Hierarchical partitioning of ZeRO++ (hpZ): a group of neighboring ranks holds a second
+      // sharded copy of the weights, so that it can all-gather them within the group.
       {.name = "secondary",
        .differs_in = {Axis::kData, Axis::kContext},
        .report_key = "secondary",
@@ -191,7 +193,8 @@ std::vector<GroupRow> table() {
          return place.tensor +
                 grid.tensor_ranks * (place.expert % grid.near + grid.near * place.copy);
        }>},
-      // Expert data parallelism: the ranks of a shard group that train the same experts.
+      // Expert data parallelism: the ranks that train the same experts, within one ZeRO or FSDP
+      // shard group.
       {.name = "experts.data",
        .differs_in = ranks_of_stage(),
        .report_key = "data",

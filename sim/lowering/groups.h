@@ -16,7 +16,7 @@ namespace stepcast {
 
 /// A kind of process group, such as the tensor-parallel groups: its members and its names.
 struct GroupRow {
-  std::string name;  ///< the name that SlotExchange::over refers to, such as "tensor"
+  std::string name;  ///< the lookup key, such as "tensor"; SlotExchange::over uses it
   /// The axes of the rank grid that a group spans. Its ranks have equal coordinates on all other
   /// axes.
   std::vector<Axis> differs_in;
@@ -46,8 +46,8 @@ std::vector<GroupRow> groups_of(const Model& model, const Plan& plan,
 inline constexpr std::size_t kNumFirstGroups = 4;
 
 /// Creates the process groups that `rows` describe: fills Job::groups and each rank's membership.
-/// Each row gets a communicator number (Channel). The first kNumFirstGroups rows use their own
-/// index; later rows use numbers after all built-in channels.
+/// Each row gets a communicator number (Channel). For the first kNumFirstGroups rows, this number
+/// is the row's index. Later rows are numbered after all built-in channels.
 void place_groups(Job& job, const Model& model, const Plan& plan, std::span<const GroupRow> rows);
 Channel channel_of_group(std::size_t row);
 /// Returns the ranks, in communicator order, of the process group of kind `row` that contains the

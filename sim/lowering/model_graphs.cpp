@@ -127,7 +127,9 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
     return i >= 0 && i < chunk.num_layers &&
            kinds_[layer(chunk.first_layer + i) % kinds].graph.recomputes;
   };
-  // Returns the variant for layer `i` of `chunk`.
+  // Returns which activation-checkpointing variant of its graph layer `i` of `chunk` uses:
+  // recomputed alone, not recomputed, or recomputed as the first, an inner or the last layer of a
+  // group.
   const auto variant_of = [&](const Chunk& chunk, std::int64_t i) -> std::uint32_t {
     constexpr std::uint32_t kAlone = 0, kNotRecomputed = 1;
     constexpr std::uint32_t kFirstOfGroup = 1, kInsideGroup = 2, kLastOfGroup = 3;
@@ -141,8 +143,8 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
   for (const Chunk& chunk : chunks)
     for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
       std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      // `kind % kinds` removes a variant that was already selected. DualPipe places each layer on
-      // two stages, so the layer is visited twice.
+      // DualPipe places each layer on two stages, so this loop may visit a layer twice. `kind %
+      // kinds` recovers the original graph's index if the first visit already selected a variant.
       kind = kind % kinds + kinds * variant_of(chunk, i);
     }
 }

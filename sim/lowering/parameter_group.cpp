@@ -31,8 +31,9 @@ ParameterGroup ParameterGroup::of(const Weight& weight, const Step& step) {
     group.experts.size = step.experts.ranks;
   }
   group.shards_optimizer = step.sharding.optimizer == Held::kSplit && group.data.size > 1;
-  // Multi-site training (DiLoCo, local SGD) also needs padding, because each rank of a site
-  // exchanges an equally large slice of the weights with the other sites.
+  // The parameters must be padded to split into equal slices if the optimizer is sharded, and also
+  // in multi-site training (DiLoCo, local SGD), where each rank of a site exchanges one slice with
+  // the other sites.
   group.pads = group.shards_optimizer || step.plan.sites > 1;
   if (group.shards_optimizer && step.plan.replicas.grad_reduction == GradReduction::kReduceScatter)
     group.reduction = CollectiveKind::kReduceScatter;

@@ -17,9 +17,10 @@ bool is_word_embedding(const WeightBuffers& weights) {
   return weights.group().home == WeightHome::kWordEmbedding;
 }
 
-/// PEFT keeps a frozen copy of the original weights of every module that it trains in full
-/// (modules_to_save). Returns the size of these copies on this rank. Returns 0 with fused adapters,
-/// and if the DPO reference model already allocates the copies as its own weights.
+/// Returns the size, on this rank, of the frozen copies that PEFT keeps of the modules that it
+/// trains in full (modules_to_save). Returns 0 if the adapters are not PEFT's, such as fused
+/// adapters. Also returns 0 if the DPO reference model already allocates these copies as its own
+/// weights.
 Bytes originals_size(const Step& step, const OperatorGraph& graph, const ParameterGroup& group) {
   const bool is_peft = step.traits.fp32_adapters.value_or(false) && !step.traits.fused_adapters;
   if (!step.adapters || !group.trained() || !is_peft ||
@@ -49,10 +50,10 @@ std::vector<const WeightBuffers*> GraphInstance::weights_that(bool WeightBuffers
   return result;
 }
 
-/// With adapters, the DPO reference model shares the frozen weights of the policy model. Returns
-/// the policy's buffers that match `placement` in graph `position` of the virtual stage being
-/// declared, or nullopt if there are none. A fully trained module has no such buffers, because PEFT
-/// keeps a separate copy of its original weights.
+/// Returns the policy model's frozen weight buffers that the DPO reference model can reuse when
+/// adapters are trained, or nullopt if none match `placement`. `position` is the index of the
+/// operator graph in the current virtual stage. A fully trained module cannot share its buffers,
+/// because PEFT keeps a separate copy of its original weights.
 std::optional<WeightBuffers> StageBuffers::borrowed(const WeightPlacement& placement,
                                                     std::size_t position) const {
   if (!student_ || step_.reference != DpoReference::kAdaptersOff) return {};
@@ -105,7 +106,7 @@ WeightBuffers StageBuffers::declare_weights(const std::string& name, const Opera
                                                 Dtype::kFp8, kParameters, AtStart::kNothing);
   if (group.trained())
     weights.gradients = declare_gradients(name + suffix_of(group, step_), placement);
-  // The data-parallel wrapper holds a 16-bit gradient bucket besides the fp32 accumulators.
+  // DDP holds the 16-bit gradients in its buckets, in addition to the fp32 accumulation buffer.
   if (step_.keeps_half_gradients() && group.trained())
     weights.half_gradients =
         resident(".half_gradients", group.storage, kCommunication, AtStart::kNothing);
@@ -377,8 +378,9 @@ std::int64_t StageBuffers::updated() const {
 }
 
 bool StageBuffers::has_experts() const {
-  // Ignore experts in DualPipe's second copy of the model, because the gradient norm does not count
-  // them. They may be the only experts on this stage.
+  // The result decides whether this stage contributes to the experts' gradient norm. That norm does
+  // not count DualPipe's second copy of the model, so ignore its experts, even if the stage has no
+  // others.
   return std::ranges::any_of(weights_, [](const WeightBuffers& weights) {
     return !weights.group().is_dense() && !weights.counted_elsewhere;
   });

@@ -242,7 +242,8 @@ std::vector<bool> alive_after(const AllocationLog& log, std::size_t calls) {
   return alive;
 }
 
-/// Returns the number of allocator calls after which allocated memory reaches its peak.
+/// Returns how many of the logged allocator calls have run when allocated memory first reaches its
+/// peak.
 std::size_t calls_to_peak(const AllocationLog& log) {
   std::int64_t live = 0, most = 0;
   std::size_t calls = 0;

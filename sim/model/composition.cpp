@@ -40,9 +40,9 @@ LocalShape shape_of_part(const Part& part, LocalShape shape) {
   return shape;
 }
 
-/// Returns `flow`, an output of the component `source`, reshaped as an input of `reader`. If
-/// `source` processes single images and `reader` sequences, the tokens of a sequence's images are
-/// concatenated.
+/// Returns `flow`, an output tensor of the model component `source`, reshaped as an input of the
+/// component `reader`. If `source` processes each image separately and `reader` processes whole
+/// sequences, the tokens of all images of a sequence are concatenated.
 Flow flow_read_by(const Part& reader, const Part& source, Flow flow) {
   if (reader.images == source.images) return flow;
   if (reader.images > 0 || flow.form != Flow::Form::kTokens)
@@ -220,8 +220,8 @@ class CompositionReader {
     for (const std::size_t from : composition_.parts[part].from) add_needed(from, task);
   }
 
-  /// Validates multi-task training. Tasks may diverge only in the last subgraph, after all the
-  /// layers that they share.
+  /// Validates a multi-task model, given its consecutive subgraphs `pieces`. All tasks must share
+  /// one trunk and may differ only in their heads, which are in the last subgraph.
   void check_tasks(const std::vector<OperatorGraph>& pieces) const {
     for (const Task& task : composition_.tasks) {
       if (task.seq_len && !composition_.samples.empty())
@@ -240,8 +240,9 @@ class CompositionReader {
     }
   }
 
-  /// Builds the model's graph once, for a single sample, and stores the derived properties that
-  /// other modules query.
+  /// Builds the model's graph once, for a single sample, to validate the model and to store the
+  /// properties derived from the graph, such as the largest tensor size and the maximum sequence
+  /// length.
   void settle() {
     const LocalShape shape{.batch = 1, .seq_len = 1};
     GraphBuilder builder("parts", model_, shape);
@@ -286,9 +287,9 @@ class CompositionReader {
     if (ends_in_text_decoder(model_)) model_.hidden_size = head_of(model_)->width;
   }
 
-  /// Splits each token count in `notes` into a multiple of the text length and a fixed number, such
-  /// as an image's tokens. `notes` must come from building the graph with sequence length 1. This
-  /// function builds it again with length 2, and uses the difference between the counts.
+  /// Expresses each token count in `notes` as a * seq_len + b, where b counts tokens that do not
+  /// depend on the text, such as an image's. `notes` must come from building the graph with seq_len
+  /// = 1. This function builds the graph again with seq_len = 2, and solves for a and b.
   void separate_fixed_tokens(GraphNotes& notes) const {
     const LocalShape shape{.batch = 1, .seq_len = 2};
     GraphBuilder longer("parts", model_, shape);
@@ -308,9 +309,10 @@ class CompositionReader {
     return composition_.parts.size() - read.size();
   }
 
-  /// Sets Part::splits_context for the components whose tokens context parallelism can shard. These
-  /// form the chain that ends in the model's only loss. The chain starts at an embedding, or at a
-  /// transformer that concatenates several inputs and keeps only this rank's shard of the result.
+  /// Sets Part::splits_context for the model components whose tokens context parallelism can shard.
+  /// They are found by walking back from the model's only loss, from each component to its input.
+  /// The walk ends at an embedding, or at a transformer that concatenates several inputs and keeps
+  /// only this rank's shard of the result.
   void settle_context(const std::vector<BuiltPart>& built) {
     std::vector<Part>& parts = composition_.parts;
     std::set<std::size_t> chain;
@@ -328,7 +330,8 @@ class CompositionReader {
     }
   }
 
-  /// Checks that the image components feed an embedding, which is followed only by a text decoder.
+  /// Checks the structure of a vision-language model: the components that process images must feed
+  /// the token embedding, and only a text decoder may follow that embedding.
   void check_images() const {
     const std::vector<Part>& parts = composition_.parts;
     const bool embeds = composition_.image_tokens > 0;
@@ -371,10 +374,13 @@ class CompositionReader {
     return std::ranges::any_of(composition_.tasks, forks_among, &Task::parts);
   }
 
-  /// Sets Composition::tensor_ranks, the number that the tensor-parallel size must divide. It is 1
-  /// if two components read the same output, because a replicated gradient of that output would
-  /// wrongly be all-reduced together with partial gradients. It also divides the output size of
-  /// every subgraph, because pipeline messages may be split among tensor-parallel ranks.
+  /// Sets Composition::tensor_ranks, a number that the tensor-parallel (TP) size must divide. The
+  /// number is chosen to divide the output size of every subgraph, because pipeline messages may be
+  /// split among the TP ranks.
+  ///
+  /// If two components read the same output, the number is 1, which rules out TP. A replicated
+  /// gradient of that output would otherwise be wrongly all-reduced together with partial
+  /// gradients.
   void settle_tensor_ranks(const std::vector<OperatorGraph>& pieces, const GraphNotes& notes) {
     composition_.has_whole_parts = notes.has_whole_parts;
     composition_.tensor_ranks = 1;
@@ -394,16 +400,18 @@ class CompositionReader {
     for (Part& part : composition_.parts) part.last_piece = last[part.name];
   }
 
-  /// Sets the model's vocabulary size and whether its embeddings are tied. Throws Error(kInput) for
-  /// an unsupported tie: the uses of the embedding weights must be either in a single subgraph, or
-  /// in the first and the last subgraph. Gradients cannot be summed between any other subgraphs.
+  /// Sets the model's vocabulary size and whether its embeddings are tied. `pieces` are the model's
+  /// consecutive subgraphs. The embedding weights must be used in a single subgraph, or in the
+  /// first and the last, because gradients cannot be summed between any other subgraphs. Throws
+  /// Error(kInput) otherwise.
   void settle_words(const std::vector<OperatorGraph>& pieces, std::int64_t words) {
     const auto has_words = [](const OperatorGraph& piece) {
       return piece.parameters(WeightHome::kWordEmbedding) > 0;
     };
     const auto count = std::ranges::count_if(pieces, has_words);
-    // An embedding after a vision tower is treated as if it were in the first subgraph, although it
-    // cannot be tied across pipeline stages.
+    // In a vision-language model, the token embedding comes after the vision tower. Count it as
+    // part of the first subgraph, so that it may be tied to the output head. Such a tie cannot span
+    // pipeline stages, however.
     const bool first = has_words(pieces.front()) || composition_.image_tokens > 0;
     const bool last = has_words(pieces.back());
     if (count > 2 || (count == 2 && !(first && last)))

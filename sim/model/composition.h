@@ -118,7 +118,8 @@ void write_tasks(JsonWriter& json, const Composition& composition);
 /// build functions, named "embedding", "layers" and "head".
 const Composition& composition_of(const Model& model);
 
-/// Returns the index of the subgraph in which `part` of the model ends.
+/// Returns the index of the last subgraph that contains operators of the model component `part`.
+/// The subgraphs are those into which pieces_of() splits the model.
 std::int64_t last_piece_of(const Model& model, const Part& part);
 
 /// Returns whether the whole model is one chain from a token embedding through self-attention
@@ -133,8 +134,8 @@ inline bool ends_in_text_decoder(const Model& model) {
   return is_text_decoder(model) || embeds_images(model);
 }
 
-/// Returns a copy of `model` whose text length is Training::seq_len, instead of the fixed length
-/// that its embedding components specify. Errors are added to `problems`.
+/// Returns a copy of `model` that takes its text length from Training::seq_len. The fixed lengths
+/// ("tokens") that its embedding components specify are removed. Errors are added to `problems`.
 Model with_text_of_training(const Model& model, Problems& problems);
 
 /// Returns the name of the model component that an operator belongs to.

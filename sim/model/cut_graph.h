@@ -20,11 +20,13 @@ struct Stretch {
   bool recomputes = false, frozen = false;
 };
 
-/// Splits `whole` at the starts of the operator ranges `stretches`, and returns the subgraphs in
-/// forward order. The first range begins with the first operator. Adjacent ranges are merged if
-/// more than one tensor crosses between them, if the crossing tensor is a skip connection, or if
-/// its producer reads it in the backward pass. A merged subgraph has the name of its last range.
-/// Throws Error(kInput) if frozen and trained ranges would be merged.
+/// Splits the graph `whole` into one subgraph per operator range in `stretches`, and returns the
+/// subgraphs in forward order. The first range begins with the first operator.
+///
+/// Adjacent ranges are merged if more than one tensor passes between them. They are also merged if
+/// the one tensor is a skip connection, or is read in the backward pass by the operator that
+/// produces it. A merged subgraph has the name of its last range. Throws Error(kInput) if frozen
+/// and trained ranges would be merged.
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 
@@ -32,9 +34,8 @@ std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
 /// its operators reads.
 OperatorGraph without_unread_weights(OperatorGraph graph);
 
-/// Returns whether two graphs have the same name, end in the same model component and are
-/// structurally identical. The names of individual tensors, weights and operators are otherwise
-/// ignored.
+/// Returns whether two graphs have the same name and structure, and their last operators belong to
+/// the same model component. The names of tensors, weights and operators are not compared.
 bool are_alike(const OperatorGraph& one, const OperatorGraph& other);
 
 }  // namespace stepcast

@@ -35,8 +35,8 @@ inline std::vector<LayerRun> single_layers(const Model& model) {
   return layers;
 }
 
-/// Returns whether layer number `layer` is an MoE layer, according to Experts::dense_layers and
-/// Experts::every.
+/// Returns whether the layer with index `layer` is an MoE layer. The first `experts.dense_layers`
+/// layers are dense. After them, the last of each `experts.every` layers is an MoE layer.
 inline bool has_experts(const Experts& experts, std::int64_t layer) {
   return layer >= experts.dense_layers && (layer - experts.dense_layers + 1) % experts.every == 0;
 }

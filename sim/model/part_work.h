@@ -20,8 +20,8 @@ struct FlopsByMask {
 FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len);
 
 struct PartWork {
-  Flops forward{};         ///< FLOPs per sequence, as in forward_flops_per_sequence()
-  Flops causal_forward{};  ///< FLOPs per sequence with AttentionFlops::kCausal
+  Flops forward{};         ///< FLOPs per sequence, counting the full attention matrix
+  Flops causal_forward{};  ///< FLOPs per sequence, counting only causal attention
   bool frozen = false;     ///< whether the model file freezes this subgraph (OperatorGraph::frozen)
   bool has_weights = false;
 };

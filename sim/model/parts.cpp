@@ -148,9 +148,9 @@ Model with_layers(const Model& model, const LayerKind& kind, std::int64_t count)
   result.num_layers = count;
   result.experts.dense_layers = 0;
   result.experts.every = 1;
-  // Clear the MoE settings if `kind` is dense because of its position in the model. If its entry in
-  // the model's "layers" list made it dense, keep the settings, because the multi-token prediction
-  // layers still use experts.
+  // Clear the MoE settings if these layers are dense only because of their position in the model
+  // (`dense_layers` or `every`). Keep the settings if the model's "layers" list declares the layers
+  // dense, because the multi-token prediction layers then still use experts.
   if (kind.dense && kind.mlp && kind.experts) result.experts = {};
   if (model.layer_runs.empty()) return result;
   result.layer_runs = {kind};

@@ -62,7 +62,8 @@ std::vector<LayerKind> layer_kinds(const Model& model);
 /// length.
 struct TokenCount {
   std::int64_t texts = 1;  ///< number of text sequences, each of Training::seq_len tokens
-  /// Number of tokens that do not depend on the sequence length, such as image tokens.
+  /// The number of additional tokens per sample, such as image tokens. It is independent of
+  /// seq_len.
   std::int64_t fixed = 0;
 
   std::int64_t of(std::int64_t seq_len) const { return texts * seq_len + fixed; }
@@ -86,8 +87,8 @@ std::vector<LayerType> layer_types(const Model& model);
 /// Returns whether some layer of the model has gated DeltaNet, KDA or Mamba-2.
 bool has_recurrent_mixer(const Model& model);
 
-/// The input shape of a language-model head. head_of() returns it only if the model has a single
-/// loss, computed on logits over the vocabulary of its input embedding.
+/// The input shape of a language-model head. head_of() returns nullopt unless the model has a
+/// single loss, computed on logits over the same vocabulary as the model's input embedding.
 struct LanguageHead {
   TokenCount tokens = {};
   std::int64_t width = 0;

@@ -34,11 +34,14 @@ struct Projection {
     /// DeltaNet's fused projection to q, k, v, the gate z, beta and the decay. WeightShape::joined
     /// lists their widths.
     kDeltaNetInput,
-    /// KDA's fused projection to q, k, v, beta and, if it has full rank, the output gate.
+    /// The fused input projection of Kimi Delta Attention (KDA), to q, k, v and beta. It also
+    /// computes the output gate, unless that gate is low-rank.
     kKdaInput,
     kMambaInput,
     kRecurrentOutput,  ///< the output projection of DeltaNet and Mamba-2
-    kDecayDown,        ///< kDecayDown through kOutputGateUp are KDA's low-rank gates.
+    /// The four kinds from kDecayDown to kOutputGateUp are the down- and up-projections of the
+    /// low-rank gates of Kimi Delta Attention.
+    kDecayDown,
     kDecayUp,
     kOutputGateDown,
     kOutputGateUp,
@@ -48,8 +51,8 @@ struct Projection {
   };
   Kind kind = Kind::kNone;
   bool routed = false;  ///< The operator is a grouped GEMM over the rank's routed experts.
-  /// The module names of the enclosing component, or null to use the standard names of a language
-  /// model.
+  /// The PyTorch names of the linear modules, such as "qkv" and "proj", in the model component that
+  /// contains this operator. If null, the standard names of a language model apply.
   ModuleNames modules = {};
 };
 

@@ -17,12 +17,12 @@ std::span<const Task> tasks_of(const Model& model);
 /// needs. The result keeps the weights of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
-/// Returns the index of the task that microbatch `number` out of `count` trains. If each group of
+/// Returns the index of the task that microbatch `number` of `count` belongs to. If each group of
 /// replicas trains one task, `number` and `count` refer to these groups instead.
 ///
-/// Each task gets a contiguous range of numbers in proportion to Task::share. The ranges are
-/// assigned in reverse task order, so that a sample's task does not depend on the number of
-/// replicas.
+/// Each task gets a contiguous range of numbers in proportion to Task::share, so that a sample's
+/// task does not depend on the number of replicas. The ranges are in reverse task order: task 0
+/// gets the highest numbers.
 std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t count);
 
 /// Returns the microbatch indices in a random execution order, determined by `seed`. The last

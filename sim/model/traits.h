@@ -33,17 +33,17 @@ struct Traits {
   bool p2p_overlap = false;  ///< compute does not wait for pipeline sends to finish
   /// Enables p2p_overlap for interleaved schedules, like Megatron-LM's --overlap-p2p-communication.
   bool interleaved_p2p_overlap = false;
-  /// Whether the `interleaved` pipeline schedule follows recent Megatron-LM. That version processes
-  /// microbatches in groups, allows a smaller last group, and uses the same order even if there is
-  /// only one group.
+  /// Whether the `interleaved` pipeline schedule follows recent Megatron-LM, which processes
+  /// microbatches in groups and allows a smaller last group. Unlike older versions, it has no
+  /// special case that runs all forward passes first if there is only one group.
   bool interleaves_groups = false;
   bool p2p_host_wait = false;  ///< the CPU waits for each message (torch.cuda.synchronize)
   /// Whether sequence parallelism saves all-gathered inputs for the backward pass instead of
   /// gathering them again.
   bool gathered_inputs_kept = false;
-  /// With sequence parallelism, all-gathered inputs and gradients that are not saved use two
-  /// buffers that are never freed (GlobalMemoryBuffer in Megatron-LM, and its counterpart in
-  /// nanotron).
+  /// Whether sequence parallelism all-gathers into two permanent buffers (GlobalMemoryBuffer in
+  /// Megatron-LM, and its counterpart in nanotron). They hold the gathered inputs and gradients
+  /// that are not saved for the backward pass.
   bool gather_buffers_resident = false;
   bool tensor_overlap = false;  ///< tensor-parallel collectives overlap with their GEMMs
   bool fp32_gradients = true;   ///< gradients accumulate in fp32 (else in the weight type)
@@ -67,9 +67,10 @@ struct Traits {
   /// The wgrad GEMMs accumulate in place and return an unused dummy gradient to autograd.
   /// Transformer Engine keeps one dummy tensor per weight shape (get_dummy_wgrad).
   bool stand_in_gradients = false;
-  bool layer_graphs = false;         ///< each pass of a layer is launched as one CUDA graph
-  std::int64_t vocab_divisor = 128;  ///< the vocabulary is padded to a multiple of this times tp
-  Bytes gemm_workspace{0};           ///< cuBLAS workspace in the framework's allocator (PyTorch)
+  bool layer_graphs = false;  ///< each pass of a layer is launched as one CUDA graph
+  /// The vocabulary is padded to a multiple of vocab_divisor * tp.
+  std::int64_t vocab_divisor = 128;
+  Bytes gemm_workspace{0};  ///< cuBLAS workspace in the framework's allocator (PyTorch)
   // The remaining fields are documented in trait_fields.cpp.
   bool fp32_weights = false;
   bool fsdp2 = false;

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-/// The contents of Model::vision.
+/// The description of a model's vision encoder, parsed from the JSON in Model::vision.
 struct TowerDescription {
   JsonValue parts;
   std::int64_t text_tokens = 0;

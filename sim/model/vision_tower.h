@@ -15,9 +15,10 @@ inline constexpr std::int64_t kMaxPixels = 1'000'000'000, kMaxImages = 100'000;
 /// components of the vision tower are frozen.
 struct Images {
   std::int64_t count = 0;
-  std::int64_t pixels = 0;        ///< pixels per image, or 0 for the vision tower's default size
-  bool freeze_tower = false;      ///< freezes the vision encoder
-  bool freeze_projector = false;  ///< freezes the tower's components of kind "dense"
+  std::int64_t pixels = 0;    ///< pixels per image, or 0 for the vision tower's default size
+  bool freeze_tower = false;  ///< freezes the vision encoder
+  /// Freezes the projector, which consists of the vision tower's components of kind "dense".
+  bool freeze_projector = false;
 };
 
 /// Returns the composed model of vision tower and transformer. As in Transformers, the tokens of
@@ -31,15 +32,17 @@ struct ImageSize {
   std::int64_t tokens = 0;  ///< tokens that the image adds to the sequence
   bool is_fixed = true;     ///< whether every image is resized to this size
 };
-/// Returns the size of one image. `model` must take image tokens (embeds_images()).
+/// Returns the size of one image. `model` must be a text decoder whose sequences include image
+/// tokens.
 ImageSize image_size_of(const Model& model);
 
-/// Returns whether `model` has a vision tower whose patch embedding the Transformers library treats
-/// as an input embedding. Traits::tower_input_gradients applies only to such towers.
+/// Returns whether Hugging Face Transformers treats the patch embedding of `model`'s vision tower
+/// as an input embedding. With activation checkpointing, Transformers 5 runs a backward pass
+/// through such a tower even if it is frozen (Traits::tower_input_gradients).
 bool tower_has_input_embedding(const Model& model);
 
-/// Returns whether `model` has a vision tower with windowed attention, to which
-/// Traits::tower_window_loop applies.
+/// Returns whether `model` has a vision tower with windowed attention. A framework may run such
+/// attention with one call per window (Traits::tower_window_loop).
 bool tower_has_windows(const Model& model);
 
 /// Returns the default number of images per sample for fine-tuning `model`. It is 0 for a model

@@ -44,8 +44,9 @@ double integer_power(double base, std::int64_t exponent) {
   return power;
 }
 
-/// One step of a CDF: `probability` is the chance that all cables of one load class have finished
-/// by `time`. `load` is the index of that class in the `cables` map.
+/// A point at which a CDF jumps. `probability` is the chance that all cables with the same
+/// CableLoad have finished their transfers by `time`. `load` is the position of that CableLoad in
+/// the argument of busiest_cable().
 struct CdfStep {
   double time = 0;
   std::size_t load = 0;
@@ -56,7 +57,9 @@ struct CdfStep {
 
 BusiestCable busiest_cable(const std::map<CableLoad, std::int64_t>& cables, double least) {
   std::vector<CdfStep> steps;
-  std::vector<double> done;  // for each load, the probability that all its cables have finished
+  // For each group of cables with the same load, the probability that all of them have finished
+  // their transfers by the time `now`.
+  std::vector<double> done;
   for (const auto& [load, count] : cables) {
     const BinomialCdf cdf = binomial_cdf(load.flows, load.choices);
     std::int64_t flows = cdf.first;

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the indices of the plans that use `link`, in descending order of their bytes on it.
+/// Returns the indices in `plans` of the network flows that use `link`, sorted by the bytes that
+/// they send over it, largest first.
 std::vector<std::size_t> loaders(std::span<const FlowPlan> plans, LinkId link) {
   std::vector<std::pair<double, std::size_t>> loads;
   for (std::size_t i = 0; i < plans.size(); ++i)

@@ -47,7 +47,8 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
       return {&group.tree_links(), static_cast<double>(std::min(far_nodes, kMaxTreePeers)),
               kRingChannelsPerNic};
     case kAllToAll: {
-      // With PXN, a NIC sends only to the NICs of its own rail.
+      // With NCCL's PXN, data changes rails over NVLink, so a NIC sends only to NICs on its own
+      // rail.
       const int rails = has_pxn(fabric, group.rail(0, 0)) ? 1 : group.num_rails();
       return {&group.all_to_all_links(), static_cast<double>(far_nodes * rails),
               message_channels()};
@@ -62,8 +63,8 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
     default:
       break;
   }
-  // The algorithms with an explicit schedule send to one peer at a time. In-network reduction
-  // (SHARP) follows the switches' own trees, so it has no ECMP collisions.
+  // The remaining collective algorithms send to one peer at a time. In-network reduction (SHARP)
+  // follows the switches' own trees, so it has no ECMP collisions.
   const ScheduleLoads& loads = group.schedules()[pattern - kFirstSchedule];
   if (loads.way.algorithm == Algorithm::kSharp) return {};
   return {&loads.links, 1, kRingChannelsPerNic};

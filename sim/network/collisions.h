@@ -27,12 +27,14 @@ namespace stepcast {
 enum class HashOutcome : std::uint8_t { kMean, kLow, kHigh };
 using ByHashOutcome = std::array<double, 3>;
 
-/// The factors by which collisions divide the bandwidth of a transfer between nodes.
+/// The slowdown factors of an inter-node transfer due to ECMP hash collisions. The transfer's
+/// bandwidth is divided by such a factor.
 struct HashSlowdown {
-  /// The slowdown if each transfer's flows collide only with each other. The slowest of the
-  /// concurrent transfers determines it.
+  /// The slowdown if ECMP collisions occur only among the flows of the same transfer. It is the
+  /// worst value over the concurrent transfers.
   double alone = 1;
-  /// The slowdown if the flows of all concurrent transfers collide. It is at least `alone`.
+  /// The slowdown if flows of different concurrent transfers can collide too. It is at least
+  /// `alone`.
   double together = 1;
 };
 
@@ -88,13 +90,14 @@ class CollisionModel {
     double bytes = 0, nic_pairs = 0;
     int channels = 1;
   };
-  /// The traffic of one communicator or message in a population (a set of concurrent transfers).
+  /// The traffic of one communicator or message within a set of concurrent transfers.
   struct Traffic {
     const LinkWeights* links = nullptr;
     double peers = 1;  ///< number of NICs to which one NIC sends concurrently
     int channels = 1;  ///< number of NCCL connections between two NICs
-    /// The bytes that pass through this transfer's busiest NIC, relative to the same quantity for
-    /// the concurrent transfer that has the fewest NICs.
+    /// The bytes that pass through this transfer's busiest NIC, as a relative value. It is 1 for
+    /// the concurrent transfer that uses the fewest NICs, and 0.5 for a transfer that uses twice as
+    /// many.
     double bytes = 1;
   };
 

@@ -43,18 +43,18 @@ class FlowClock final : public FlowSolver {
 
   /// A transfer in flight.
   struct Flow {
-    std::uint64_t done = 0;  ///< the ticket (Entry::ticket) of its completion callback
+    std::uint64_t done = 0;  ///< the event ID (Entry::ticket) of its completion callback
     double left = 0;         ///< bytes that remained at time `since`
     double since = 0;        ///< time when the transfer's bandwidth last changed
     double rate = 0;
-    /// Identifies the transfer's current finish event in `ends_` (Entry::ticket), or is 0 if there
-    /// is none. Its other events there are outdated.
+    /// The ID (Entry::ticket) of the transfer's valid finish event in `ends_`, or 0 if it has none.
+    /// Any other event of this transfer in `ends_` is outdated.
     std::uint64_t end = 0;
   };
   struct Timer {
     Callback callback;
-    /// Identifies the timer's current event in `due_` (Entry::ticket). Its other events there are
-    /// canceled.
+    /// The ID (Entry::ticket) of the timer's valid event in `due_`. Any other event of this timer
+    /// in `due_` counts as canceled.
     std::uint64_t ticket = 0;
   };
   /// A scheduled event in the heap `due_` or `ends_`. It is packed into 16 bytes, because heap
@@ -130,12 +130,13 @@ class FlowClock final : public FlowSolver {
 
   FlowShares shares_;
   std::vector<Flow> flows_;  ///< indexed by FlowId
-  /// The pending callbacks, indexed by Entry::index(). The first timers_.size() entries are empty
-  /// placeholders, so that those indices identify timers.
+  /// The pending callbacks, indexed by Entry::index(). An index below timers_.size() refers to
+  /// `timers_` instead, so those entries are empty placeholders.
   std::vector<Callback> callbacks_;
   std::vector<Timer> timers_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
-  bool shares_changed_ = false;  ///< a transfer has started or ended since share()
+  /// Whether a transfer has started or ended since share() last computed the bandwidths.
+  bool shares_changed_ = false;
   /// A min-heap of the transfers' finish times. When a transfer's bandwidth changes, a new entry is
   /// pushed; the old entry stays in the heap and is skipped later.
   std::vector<Entry> ends_;

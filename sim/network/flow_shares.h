@@ -48,8 +48,8 @@ class MaxminBackEnd {
   /// Computes the bandwidth of every transfer in `component` and stores it in Member::rate. The
   /// caller guarantees that no other transfer in flight shares a link with them.
   virtual void solve(std::span<Member> component) = 0;
-  /// Discards the back end's state of a finished transfer. That transfer may never have been passed
-  /// to solve().
+  /// Discards the solver's state for the finished transfer `flow`. Implementations must also accept
+  /// a transfer that was never passed to solve().
   virtual void end(FlowId flow) = 0;
 };
 
@@ -82,8 +82,8 @@ class FlowShares {
     RouteId route = 0;
     double rate = 0;
   };
-  /// The range of `cached_rates_` that holds the bandwidths of one set of link-sharing transfers,
-  /// sorted by route ID.
+  /// A cached solution for one set of transfers that share links. Their bandwidths are the entries
+  /// [first, first + size) of `cached_rates_`, sorted by route ID.
   struct CachedComponent {
     std::size_t first = 0, size = 0;
   };
@@ -104,7 +104,8 @@ class FlowShares {
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;
   std::vector<CachedComponent> cache_;
-  HashIndex cache_by_hash_;  ///< finds a cached component by a hash of its routes
+  /// Maps a hash of the routes of link-sharing transfers to their entry in `cache_`.
+  HashIndex cache_by_hash_;
   std::vector<CachedRate> cached_rates_;
   /// For each route, the cached bandwidth of a transfer that shares no link with other transfers,
   /// or 0 if it has not been computed yet.

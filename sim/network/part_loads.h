@@ -14,8 +14,8 @@ class PartLoads {
  public:
   explicit PartLoads(const Fabric& fabric) : fabric_(fabric) {}
 
-  /// Adds a transfer of the fraction `part` of the buffer between two GPUs. Returns the route's
-  /// latency.
+  /// Adds a transfer from GPU `from` to GPU `to`. `part` is its size as a fraction of the
+  /// collective's buffer. Returns the route's latency.
   Seconds add(std::uint32_t from, std::uint32_t to, double part) {
     path_.clear();
     fabric_.route(from, to, path_);

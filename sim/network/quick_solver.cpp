@@ -41,8 +41,8 @@ class FilledLinks final : public MaxminBackEnd {
   struct Link {
     double capacity = 0;
     double left = 0;  ///< the capacity not used by transfers whose bandwidth is final
-    /// The total weight on this link of the transfers whose bandwidth is not yet final. It is zero
-    /// between calls of solve().
+    /// The number of transfers on this link whose bandwidth is not yet final. A transfer that
+    /// crosses the link n times counts n times. The value is zero between calls of solve().
     double load = 0;
     bool is_full = false;
   };

@@ -75,7 +75,9 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
         there = std::max(there, loads.add(members[i], server, apart[s] / gpus));
         loads.add(server, members[i], apart[s] / gpus);
       }
-      // A node sends each other node two shards: a push as a worker, and a reply as a server.
+      // If the worker nodes also act as parameter servers, each node sends two shards to every
+      // other node: the gradients that it pushes as a worker, and the result that it returns as a
+      // server.
       for (std::size_t other = 0; other < nodes.size() && on_node > 0; ++other)
         if (other != n)
           there = std::max(there, loads.add(members[i], nodes[other][i % nodes[other].size()],

@@ -13,12 +13,12 @@ struct NetworkProfile;
 
 struct ServerLoads {
   /// The transfer times of the busiest intra-node link (`intra`) and the busiest inter-node link
-  /// (`inter`) at nominal capacity, in seconds per byte of the reduced buffer. Pushes and pulls
-  /// overlap.
+  /// (`inter`) at nominal bandwidth, in seconds per byte of the reduced buffer. They assume that
+  /// pushes to the servers overlap with pulls from them.
   double intra = 0, inter = 0;
   Seconds latency;  ///< round-trip link latency of the longest route
-  /// The load of each link as an integer weight: a link with weight w carries about the fraction w
-  /// * `unit` of the buffer. Weights are rounded down, but are at least 1.
+  /// The load of each link as an integer weight. A link with weight w carries about the fraction
+  /// w*unit of the bytes being reduced. Weights are rounded down, but are at least 1.
   LinkWeights links;
   double unit = 0;
   /// Whether the reduction is synchronous (ServerShares::waits). For an asynchronous exchange, no

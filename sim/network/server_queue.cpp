@@ -12,7 +12,8 @@ namespace {
 /// The numbers of warm-up steps and of measured steps for each worker.
 constexpr int kFirstSteps = 8, kSteps = 24;
 
-/// A worker's push or pull, modeled as one flow between all of its GPUs and all servers.
+/// A worker's push to or pull from the parameter servers. It is modeled as one network flow between
+/// all of the worker's GPUs and all servers.
 struct Way {
   std::vector<std::uint32_t> path;
   double bytes = 0;
@@ -60,8 +61,10 @@ class Workers {
     Way there, back;
     int steps = 0;               ///< number of completed steps
     double first = 0, last = 0;  ///< start and end time of the measured steps
-    std::int64_t seen = 0;       ///< the global update count at this worker's last exchange
-    std::int64_t missed = 0;     ///< total of other workers' updates during the measured steps
+    /// The number of updates by all workers when this worker last exchanged weights with the
+    /// servers.
+    std::int64_t seen = 0;
+    std::int64_t missed = 0;  ///< total of other workers' updates during the measured steps
   };
 
   Way way(const std::vector<std::uint32_t>& gpus, bool back) const {
@@ -100,7 +103,8 @@ class Workers {
     });
   }
 
-  /// Counts the completed push of worker `w`, and starts its pull.
+  /// Records that worker `w` has finished pushing an update to the parameter servers, and starts
+  /// its pull of the weights.
   void take(std::size_t w) {
     Worker& worker = workers_[w];
     ++updates_;

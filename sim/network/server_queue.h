@@ -30,8 +30,8 @@ struct ServerPace {
 };
 
 /// Simulates asynchronous workers that push to and pull from parameter servers, and returns their
-/// steady-state timing. `profile` must be the result of for_generation() for the cluster's GPU
-/// generation.
+/// steady-state timing. `profile` must already hold the parameters for the cluster's GPU
+/// generation, which for_generation() fills in.
 ServerPace find_server_pace(const Fabric& fabric, const NetworkProfile& profile,
                             const ServerQueue& queue);
 

@@ -44,9 +44,9 @@ std::string cited(const OfferComparison& comparison, const PricedPlan& plan) {
   return choice_name(comparison, plan) + " in row " + std::to_string(row_of(comparison, plan));
 }
 
-/// Returns a note about a drawback of the best choice, or an empty note if the predicate `applies`
-/// is false for it. The note consists of the sentence `demand` and the best alternative without the
-/// drawback, which `other_kind` describes.
+/// Returns a note if the top-ranked choice has the drawback that `applies` tests for, and otherwise
+/// an empty note. The note starts with `demand`, such as "That means ROCm instead of CUDA." It then
+/// names the best choice without the drawback, and calls it `other_kind`, such as "NVIDIA choice".
 RowNote demand_of_first(const OfferComparison& comparison,
                         bool (*applies)(const OfferComparison&, const PricedPlan&),
                         const std::string& demand, const std::string& other_kind) {
@@ -59,8 +59,8 @@ RowNote demand_of_first(const OfferComparison& comparison,
           other};
 }
 
-/// Returns whether `plan` uses a list-price offer that is limited to one machine, as is typical of
-/// GPU marketplaces.
+/// Returns whether `plan` uses a built-in offer (not one from the user's file) that rents out at
+/// most one machine, as is typical of GPU marketplaces.
 bool is_single_machine(const OfferComparison& comparison, const PricedPlan& plan) {
   const Offer& offer = comparison.offers[plan.offer];
   const Topology& cluster = topology_of_row(comparison, plan);
@@ -101,7 +101,8 @@ RowNote faster_for_little_more(const OfferComparison& comparison) {
           other};
 }
 
-/// Returns the cost that the ranking assigns to waiting, such as "1 USD per hour".
+/// Formats the monetary value of finishing sooner, such as "1 USD per hour". The ranking of offers
+/// uses this value to trade run time against price.
 std::string value_of_time_text(const OfferComparison& comparison) {
   if (comparison.value_per_day) return money_text(*comparison.value_per_day) + " per day";
   const bool has_large_bill = std::ranges::any_of(comparison.plans, [](const PricedPlan& plan) {

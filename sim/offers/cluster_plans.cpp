@@ -72,9 +72,9 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
   options.within = 0;
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
-  // When only a shortlist is tried, disable risky memory-saving settings and keep the memory
-  // headroom free. Both are last resorts, and only a full search can show that no plan fits without
-  // them.
+  // When trying only a shortlist of plans, do not use up the memory safety margin, and do not
+  // enable memory-saving settings that cost time or change the training. Both are last resorts, and
+  // only a full search can show that no plan fits without them.
   if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
   options.relaxes &= !is_screening;
   if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();

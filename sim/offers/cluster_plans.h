@@ -17,9 +17,10 @@ class ClusterPlans {
   /// The state of the plan search for one cluster and GPU count.
   struct Visit {
     std::size_t answer = 0;     ///< index of the search result in `answers_`
-    bool is_searched = false;   ///< whether search() has run, not only screen()
+    bool is_searched = false;   ///< whether the full plan search has run
     bool lacks_memory = false;  ///< whether valid plans exist but none fits in memory
-    /// The number of plans from `winners_` that screen() has already tried.
+    /// The number of best plans from earlier searches (`winners_`) that screen() has already
+    /// simulated for this cluster and GPU count.
     std::size_t num_screened = 0;
   };
   using Visits = std::map<std::int64_t, Visit>;  ///< keyed by GPU count
@@ -60,10 +61,11 @@ class ClusterPlans {
   Seconds floor(const std::string& topology, std::optional<std::int64_t> gpus) const;
 
   const Visits& visits(const std::string& topology) { return visits_[topology]; }
-  /// Returns the total SearchResult::work of all searches so far, divided by the
-  /// SearchOptions::effort that the user requested.
+  /// Returns the number of ops that all searches so far have generated or simulated, divided by the
+  /// user's factor on the search budget (SearchOptions::effort).
   double work() const { return work_; }
-  /// Returns whether all searches so far were exact (SearchResult::is_exact).
+  /// Returns whether all searches so far were exhaustive: every plan was either simulated or pruned
+  /// by a lower bound.
   bool is_exact() const { return is_exact_; }
 
  private:

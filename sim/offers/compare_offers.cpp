@@ -33,7 +33,8 @@ bool is_beaten(const PricedPlan& plan, std::span<const PricedPlan> all) {
   });
 }
 
-/// Returns the lowest (best) score among all offers except `offer`, or infinity.
+/// Returns the lowest cost, including the cost of waiting for the run (with_days()), of any
+/// eligible plan on an offer other than `offer`. Returns infinity if there is no such plan.
 Dollars least_of_others(const OfferComparison& comparison, std::span<const PricedPlan> plans,
                         std::size_t offer) {
   Dollars least(std::numeric_limits<double>::infinity());
@@ -50,8 +51,9 @@ DollarsPerHour price_for(const Bill& bill, Dollars cost) {
   return DollarsPerHour((cost - beside_hours).value() / (bill.gpus * bill.paid_hours));
 }
 
-/// Returns the break-even utilization of the purchase `own` against each rental offer. `plans` must
-/// be ranked, so that each offer's best plan is used.
+/// Returns, for each rental offer, the GPU utilization above which owning the cluster is cheaper
+/// than renting. `own` is the plan on the owned cluster. `plans` must be ranked, so that each
+/// offer's best plan is used.
 std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& comparison,
                                                   const PricedPlan& own,
                                                   std::span<const PricedPlan> plans) {
@@ -89,7 +91,8 @@ std::optional<FabricComparison> fabrics_of_best(const OfferComparison& compariso
   return compare_fabrics(std::move(candidates), "topology", margin);
 }
 
-/// Sets ClusterAnswer::owned_cost for each row, if the rows have different GPUs.
+/// Computes the cost of owning each compared cluster (ClusterAnswer::owned_cost). Does nothing
+/// unless the clusters have different GPU models.
 void add_owned_costs(OfferComparison& comparison) {
   std::vector<FabricCandidate> candidates;
   candidates.reserve(comparison.plans.size());
@@ -176,8 +179,9 @@ void rank_by_money(OfferComparison& comparison) {
           cost(plan) <= cost(best) ||
           chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
                             cost(plan) / cost(best)) >= kTiedFrom;
-    // Compute the break-even price: the price per GPU hour at which this plan's ranking score,
-    // with_days(budget_for(plan)), equals the best score of any other offer.
+    // Compute the break-even price: the price per GPU hour at which this plan would tie with the
+    // best plan of any other offer. Plans are ranked by a cautious cost estimate (budget_for())
+    // plus the cost of waiting (with_days()).
     const Dollars other = least_of_others(comparison, priced, plan.offer);
     const DollarsPerHour even = price_for(plan.bill, without_days(comparison, other, plan.bill) /
                                                          exponential(plan.speed_uncertainty));
@@ -235,7 +239,8 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
   rank_by_money(comparison);
   add_savings(question, library, comparison);
   if (question.names_topologies) add_owned_costs(comparison);
-  // Compare networks only if no offer is from a provider, since a renter does not buy the network.
+  // Compare the cost of the clusters' networks only if none of the clusters is rented from a
+  // provider, because a user who rents GPUs does not buy the network.
   if (std::ranges::all_of(question.offers,
                           [](const Offer& offer) { return offer.provider.empty(); }))
     comparison.fabrics = fabrics_of_best(comparison, question.fabric_margin);

@@ -29,12 +29,13 @@ struct RunLimits {
   bool is_assumed = false;  ///< whether the deadline is a default, not set by the user
 
   bool any() const { return deadline || budget; }
-  /// Returns whether there is a budget but no stated deadline. The choice with the lowest product
-  /// of duration and cost then wins.
+  /// Returns whether the user set a budget but no deadline. In that case the best choice is the one
+  /// that minimizes duration * cost.
   bool ranks_by_time() const { return budget && (!deadline || is_assumed); }
-  /// high_probability() and low_probability() return the upper and lower quantile of the reported
-  /// ranges of duration and cost. A choice meets the deadline and budget if the upper ends of its
-  /// ranges do. Without a deadline or budget, the ranges are 90 % prediction intervals.
+  /// The reported ranges of duration and cost extend from the quantile low_probability() to the
+  /// quantile high_probability(). A run counts as meeting the deadline and budget if the upper ends
+  /// of its ranges meet them. Without a deadline or budget, the ranges are 90 % prediction
+  /// intervals.
   double high_probability() const { return any() ? confidence : 0.95; }
   double low_probability() const { return std::min(1 - high_probability(), 0.1); }
 };
@@ -82,7 +83,8 @@ struct PricedPlan {
   std::size_t offer = 0;   ///< index into OfferComparison::offers
   std::size_t answer = 0;  ///< index into OfferComparison::answers
   Bill bill{};             ///< the run's duration and cost at the expected step time
-  /// The duration and cost at RunLimits::low_probability() and high_probability().
+  /// The optimistic and pessimistic estimates of the run's duration and cost. They are the
+  /// quantiles RunLimits::low_probability() and high_probability().
   Bill low{}, high{};
   double chance = 1;  ///< probability of meeting deadline and budget
   /// `lateness` is duration / deadline, and `overspending` is cost / budget, both for the
@@ -92,10 +94,11 @@ struct PricedPlan {
   /// cost assumes the 75th percentile of the duration, or the 90th for a GPU with few measured
   /// runs.
   double speed_uncertainty = 0;
-  /// The offer's largest GPU count. It is set only on the best choice of each offer.
+  /// The largest GPU count that the offer allows. It is set only on the best PricedPlan of each
+  /// offer.
   std::int64_t max_gpus = 0;
-  /// An alternative with a larger global batch. It is set only if the batch size limits this
-  /// choice.
+  /// An alternative run with a larger global batch. It is set only if the larger batch makes the
+  /// run clearly shorter.
   std::optional<LargerBatch> larger_batch{};
   std::string refused{};  ///< why the offer can't serve this run
   bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
@@ -123,9 +126,11 @@ struct PricedPlan {
 /// A catalog cluster that is omitted from a comparison, either entirely or above some GPU count.
 struct LeftOut {
   enum class Reason : std::uint8_t {
-    kTooFewRented,  ///< The cluster might have won with more GPUs than providers rent out.
-    /// The cluster was ruled out by a lower bound, by a better offer for the same GPU, or by the
-    /// result of its plan search.
+    /// More GPUs of this cluster might have been the best choice, but no provider rents out that
+    /// many.
+    kTooFewRented,
+    /// The cluster cannot be the best choice. This was shown by a lower bound on its step time, by
+    /// a better offer for the same GPU, or by the result of its plan search.
     kCannotWin,
     kNotRented,  ///< No provider rents out this cluster; only its GPU model has a price.
   };
@@ -141,25 +146,26 @@ struct WorkloadNotes {
   /// explains how to do a trial run. Both are empty if the intervals come from measured training
   /// steps, as usual.
   std::string evidence = {}, trial = {};
-  std::int64_t trial_nodes = 2;  ///< the number of nodes that `stepcast probe` can use
+  /// The number of nodes that the report suggests renting for a trial with `stepcast probe`.
+  std::int64_t trial_nodes = 2;
   std::string how_to_time = "; --launch prints its script.";
   bool has_fixed_batch = true;  ///< false if the global batch grows with the GPU count
 };
 
 struct OfferComparison {
   RunSettings run;
-  std::optional<Dollars> value_per_day;  ///< the user's value of finishing one day earlier
+  std::optional<Dollars> value_per_day;  ///< how much the user would pay to finish one day earlier
   std::vector<Offer> offers;
   std::vector<ClusterAnswer> answers;
-  /// All choices, from best to worst. Choices that miss the deadline or budget, and choices that
-  /// cannot run, come last.
+  /// The choices, each an offer with a GPU count and a parallelism plan, from best to worst.
+  /// Choices that miss the deadline or budget, and choices that cannot run, come last.
   std::vector<PricedPlan> plans;
   RunLimits limits = {};
-  /// Whether the GPU counts were searched instead of given. If so, `plans` holds only the counts
-  /// that are worth showing.
+  /// Whether stepcast searched for the best GPU counts instead of taking them from the user. If so,
+  /// `plans` holds only a selection of the counts that were tried.
   bool sizes_are_searched = false;
   std::vector<Note> warnings = {};  ///< warnings about the user's input
-  /// Compares the networks of the offered clusters that have the same GPU model and count as the
+  /// A comparison of the networks of those offered clusters whose GPU model and GPU count match the
   /// best choice. It is set only if these networks differ.
   std::optional<FabricComparison> fabrics = {};
 
@@ -171,7 +177,8 @@ struct OfferComparison {
 
   WorkloadNotes workload = {};
 
-  /// Returns the best choice, which may miss the limits, or null if no offer can serve the run.
+  /// Returns the best-ranked entry of `plans`, even if it misses the deadline or budget. Returns
+  /// null if no offer can run the workload.
   const PricedPlan* first() const {
     return !plans.empty() && plans.front().refused.empty() ? &plans.front() : nullptr;
   }
@@ -184,8 +191,8 @@ Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
 struct OfferQuestion {
   std::string scenario;       ///< name of a shipped scenario, or a path
   std::vector<Offer> offers;  ///< the offers that the user has specified
-  /// If `offers` is empty, the choice is among these clusters. Otherwise they are only used to
-  /// suggest a cheaper machine. The listings must outlive the comparison.
+  /// The clusters to choose from if `offers` is empty. If the user gave offers, these clusters are
+  /// only used to suggest a cheaper machine. The listings must outlive the comparison.
   std::span<const Listing> catalog = {};
   /// `fp16_topologies` lists the topologies whose GPUs lack bf16. They use `fp16_scenario`, a
   /// variant of `scenario` with defaults that suit them, such as fp16 precision.
@@ -198,13 +205,15 @@ struct OfferQuestion {
   /// compared too.
   bool names_topologies = false;
   RunLimits limits = {};
-  std::optional<double> tokens = {};          ///< tokens to train on; default: the scenario's
-  std::optional<Dollars> value_per_day = {};  ///< value of finishing one day earlier
+  std::optional<double> tokens = {};  ///< tokens to train on; default: the scenario's
+  /// How much the user would pay to finish one day earlier.
+  std::optional<Dollars> value_per_day = {};
   /// A callback that returns the options for the parallelism plan search of a scenario. The options
   /// `goal`, `top` and `within` are ignored: on a given set of GPUs, the fastest plan is the
   /// cheapest.
   std::function<SearchOptions(const Scenario& question)> options_for = {};
-  /// The margin for choosing among networks; see FabricComparison::chosen.
+  /// The fraction by which the recommended network may be slower than the fastest one. See the
+  /// `within` parameter of compare_fabrics() for the default.
   std::optional<double> fabric_margin = {};
   /// An optional callback that loads the scenario for `gpus` GPUs of `cluster`. Set it if the
   /// scenario cannot be loaded from `scenario` and the cluster's name alone.

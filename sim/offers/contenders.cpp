@@ -14,16 +14,17 @@
 namespace stepcast {
 namespace {
 
-/// The factor by which lower bounds on the step time are reduced before pruning. The bounds apply
-/// to the simulated time, but a correction from measured runs may lower the prediction. It is
-/// assumed to lower it by at most 10 %.
+/// Lower bounds on the step time are multiplied by this factor before clusters are pruned. The
+/// bounds hold for the simulated time, but the correction from measured runs may predict a shorter
+/// time. That correction is assumed to be at most 10 %.
 constexpr double kMostFavorableCorrection = 0.9;
-/// The maximum factor by which lower bounds on the step time are scaled up; the value is a tuning
-/// choice. The bounds omit similar costs on every cluster, such as waiting for long samples or
-/// running the DPO reference model. They are therefore multiplied by the lowest ratio of step time
-/// to bound seen so far, up to this limit.
+/// Lower bounds on the step time omit some costs, such as waiting for long samples or running the
+/// DPO reference model. These costs are similar on all clusters, so the bounds are multiplied by
+/// the lowest ratio of step time to bound seen so far. This constant caps that factor, and is a
+/// tuning choice.
 constexpr double kMaxExcess = 1.6;
-/// The most GPUs that hope_if_larger() considers for a cluster that is rented only in small sizes.
+/// The largest GPU count assumed when estimating whether a GPU model that is rented only as single
+/// servers could win as a larger cluster.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
 /// The number of GPUs in a typical server. Clusters and jobs up to this size count as single
 /// machines.
@@ -82,7 +83,8 @@ class CatalogSearch {
     std::ranges::stable_sort(comparison_.left_out, {}, &LeftOut::reason);
   }
 
-  /// Searches the most promising single machine, if it might beat the best choice.
+  /// Searches plans for the most promising single-server offer, if it might beat the best offer so
+  /// far.
   void search_machine() {
     for (Entry& entry : entries_) entry.is_open &= entry.listing->max_gpus() <= kGpusOfMachine;
     search_round(1);
@@ -106,8 +108,10 @@ class CatalogSearch {
     }
   };
 
-  /// Returns whether another catalog entry dominates `listing`. If two entries dominate each other,
-  /// only the later one counts as dominated.
+  /// Returns whether `listing` can be skipped because another catalog entry offers the same GPU
+  /// model with at least the same cluster size and interconnect speed, at no higher price. Of two
+  /// equivalent entries, only the later one is skipped. Clusters in the default search set
+  /// (Topology::is_current) are never skipped.
   bool is_outclassed(const Listing& listing) const {
     return !listing.topology.is_current &&
            std::ranges::any_of(question_.catalog, [&](const Listing& other) {
@@ -116,9 +120,9 @@ class CatalogSearch {
            });
   }
 
-  /// Returns the search result with the narrowest prediction interval, or null if no search has
-  /// found a plan. hope() applies this interval to clusters that are not searched yet, so that its
-  /// estimate stays optimistic.
+  /// Returns the search result with the fewest idle GPUs and, among those, the narrowest prediction
+  /// interval. Returns null if no search has found a plan. The best-case estimates for clusters
+  /// that are not searched yet borrow this interval, so that they stay optimistic.
   const ClusterAnswer* surest_answer() const {
     const ClusterAnswer* surest = nullptr;
     const auto uncertainty = [](const ClusterAnswer& answer) {
@@ -144,7 +148,9 @@ class CatalogSearch {
     std::int64_t gpus = 0;
   };
 
-  /// Returns the best ranking that `offer` could reach with a GPU count in (`least`, `most`].
+  /// Returns the best ranking that `offer` could reach with a GPU count in (`least`, `most`],
+  /// judged by lower bounds on its step time. `known` is an earlier search result, which supplies
+  /// the step's FLOP count.
   Hope hope(const Entry& entry, const Offer& offer, const ClusterAnswer& known, std::int64_t least,
             std::int64_t most) const {
     const Seconds gpu_time = std::max(
@@ -168,10 +174,11 @@ class CatalogSearch {
     return best;
   }
 
-  /// Returns the best ranking that the cluster could reach with any rentable GPU count. With
-  /// `at_lowest_price`, a cluster that is compared by default (Topology::is_current) is given its
-  /// lowest market price instead of its list price. It is then searched even if it could win only
-  /// at a discount, so that the report can state its break-even price.
+  /// Returns the best ranking that the cluster could reach with any rentable GPU count, judged by
+  /// lower bounds on its step time. With `at_lowest_price`, clusters in the default search set
+  /// (Topology::is_current) use their lowest market price instead of their list price. Their plans
+  /// are then searched even if they could win only at a discount, so that the report can state
+  /// their break-even prices.
   Hope hope(const Entry& entry, const ClusterAnswer& known, bool at_lowest_price) const {
     Offer offer = entry.listing->offer;
     if (at_lowest_price && entry.is_current() && offer.market_low > DollarsPerHour{})
@@ -195,7 +202,8 @@ class CatalogSearch {
     return true;
   }
 
-  /// Updates least_excess_ with a searched cluster's ratio of expected step time to lower bound.
+  /// Updates `least_excess_`, the lowest ratio of expected step time to its lower bound, with the
+  /// plans found for the cluster `entry`.
   void learn_from(const Entry& entry) {
     for (const PricedPlan& plan : comparison_.plans) {
       const ClusterAnswer& answer = comparison_.answers[plan.answer];
@@ -208,9 +216,9 @@ class CatalogSearch {
     }
   }
 
-  /// Returns up to `most` of `clusters` whose optimistic ranking beats `rival`, from best to worst.
-  /// Each iteration tightens the lower bound of only the leading cluster, so most clusters never
-  /// need the expensive bounds.
+  /// Returns up to `most` of `clusters` that could outrank `rival`, judged by lower bounds on their
+  /// step times, from best to worst. Each iteration tightens the bound of only the leading cluster,
+  /// so most clusters never need the expensive bounds.
   std::vector<Entry*> most_promising(const std::vector<Entry*>& clusters, std::size_t most,
                                      const RankingKey& rival, bool at_lowest_price) const {
     const ClusterAnswer& known = *surest_answer();
@@ -231,8 +239,8 @@ class CatalogSearch {
     return chosen;
   }
 
-  /// Returns the clusters that are compared by default (Topology::is_current) and have not been
-  /// searched yet, in descending order of FLOPs per dollar.
+  /// Returns the clusters of the default search set (Topology::is_current) whose plans have not
+  /// been searched yet, in descending order of FLOPs per dollar.
   std::vector<Entry*> current_clusters() {
     std::vector<Entry*> clusters;
     for (Entry& entry : entries_)
@@ -286,7 +294,7 @@ class CatalogSearch {
 
   /// Removes unhelpful rows from the comparison. A row is removed if it has no plan, or if another
   /// offer with the same GPU model ranks better. It is also removed if its offer cannot meet the
-  /// deadline and budget although the winner does. Clusters that are compared by default
+  /// deadline and budget although the best offer does. Clusters in the default search set
   /// (Topology::is_current) keep all their rows.
   void keep_useful_rows() {
     if (comparison_.plans.empty()) return;
@@ -310,8 +318,8 @@ class CatalogSearch {
     });
   }
 
-  /// For a GPU that is rented only as single machines, returns the best ranking that a larger
-  /// cluster of it could reach.
+  /// For a GPU model that providers rent out only as single servers, returns the best ranking that
+  /// it could reach if larger clusters were available.
   RankingKey hope_if_larger(Entry& entry) const {
     const ClusterAnswer* const known = surest_answer();
     const Listing& listing = *entry.listing;

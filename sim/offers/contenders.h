@@ -36,15 +36,16 @@ using ChoiceFinder =
 using StepFloor = std::function<Seconds(const OfferQuestion& question, const std::string& topology,
                                         std::optional<std::int64_t> gpus)>;
 
-/// Calls `find` for the offers in `question` and for the catalog clusters that can rank first, and
-/// adds the resulting plans to `comparison` without sorting them. `comparison` must have no plans
-/// yet. If `floor` is empty, clusters are pruned only by the model's FLOPs, so more of them are
-/// searched.
+/// Calls `find` to search plans for each offer in `question`, and for each cluster of the built-in
+/// catalog that could turn out to be the best. Adds the plans, unsorted, to `comparison`, which
+/// must have none yet. `floor` provides lower bounds on the step time for skipping clusters. If it
+/// is empty, the bounds use only the model's FLOPs, so more clusters are searched.
 void add_choices(const OfferQuestion& question, OfferComparison& comparison,
                  const ChoiceFinder& find, const StepFloor& floor = {});
 
-/// Returns a copy of `question` that has only `offers` and no catalog. The copy uses the fp16
-/// scenario if the offered GPUs lack bf16, so either all or none of them must support bf16.
+/// Returns a copy of the query `question` that compares only `offers`, and no clusters from the
+/// built-in catalog. If the first offer's GPU lacks bf16, the copy uses the fp16 variant of the
+/// scenario for all offers. The caller must therefore not mix GPUs with and without bf16.
 OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question);
 
 /// Returns the best-ranked element of `comparison.plans`, which may be unsorted but must not be

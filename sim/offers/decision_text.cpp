@@ -62,8 +62,9 @@ std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan)
   return text;
 }
 
-/// Returns a sentence on the fraction of the run that the budget pays for at the required
-/// confidence. Only offers without a commitment or an upfront payment are considered.
+/// Returns a sentence that states what fraction of the training run the budget covers, with the
+/// probability `limits.confidence`. Considers only offers without a minimum term or an upfront
+/// payment.
 std::string bought_text(const OfferComparison& comparison) {
   const PricedPlan* least = nullptr;
   for (const PricedPlan& plan : comparison.plans)
@@ -117,8 +118,8 @@ std::string batch_caution(const OfferComparison& comparison, const PricedPlan& f
          " on " + counted(larger.num_gpus, "GPU") + (first.meets_limits() ? "." : outcome);
 }
 
-/// Returns a warning if `plan` uses a list price although providers do not rent out that cluster,
-/// or not with that many GPUs. Otherwise returns an empty string.
+/// Returns a warning if `plan` is costed at a list price that does not apply: providers do not rent
+/// out that cluster at that price, or only with fewer GPUs. Otherwise returns an empty string.
 std::string unrented_size_text(const OfferComparison& comparison, const PricedPlan& plan) {
   const ClusterAnswer& answer = comparison.answers[plan.answer];
   const Offer& offer = comparison.offers[plan.offer];

@@ -12,20 +12,22 @@
 
 namespace stepcast {
 
-/// Returns a short recommendation. If no choice meets the deadline and budget, describes the
-/// closest choice and how much the budget would buy.
+/// Returns a short recommendation. If no offer meets the deadline and budget, describes the offer
+/// that comes closest, and what fraction of the training run the budget would pay for.
 std::string summary_text(const OfferComparison& comparison);
 
 /// Returns the reasons why the prediction for the best choice may be unreliable.
 std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison);
-/// Returns weak_grounds_of_first() as warning sentences.
+/// Returns warning sentences that explain why the prediction for the top-ranked offer may be
+/// unreliable.
 std::vector<std::string> weak_ground_lines(const OfferComparison& comparison);
 
 /// Returns the caveats on the best choice, such as an unreliable prediction, missing measurements,
 /// a limiting batch size or an old price.
 std::vector<std::string> cautions_on_first(const OfferComparison& comparison,
                                            std::chrono::year_month_day today);
-/// Returns cautions_on_first(), plus a warning if the prices of other offers are outdated.
+/// Returns the caveats on the top-ranked offer (cautions_on_first()), plus a warning if the prices
+/// of other offers are outdated.
 std::vector<std::string> cautions(const OfferComparison& comparison,
                                   std::chrono::year_month_day today);
 
@@ -33,7 +35,7 @@ std::vector<std::string> cautions(const OfferComparison& comparison,
 /// `comparison.plans` whose `refused` field is empty.
 std::string reason_text(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns a sentence for each of `comparison.savings`.
+/// Returns a sentence for each suggested way to lower the cost (`comparison.savings`).
 std::vector<std::string> saving_lines(const OfferComparison& comparison);
 
 struct DecisionSection {
@@ -71,9 +73,9 @@ std::string time_range_text(const PricedPlan& plan);
 std::string cost_range_text(const PricedPlan& plan);
 /// Formats an hourly price without its unit: "2.50".
 std::string price_text(DollarsPerHour price);
-/// Formats the probability of meeting the deadline and budget, such as "93 %". The measured runs
-/// cannot support extreme probabilities, so these are shown as "<5 %" or ">95 %". If
-/// `limits.confidence` exceeds 95 %, it is the upper cutoff instead.
+/// Formats the probability of meeting the deadline and budget, such as "93 %". Extreme
+/// probabilities cannot be estimated reliably from the measured runs, so they are shown as "<5 %"
+/// or ">95 %". If `limits.confidence` exceeds 95 %, it replaces 95 % as the upper cutoff.
 std::string chance_text(const RunLimits& limits, double chance);
 
 }  // namespace stepcast

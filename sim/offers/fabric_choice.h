@@ -23,7 +23,7 @@ struct Scenario;
 struct FabricCandidate {
   /// The network's identifier, such as its varied settings: "oversubscription=2, routing=hashed".
   std::string name;
-  std::string label;  ///< the name for display: "2:1, ECMP"
+  std::string label;  ///< the display name, such as "2:1, ECMP"
   /// The reason why the job cannot run on this network. If it is not empty, the members below are
   /// unset.
   std::string refused = {};
@@ -42,7 +42,8 @@ struct FabricCandidate {
   /// The factor by which one failed uplink lengthens the step, if that was simulated.
   std::optional<double> failed_uplink = {};
   std::vector<std::string> changes = {};  ///< the scenario overrides that select this network
-  /// Side effects of `changes` on other fields, as clauses in lower case without a final period.
+  /// Notes that tell the user how `changes` affects other scenario fields. Each is a lower-case
+  /// clause without a final period.
   std::vector<Note> notes = {};
 };
 
@@ -69,7 +70,7 @@ struct PricedFabric {
 PricedFabric priced_fabric(FabricCandidate candidate);
 
 struct FabricComparison {
-  std::string heading;  ///< the varied fields: "oversubscription, routing"
+  std::string heading;  ///< the varied fields, such as "oversubscription, routing"
   double within = 0;
   /// If true, a network may be chosen only if it is slower than the fastest by at most the fraction
   /// `within`.

@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// The text that is printed between a network's name and one of its Switchgear::warnings.
+/// The text between a network's name and a warning that explains why it cannot be built.
 inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
 
 /// Returns the comparison's title, such as "Networks for Llama 3 70B on 1,024 x H100, by routing".

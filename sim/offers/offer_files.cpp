@@ -94,8 +94,8 @@ std::vector<std::string> offer_keys() {
   return keys;
 }
 
-/// Converts the table to JSON. Each object is on the same line as its row, so that errors report
-/// the table's line numbers.
+/// Converts a table of price quotes to JSON. Each offer's object gets the same line number as its
+/// table row, so that errors found in the JSON point to the right row.
 JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>& offers) {
   std::string text = "{\"offers\": [";
   int line = 1;

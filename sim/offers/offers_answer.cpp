@@ -33,8 +33,9 @@ class OffersAnswer {
     for (const std::string& line : weak_grounds) document.subtitle(line);
     const RowNote quote = worth_a_quote(comparison_);
     cited_.insert(quote.row);
-    // If the best cost-saving suggestion needs no verification by the user, show it above the
-    // table. It matters more than which row the user picks.
+    // Show the best cost-saving suggestion above the table, since it matters more than which row
+    // the user picks. Do so only if it has no condition for the user to verify, such as that the
+    // model still converges.
     std::vector<std::string> savings = saving_lines(comparison_);
     if (!savings.empty() && comparison_.savings.front().condition.empty()) {
       document.subtitle(savings.front());
@@ -69,8 +70,9 @@ class OffersAnswer {
   }
   const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
 
-  /// Returns the sentence about setup time and minimum billing from rental_text(). If the setup
-  /// time is a default, the sentence also names the flags that override these values.
+  /// Returns a sentence that states the setup time and the minimum billed time of the top-ranked
+  /// row. If the user did not specify a setup time, the sentence also names the flags that set both
+  /// values.
   std::string rental_line() const {
     return rental_text(
         comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)");
@@ -143,9 +145,9 @@ class OffersAnswer {
     return text + ".";
   }
 
-  /// Returns a sentence that lists the offers that cannot run the job at all, and the requested GPU
-  /// counts that cannot run it. If there are none and only one cluster was considered, the sentence
-  /// states that instead.
+  /// Returns a sentence that lists the offers on which the job cannot run, either at all or with a
+  /// GPU count that the user requested. If nothing was rejected, returns "", or "Only NAME was
+  /// considered; ..." if there was a single offer.
   std::string rejected_text() const {
     constexpr std::size_t kMaxNames = 2;
     // Maps each offer's index to whether it has a feasible plan. The offer's first plan decides

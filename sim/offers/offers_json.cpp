@@ -57,7 +57,8 @@ std::array<std::pair<const char*, double>, 7> range_figures(const PricedPlan& pl
 }
 
 /// Returns the value of the output field "budget_for_usd", a cautious estimate of the run's cost.
-/// For backward compatibility, it includes the cost of waiting if the user has set a value per day.
+/// For backward compatibility, it includes the cost of waiting if the user has specified what each
+/// day of waiting costs (`value_per_day`).
 double stated_budget(const OfferComparison& comparison, const PricedPlan& plan) {
   const bool has_days = comparison.value_per_day && !comparison.limits.ranks_by_time();
   return has_days ? cautious_objective(comparison, plan) : budget_for(plan).value();
@@ -73,7 +74,7 @@ double score_of_row(const OfferComparison& comparison, const PricedPlan& plan) {
 }
 
 /// Returns the value of the output field "money_and_days_usd": the run's cost, plus the cost of
-/// waiting if the user has set a value per day.
+/// waiting if the user has specified what each day of waiting costs (`value_per_day`).
 double money_and_days(const OfferComparison& comparison, const Bill& bill) {
   return (comparison.value_per_day ? with_days(comparison, bill.money, bill) : bill.money).value();
 }

@@ -19,7 +19,7 @@
 namespace stepcast {
 namespace {
 
-/// Prefixes a remark with the choice's offer and GPU count: "own-h100, 256 GPUs: TEXT."
+/// Prefixes `text` with the offer name and GPU count of `plan`, as in "own-h100, 256 GPUs: TEXT."
 std::string remark(const OfferComparison& comparison, const PricedPlan& plan,
                    const std::string& text) {
   const std::int64_t gpus = comparison.answers[plan.answer].num_gpus;
@@ -82,8 +82,8 @@ std::string marks_text(const OfferComparison& comparison) {
   return text;
 }
 
-/// Adds a note for each purchase, such as "own-h100, 256 GPUs: cheaper than h100 if in use for more
-/// than 51 % of all hours".
+/// Adds a note on when buying a cluster is cheaper than renting, such as "own-h100, 256 GPUs:
+/// cheaper than h100 if in use for more than 51 % of all hours".
 void add_owned_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (plan.against_rent.empty()) continue;
@@ -112,8 +112,8 @@ std::string beside_hours_text(const Bill& bill) {
   return text;
 }
 
-/// Adds each choice's notes on extra charges, purchase capital and paid but unused hours, or the
-/// reason for which it was rejected.
+/// Adds notes on each compared offer and GPU count: its extra charges, the capital needed to buy
+/// its nodes, and its paid but unused hours. For a rejected offer, adds the reason instead.
 void add_payment_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (!plan.refused.empty()) {

@@ -21,7 +21,8 @@ Document offers_document(const OfferComparison& comparison, std::chrono::year_mo
 /// run. Returns an empty string if there is no similar run or it used another GPU model.
 std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns the notes on all choices: ownership, payments, rejections and memory savings.
+/// Returns the explanatory notes for a comparison of GPU offers. They cover owned GPUs, payments,
+/// rejected offers and memory-saving settings.
 std::vector<std::string> offer_notes(const OfferComparison& comparison);
 
 /// Formats a comparison of GPU price offers as CSV, with a row for each offer and number of GPUs,

@@ -162,8 +162,9 @@ class SheetReader {
     for (const QuoteCell& cell : cells) add_price(with_price(common, cell), first);
   }
 
-  /// Appends `price` to `prices_`. If its row already lists the same offer in another unit, keeps
-  /// only one of the two prices. A price per GPU hour is preferred, because it is the most exact.
+  /// Appends `price` to `prices_`. A row of the price list may quote one offer in several units,
+  /// such as per GPU and per instance. Only one of those prices is kept, preferably the one per GPU
+  /// hour, which is the most exact. The row's earlier prices start at index `first_of_row`.
   void add_price(SheetPrice price, std::size_t first_of_row) {
     const auto offer_key = [](const SheetPrice& each) {
       return std::pair(each.unit.rest,
@@ -217,8 +218,9 @@ class SheetReader {
     return price;
   }
 
-  /// Infers whether `price` is per GPU, per instance or a total from the same provider's other
-  /// prices in its column. Returns kUnstated if those prices disagree or give no indication.
+  /// Infers whether `price` is per GPU, per instance or a total. The evidence is the other prices
+  /// that the same provider lists in the same column. Returns kUnstated if those prices disagree or
+  /// give no indication.
   PriceBasis basis_of_column(const SheetPrice& price) const {
     std::set<PriceBasis> bases;
     for (const SheetPrice& other : prices_)
@@ -308,8 +310,9 @@ class SheetReader {
                            : "has no column \"term\", so prices are taken as on demand");
   }
 
-  /// Sets the offer's fixed or maximum GPU count and its billing granularity. Returns the total
-  /// number of GPUs that the row states, or else the instance size.
+  /// Sets the offer's fixed or maximum GPU count, and the multiple in which its GPUs are billed.
+  /// Returns the total number of GPUs that the price's row states. If the row states none, returns
+  /// the GPUs per instance.
   std::int64_t set_size(const SheetPrice& price, PriceBasis basis, QuotedOffer& offer) {
     const QuotedCount& count = price.size.count;
     const QuoteColumn* const column = price.size.cell.column;
@@ -393,9 +396,9 @@ class SheetReader {
       for (const QuoteCell& cell : price.row.cells(ColumnRole::kTerm))
         if (cell.column->name == "term") parts.push_back(cell.text);
     }
-    // If a row has several prices, give their offers distinct names. Append the descriptive words
-    // of the price's column heading, or the rental term if there are none and the price covers more
-    // than an hour.
+    // If a row has several prices, give their offers distinct names by appending the descriptive
+    // words of each price's column heading. If a heading has no such words and the price is for
+    // more than an hour, append the rental term instead.
     if (price.row.cells(ColumnRole::kPrice).size() > 1) {
       for (const std::string& word : price.unit.rest)
         if (!is_listed(word, "reserved commit commitment") || price.unit.rest.size() == 1)

@@ -12,9 +12,9 @@
 
 namespace stepcast {
 
-/// The fields of one offer that had to be derived from its table row, such as the price per GPU
-/// hour. The offer's other fields are copied unchanged from the columns that have a
-/// QuoteColumn::field.
+/// The fields of one offer that are computed from its row in a vendor's price table, such as the
+/// price per GPU hour. The offer's other fields are copied unchanged from the table's cells (see
+/// QuoteColumn::field).
 struct QuotedOffer {
   const CsvRecord* record = nullptr;  ///< the offer's row in the sheet
   std::map<std::string, std::string> texts = {};

@@ -22,8 +22,8 @@ using QuoteWords = std::vector<std::string>;
 /// "$", "2.10", "per", "gpu" and "hr".
 QuoteWords quote_words(const std::string& text);
 
-/// Returns whether any of `words` matches an entry of `list`, a space-separated list in the format
-/// of is_listed().
+/// Returns whether any of `words` matches an entry of the space-separated `list`. An entry may
+/// contain one `*` wildcard.
 bool has_word(const QuoteWords& words, std::string_view list);
 
 /// Returns whether a cell holds no value, as "", "-" and "N/A" do.

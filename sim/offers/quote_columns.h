@@ -24,7 +24,7 @@ enum class ColumnRole : std::uint8_t {
   kPrice,
   kPriceUnit,  ///< the unit or the currency of the prices in its row
   kTerm,
-  kRemark,        ///< free text, which may state a commitment
+  kRemark,        ///< free text, which may state a minimum rental period
   kCount,         ///< a number of GPUs or nodes, in one instance or in the whole offer
   kInstanceSize,  ///< the number of GPUs per instance
   kNetwork,

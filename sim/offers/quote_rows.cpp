@@ -74,7 +74,7 @@ std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
 }
 
 /// Returns the first positive number in the row's instance-size or count columns, or 0. The caller
-/// needs it because the row's memory size may be the total over that many GPUs.
+/// treats it as a GPU count, because a price list may give the total memory of that many GPUs.
 std::int64_t gpus_beside(const QuoteRow& row) {
   for (const ColumnRole role : {ColumnRole::kInstanceSize, ColumnRole::kCount})
     for (const QuoteCell& cell : row.cells(role))
@@ -214,8 +214,8 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       size.cell = cell;
       continue;
     }
-    // This is the row's second count. One of the two must count nodes, and the other GPUs, either
-    // per node or in total.
+    // An earlier cell of this row already gave a cluster size. Two sizes are valid only if one is a
+    // number of nodes and the other a number of GPUs, either per node or in total.
     if (count.counts_gpus == size.count.counts_gpus)
       throw row.error(cell,
                       "is a second size beside " + size.cell.column->name +

@@ -43,11 +43,12 @@ class QuoteRow {
 struct QuotedGpu {
   QuoteCell cell = {};
   std::string label = {};     ///< the GPU's name without a leading "NVIDIA" or "AMD"
-  std::string topology = {};  ///< the value for Offer::topology
+  std::string topology = {};  ///< the name or path of the topology that has this GPU
   /// If stepcast has no data for this GPU, a message that says so and suggests a fix. Otherwise
   /// empty.
   std::string missing = {};
-  /// The GPU model that was assumed because the name contains unknown words; otherwise empty.
+  /// If the quoted GPU name contains unrecognized words, the GPU model that stepcast took it to
+  /// mean. Otherwise empty.
   std::string reading = {};
   std::int64_t count = 0;   ///< the GPU count that the name implies, such as 8 for "8x H100"
   bool is_machine = false;  ///< whether the name denotes a whole server or instance type
@@ -61,7 +62,8 @@ struct QuotedSize {
   std::int64_t instance_gpus = 0;  ///< GPUs per instance, or 0 if not stated
   QuoteCell cell = {};             ///< the cell from which `count` was parsed
   QuotedCount count = {};          ///< the number of GPUs or nodes on offer
-  QuotedCount least = {};          ///< the minimum order, if `count` holds a maximum
+  /// The minimum order, if the row also gives a maximum, which is then in `count`.
+  QuotedCount least = {};
 };
 
 /// Reads how many GPUs or nodes the row offers. Throws Error(kInput) for a size that cannot be
@@ -78,7 +80,7 @@ struct RowTerm {
 /// be parsed or two cells contradict each other.
 RowTerm term_of_row(const QuoteRow& row);
 
-/// Returns the row's network for Offer::network, or "".
+/// Returns the row's description of the network, such as "8x400G InfiniBand", or "" if it has none.
 std::string network_of_row(const QuoteRow& row);
 
 }  // namespace stepcast

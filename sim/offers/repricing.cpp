@@ -22,8 +22,9 @@ OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers) 
   comparison.fabrics.reset();
   for (PricedPlan& plan : comparison.plans) {
     if (!plan.refused.empty()) continue;
-    // Repricing drops `larger_batch`, which shows that the batch size limits this choice. Clear
-    // `max_gpus` in that case, so that the report does not blame the offer's GPU limit instead.
+    // A set `larger_batch` tells the report that the batch size is what limits this choice, but
+    // repricing clears that field. Clear `max_gpus` too in that case, so that the report does not
+    // blame the offer's GPU limit instead.
     const std::int64_t max_gpus = plan.larger_batch ? 0 : plan.max_gpus;
     plan = priced_plan(comparison, plan.offer, plan.answer);
     plan.max_gpus = max_gpus;

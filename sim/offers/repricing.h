@@ -15,8 +15,8 @@ void set_quoted_price(Offer& offer, DollarsPerHour price, const std::string& sou
 
 /// Replaces each offer of `comparison` with the element of `offers` at the same index, and
 /// recomputes the costs and the ranking. Drops the results that would need a new search: the
-/// savings, the larger batches, the network comparison and the list of omitted clusters. The GPU
-/// counts are kept, although a new search might find better counts.
+/// suggestions for saving money and for a larger batch size, the network comparison and the list of
+/// omitted clusters. The GPU counts are kept, although a new search might find better counts.
 OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers);
 
 }  // namespace stepcast

@@ -20,7 +20,8 @@ constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
 /// up to some z-score and false above it.
 template <typename Holds>
 double last_score(const Holds& holds) {
-  // Bisection covers probabilities from 1e-9 to 1 - 1e-9, and finds the score within 3e-9.
+  // Search the z-scores from -6 to 6, which correspond to probabilities from 1e-9 to 1 - 1e-9. The
+  // result is accurate to 3e-9.
   constexpr double kMaxScore = 6;
   constexpr int kBisections = 32;
   double low = -kMaxScore, high = kMaxScore;
@@ -45,8 +46,9 @@ double objective_of(const OfferComparison& comparison, Dollars money, const Bill
                                            : with_days(comparison, money, bill).value();
 }
 
-/// The distribution of a run's bill. The step time has the percentiles of its prediction, and the
-/// number of failures has a Poisson distribution.
+/// The probability distribution of a training run's duration and cost. It combines the uncertainty
+/// of the predicted step time, given by its percentiles, with a Poisson-distributed number of
+/// failures.
 class BillOdds {
  public:
   BillOdds(const OfferComparison& comparison, const Offer& offer, const ClusterAnswer& answer,
@@ -115,7 +117,7 @@ class BillOdds {
     return (run.repeated + run.restarts) / run.time / std::sqrt(std::max(failures, kMinFailures));
   }
 
-  /// Returns the bill at the percentile with the standard score `score`.
+  /// Returns the run's duration and cost at the percentile that corresponds to the z-score `score`.
   Bill at(double score) const {
     const double sigma = report_.relative_sigma, failures = failure_sigma();
     const double widening = std::sqrt(sigma * sigma + failures * failures) - sigma;
@@ -143,7 +145,7 @@ class BillOdds {
 }  // namespace
 
 std::optional<std::int64_t> few_runs_on_gpu(const Report& report) {
-  constexpr std::int64_t kEnoughRuns = 10;  ///< This threshold is a heuristic.
+  constexpr std::int64_t kEnoughRuns = 10;  ///< a heuristic threshold for "few" measured runs
   const auto is_on_gpu = [&](const Observation& run) {
     return run.time_ratio > 0 && run.regime.gpu == report.regime.gpu;
   };
@@ -198,8 +200,8 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
   if (plan.lateness > 1)
     key.lateness +=
         plan.lateness * exponential(kCostExponent * natural_log(1 + plan.bill.money.value()));
-  // Include the cost of waiting. Otherwise the choice nearest to the budget would have the fewest
-  // GPUs, and take years.
+  // When ranking choices that exceed the budget, add the cost of waiting for the run to finish.
+  // Otherwise the choice with the fewest GPUs would rank first, even if it takes years.
   if (plan.overspending > 1)
     key.overspending =
         with_days(comparison, plan.high.spent, plan.bill) / *comparison.limits.budget;

@@ -1,14 +1,16 @@
-// Turns a predicted step into the duration and cost of a run under an offer, with their ranges and
-// the probability of meeting a deadline and a budget.
+// Converts a predicted step time into the duration and cost of a run under a GPU price offer. Also
+// computes their ranges, and the probability of meeting a deadline and a budget.
 //
-// Duration and cost never fall as the step gets longer, so a percentile of the bill is the bill at
-// that percentile of the step time. For a standard normal score z, the step that is billed is
+// Duration and cost never fall as the step gets longer, so a percentile of the cost is the cost at
+// that percentile of the step time. For a standard normal score z, the step time used for pricing
+// is
 //
 //   step(z) * exp(z (sqrt(s^2 + f^2) - s))
 //
-// step(z) is the prediction's percentile and s its relative sigma. f is the relative sigma that the
-// random number of failures gives the duration; the two are independent, so their variances add.
-// The probability of meeting the limits is the normal CDF of the largest z that meets them.
+// step(z) is the predicted step time at score z, and s is its relative standard deviation. f is the
+// relative standard deviation of the duration due to the random number of failures. Prediction
+// error and failures are independent, so their variances add. The probability of meeting the
+// deadline and the budget is the normal CDF of the largest z that meets both.
 #pragma once
 
 #include <limits>
@@ -27,8 +29,10 @@ struct RankingKey {
   double lateness = std::numeric_limits<double>::infinity();
   /// 1 if the budget is met. Otherwise (cost + cost of waiting) / budget; see with_days().
   double overspending = 1;
-  bool lacks_utilization = false;  ///< The offer is a purchase without a stated utilization.
-  double objective = 0;            ///< the value to minimize, from cautious_objective()
+  /// Whether the offer is a purchase for which the user gave no utilization. Such an offer ranks
+  /// after others that meet the deadline and budget equally well.
+  bool lacks_utilization = false;
+  double objective = 0;  ///< the value to minimize, from cautious_objective()
   /// The run's duration, which breaks ties when a minimum commitment makes the costs equal.
   double seconds = 0;
   auto operator<=>(const RankingKey&) const = default;
@@ -41,9 +45,11 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
 inline constexpr Dollars kLeastValuePerDay(24);
 inline constexpr double kValuePerDayShare = 0.001;
 
-/// Returns `money` plus the cost of waiting: the run's days times the value of a day.
+/// Returns `money` plus the cost of waiting, which is the run's duration in days times the dollar
+/// value of a day.
 Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill);
-/// Removes the cost of waiting from `score`. This is the inverse of with_days().
+/// Returns `score` minus the cost of waiting, which is the run's duration in days times the dollar
+/// value of a day.
 Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
 
 /// Returns the expected cost plus a safety margin for the uncertainty of the predicted speed.
@@ -53,8 +59,9 @@ Dollars budget_for(const PricedPlan& plan);
 /// but no stated deadline, it is the expected cost times the duration in seconds.
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Like expected_objective(), but the cost includes the safety margin of budget_for(). This value
-/// ranks the choices.
+/// Returns the value by which cluster choices are ranked; lower is better. It equals
+/// expected_objective(), except that the cost includes a safety margin for the uncertainty of the
+/// predicted speed.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the number of measured runs on the GPU type of `report` if there are too few to validate
@@ -66,12 +73,14 @@ std::optional<std::int64_t> few_runs_on_gpu(const Report& report);
 /// measured run is near it". Returns "" if the prediction is backed by them.
 std::string evidence_gap(const Report& report);
 
-/// Returns a copy without a deadline or budget, for which priced_plan() gives 90 % intervals. With
-/// limits, the intervals end at RunLimits::confidence instead.
+/// Returns a copy of `comparison` without a deadline or budget, so that priced_plan() gives 90 %
+/// prediction intervals. With a deadline or budget, the upper end of each interval is the quantile
+/// RunLimits::confidence instead.
 OfferComparison without_limits(OfferComparison comparison);
 
-/// Returns a copy of `comparison.offers[offer]`. For a rental, its `rented_in` is set to the
-/// billing_unit() for the cluster and GPU count of `answer`.
+/// Returns a copy of `comparison.offers[offer]`. For a rental, sets the copy's billing unit
+/// (`rented_in`) for the cluster and GPU count of `answer`. GPUs are billed in multiples of that
+/// unit.
 Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
                       const ClusterAnswer& answer);
 
@@ -79,20 +88,22 @@ Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
 /// terms of `comparison.offers[offer]`.
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
 
-/// Prices the run of `answer` as if it used `gpus` GPUs and had the step time `step`. `answer` must
-/// have a plan. The result's `chance`, `offer` and `answer` fields are not set.
+/// Prices the training run of the search result `answer` as if it used `gpus` GPUs and had the step
+/// time `step`. `answer` must have a plan. The fields `chance`, `offer` and `answer` of the
+/// returned PricedPlan are not set.
 PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
                        const ClusterAnswer& answer, std::int64_t gpus, Seconds step);
 
-/// The cost of buying a run's nodes instead of renting them, assuming kUsualOwnership.
+/// The cost of buying a run's nodes instead of renting them, under the default financial terms
+/// (kUsualOwnership).
 struct Purchase {
   std::int64_t nodes = 0;
   Dollars capital;
   DollarsPerHour price;   ///< the hourly cost of one GPU at 100 % utilization
   double pays_above = 0;  ///< the utilization above which buying is cheaper than renting
 };
-/// Prices buying the nodes that `plan` would rent. Returns nothing if `plan` is a purchase itself,
-/// or if its topology has no purchase price.
+/// Returns the cost of buying the nodes that `plan` would rent. Returns nothing if `plan` already
+/// buys its nodes, or if its topology has no purchase price.
 std::optional<Purchase> purchase_instead_of(const OfferComparison& comparison,
                                             const PricedPlan& plan);
 

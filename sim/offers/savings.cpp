@@ -103,8 +103,8 @@ void add_savings(const OfferQuestion& question, const Library& library,
   const PricedPlan* const first = comparison.first();
   if (!first) return;
   SavingSearch search(question, library, comparison);
-  // Heuristic limits on how far the batch size is scaled up, for the top-ranked choice and for the
-  // other choices.
+  // Heuristic limits on the factor by which a suggestion may increase the global batch size. The
+  // first limit is for the top-ranked plan, and the second for other plans that miss the deadline.
   constexpr std::int64_t kMaxGrowthOfFirst = 16, kMaxGrowthOfOthers = 2;
   for (PricedPlan& plan : comparison.plans)
     if (plan.refused.empty() && plan.max_gpus > 0 && (&plan == first || plan.lateness > 1))

@@ -6,7 +6,9 @@
 
 namespace stepcast {
 
-/// Sets PricedPlan::larger_batch and completes `comparison.savings`. The choices must be ranked.
+/// Adds to `comparison.savings` the changes that would make the top-ranked plan cheaper, and sets
+/// PricedPlan::larger_batch where a larger global batch would shorten a run. `comparison.plans`
+/// must already be ranked.
 void add_savings(const OfferQuestion& question, const Library& library,
                  OfferComparison& comparison);
 

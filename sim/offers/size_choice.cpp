@@ -66,8 +66,9 @@ std::int64_t integer_of(const JsonValue& object, std::string_view key) {
   return *object.member(key)->as_integer();
 }
 
-/// Sets `answer.best` by predicting the scenario that `search -o` would save, so that `predict`
-/// reproduces the result. `plan` is the plan as an override. `answer.economies` must be set.
+/// Sets `answer.best` by predicting the scenario that `stepcast search -o` would save, so that
+/// `stepcast predict` reproduces the result. `plan` is the scenario override that sets the
+/// parallelism plan. `answer.economies` must already hold the plan's memory-saving overrides.
 void predict_as_saved(const OfferQuestion& question, const Library& library,
                       const std::string& plan, ClusterAnswer& answer) {
   std::vector<std::string> changes = {"num_gpus=" + std::to_string(answer.num_gpus), plan,
@@ -118,8 +119,9 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
                        question.offers[offer].name + ": " + bill_text(choice.bill));
     }
   };
-  // A single cluster is searched in this process, so that workers forked later inherit its entries
-  // in the SharedPasses cache.
+  // If there is only one cluster, search it in this process instead of a worker. The forward and
+  // backward passes that the search caches (SharedPasses) are then inherited by workers that are
+  // forked later.
   if (topologies.size() == 1) return read_findings(0, findings(question, 0));
   OfferQuestion silent = question;
   silent.now = {};

@@ -16,19 +16,19 @@ namespace {
 // The following constants are heuristics. They decide which GPU counts are tried, and do not affect
 // any prediction.
 
-/// Limits the work spent on GPU counts that might win but are not expected to. Once
-/// ClusterPlans::work() exceeds this value, such counts get no full plan search and are evaluated
-/// only with the plans that won at other counts.
+/// A limit on the ops that all plan searches have generated or simulated so far
+/// (ClusterPlans::work()). Beyond it, GPU counts that are unlikely to be the best choice get no
+/// full plan search. They are evaluated only with the best plans of other GPU counts.
 constexpr double kThoroughWork = 1.5e5;
 /// The search starts at the GPU count that would meet the deadline at this MFU.
 constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
-/// Optimistic estimates of how much a full plan search can improve on a known plan, as multipliers
-/// of the step time. kHopeOfSearch is the base multiplier. The other two also apply if more GPUs
-/// might make full recomputation or offloading unnecessary.
+/// Optimistic factors by which a full plan search might reduce the GPU time per step of a known
+/// plan. kHopeOfSearch is the base factor. It is multiplied by the other two if more GPUs might
+/// make full recomputation or offloading, respectively, unnecessary.
 constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithoutOffload = 0.4;
 
-/// The optimistic estimate for a smaller GPU count subtracts the known plan's idle time from its
-/// step time, but keeps at least this fraction of the step time.
+/// An optimistic estimate for fewer GPUs assumes that a known plan's idle time disappears. At least
+/// this fraction of the plan's step time is assumed to remain.
 constexpr double kMinBusyShare = 0.3;
 
 /// Returns whether `gpus` is a data-parallel size that divides `batch`, times a power-of-two
@@ -45,15 +45,16 @@ std::vector<std::int64_t> counts_of(const OfferComparison& comparison, const Off
   std::int64_t most = topology.num_gpus();
   if (offer.max_gpus > 0) most = std::min(most, offer.max_gpus - node * comparison.run.spare_nodes);
   std::vector<std::int64_t> counts = gpu_counts(node, std::max<std::int64_t>(most, 1), batch);
-  // Drop GPU counts below the smallest amount that can be paid for: one node for a purchase, or one
-  // billing unit for a rental.
+  // Drop GPU counts below the smallest number that can be paid for: one node when buying, or the
+  // provider's smallest billed group of GPUs when renting.
   const std::int64_t least = offer.ownership ? node : billing_unit(offer, topology, 1);
   if (counts.back() >= least)
     std::erase_if(counts, [&](std::int64_t gpus) { return gpus < least; });
   return counts;
 }
 
-/// Returns the nearest elements of `counts` below and above `middle` that satisfy is_regular().
+/// Returns the nearest GPU counts in `counts` below and above `middle` that are a divisor of
+/// `batch` times a power of two.
 std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& counts,
                                           std::int64_t middle, std::int64_t batch) {
   std::vector<std::int64_t> found;
@@ -66,9 +67,9 @@ std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& count
   return found;
 }
 
-/// Returns whether `key` ranks ahead of `other` even after a penalty of kSearchMargin / 2. The
-/// penalty applies to the first limit that `key` misses, or to its objective if it meets both
-/// limits.
+/// Returns whether `key` still ranks ahead of `other` after being made worse by the fraction
+/// kSearchMargin / 2. The penalty applies to its lateness if it misses the deadline, otherwise to
+/// its overspending if it exceeds the budget, and otherwise to its objective.
 bool wins_clearly(RankingKey key, const RankingKey& other) {
   constexpr double kHandicap = 1 + kSearchMargin / 2;
   if (key.lateness > 1)
@@ -91,7 +92,8 @@ double hope_for(std::int64_t gpus, const ClusterAnswer& known) {
   }
   const ReplicaPlan& replicas = best.plan.replicas;
   const bool offloads = replicas.offload != Offload::kNone || replicas.offload_activations;
-  // A plan that does nothing to save memory gains no efficiency from more GPUs.
+  // More GPUs improve efficiency only by making memory-saving techniques unnecessary, so expect no
+  // gain for a plan that uses none.
   if (!offloads && best.plan.recompute == Recompute::kNone && best.plan.dp == known.num_gpus &&
       best.plan.zero_stage <= 1)
     return 1;
@@ -111,8 +113,8 @@ class SizeSearch {
     screen_again();
     for (const Reach reach : {Reach::kRegular, Reach::kExpected, Reach::kHopeful, Reach::kExpected})
       refine(reach);
-    // If the ranking rewards speed (a budget without a deadline), run a full search on the next
-    // larger GPU count. That count may need more model parallelism than any known plan has, so
+    // With a budget but no deadline, the fastest choice wins, so run a full plan search on the next
+    // larger GPU count too. That count may need more model parallelism than any known plan has, so
     // reusing known plans would miss its best plan.
     for (std::int64_t last = 0; comparison_.limits.ranks_by_time() && last != best_choice().gpus;) {
       last = best_choice().gpus;
@@ -129,11 +131,17 @@ class SizeSearch {
     std::int64_t gpus = 0;  ///< 0 if there is no choice
     RankingKey key = {};
   };
-  /// Selects which GPU counts refine() tries.
+  /// Selects which GPU counts are evaluated in one round of the search for the best count.
   enum class Reach : std::uint8_t {
-    kRegular,   ///< counts that are expected to win and satisfy is_regular()
-    kExpected,  ///< all counts that are expected to win; the winner always gets a full search
-    kHopeful,   ///< all counts that might win; no full searches after kThoroughWork is used up
+    /// GPU counts that are estimated to beat the best choice, and are a divisor of the batch size
+    /// times a power of two.
+    kRegular,
+    /// All GPU counts that are estimated to beat the best choice; the final best count always gets
+    /// a full plan search.
+    kExpected,
+    /// All GPU counts that beat the best choice under optimistic estimates; once the work limit
+    /// kThoroughWork is reached, they are evaluated only with known plans.
+    kHopeful,
   };
 
   const ClusterPlans::Visit* visit_of(std::int64_t gpus) const {
@@ -142,8 +150,8 @@ class SizeSearch {
     return at == visits.end() ? nullptr : &at->second;
   }
 
-  /// Returns whether find_first_plan() tries this count. The largest count is always included,
-  /// since it may be the only one that fits.
+  /// Returns whether the search for a first feasible plan tries `gpus` GPUs. It always tries the
+  /// largest count, since the model may not fit in memory on fewer GPUs.
   bool is_usual(std::int64_t gpus) const {
     return is_regular(gpus, batch_) || gpus == counts_.back();
   }
@@ -155,14 +163,15 @@ class SizeSearch {
     return answer && answer->best ? answer : nullptr;
   }
 
-  /// Tries the plans that won recent searches on every GPU count that already has a plan.
+  /// Evaluates the best plans of recent searches on each GPU count for which a feasible plan is
+  /// already known.
   void screen_again() {
     for (const std::int64_t gpus : counts_)
       if (answer_of(gpus)) clusters_.screen(terms_.topology, gpus);
   }
 
-  /// Examines a GPU count further. The first visit only tries the plans that won at other counts,
-  /// and the second runs the full plan search.
+  /// Evaluates the GPU count `gpus` more thoroughly. The first call for a count only tries the best
+  /// plans of other counts, and the second call runs a full plan search.
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
       clusters_.search(terms_.topology, gpus);
@@ -180,8 +189,8 @@ class SizeSearch {
     const double to_fit =
         2 * facts.checkpoint_bytes / static_cast<double>(memory_of_rank(scenario, 0).value());
     const FlopsPerSec peak = scenario.topology.device.peak(facts.precision);
-    // If the ranking rewards speed, start at eight samples per GPU, where most plans are still
-    // efficient.
+    // With a budget but no deadline, the fastest choice wins. Start at eight samples per GPU, where
+    // most plans are still efficient.
     if (comparison_.limits.ranks_by_time())
       return std::max(to_fit, static_cast<double>(batch_) / 8);
     if (!comparison_.limits.deadline || peak == FlopsPerSec{}) return to_fit;
@@ -194,8 +203,9 @@ class SizeSearch {
     return std::max(to_fit, std::min(in_time, static_cast<double>(batch_)));
   }
 
-  /// Initializes `batch_` and `counts_`, and searches the GPU counts that satisfy is_usual() until
-  /// it finds a feasible plan.
+  /// Initializes the batch size and the candidate GPU counts, and runs plan searches until one
+  /// finds a feasible plan. It tries the counts that are a divisor of the batch size times a power
+  /// of two, and the largest count.
   void find_first_plan() {
     const auto& scenario = comparison_.answers[clusters_.load(terms_.topology, 1)].scenario;
     if (!scenario || !terms_.has_price()) return;
@@ -216,10 +226,13 @@ class SizeSearch {
     }
   }
 
-  /// Returns whether an earlier search shows that `gpus` need not be tried. There are two cases:
-  /// - A larger GPU count ran out of memory.
-  /// - Scaling has already stopped at a smaller count that exceeds the batch size. That count has
-  ///   no plan, or is not clearly faster than half as many GPUs.
+  /// Returns whether an earlier plan search shows that `gpus` GPUs need not be tried. There are two
+  /// cases:
+  ///
+  /// The job ran out of memory on more GPUs, and that count does not exceed the batch size.
+  ///
+  /// The job has stopped scaling on fewer GPUs, at a count above the batch size. That count either
+  /// has no feasible plan, or is not clearly faster than half as many GPUs.
   bool is_ruled_out(std::int64_t gpus) const {
     return std::ranges::any_of(clusters_.visits(terms_.topology), [&](const auto& entry) {
       const auto& [other, visit] = entry;
@@ -251,8 +264,9 @@ class SizeSearch {
     return best;
   }
 
-  /// Estimates the ranking key for `gpus` GPUs by interpolating the GPU time per step (GPU count *
-  /// step time) between the nearest counts that have a plan.
+  /// Estimates how a job on `gpus` GPUs would rank against the other choices. Interpolates its GPU
+  /// time per step (GPU count * step time) between the nearest GPU counts for which a plan is
+  /// known.
   RankingKey estimate(std::int64_t gpus, Reach reach) const {
     const ClusterAnswer *below = nullptr, *above = nullptr;
     for (const std::int64_t other : counts_) {
@@ -265,8 +279,8 @@ class SizeSearch {
     // Extrapolation is unreliable if `gpus` is more than a factor of 2 outside the known GPU
     // counts.
     const bool is_far = !above ? gpus > 2 * below->num_gpus : !below && 2 * gpus < above->num_gpus;
-    // Give no estimate for such a count if the estimate would be optimistic (kHopeful), if the
-    // ranking rewards speed, or if it would scale up to more GPUs than the batch has samples.
+    // Do not extrapolate that far for an optimistic estimate (kHopeful), when choices are ranked by
+    // speed, or upward to more GPUs than the batch has samples.
     if (is_far && (reach == Reach::kHopeful || comparison_.limits.ranks_by_time() ||
                    (!above && gpus > batch_)))
       return {};
@@ -281,7 +295,8 @@ class SizeSearch {
     if (reach == Reach::kHopeful)
       time =
           std::min(gpu_time(first) * hope_for(gpus, first), gpu_time(last) * hope_for(gpus, last));
-    // An untried count that divides the batch badly is assumed to be somewhat less efficient.
+    // Assume that an untried GPU count is somewhat less efficient, unless it is a divisor of the
+    // batch size times a power of two.
     if (first.num_gpus != gpus && !is_regular(gpus, batch_)) time = time * (1 + kSearchMargin);
     return key_like(first, gpus, time / static_cast<double>(gpus));
   }

@@ -1,11 +1,11 @@
-// Searches the GPU counts of one offer for its best choice. README.md describes the method.
+// Finds the best number of GPUs to rent under one price offer. README.md describes the method.
 //
 // The GPU time of a step, G(n) = n * step time on n GPUs, is constant under perfect scaling, and
-// otherwise changes slowly. An untried count is therefore estimated at G(n) / n, with G
-// interpolated linearly between the nearest counts that have a plan. The most promising count is
-// first screened (it tries the plans that won at other counts) and then fully searched, until no
-// estimate clearly beats the best choice. The estimates are not bounds, so the best count can be
-// missed.
+// otherwise changes slowly. The step time at an untried count is therefore estimated as G(n) / n,
+// with G interpolated linearly between the nearest counts that have a plan. The most promising
+// count is first screened by simulating the best plans of other counts, and then gets a full plan
+// search. This repeats until no estimate clearly beats the best result. The estimates are not
+// bounds, so the best count can be missed.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ namespace stepcast {
 std::vector<std::int64_t> gpu_counts(std::int64_t node_gpus, std::int64_t most, std::int64_t batch);
 
 /// Returns the nearest GPU counts below and above `answer.num_gpus` that `offer` allows. Considers
-/// only counts that are a divisor of the global batch size times a power of two.
+/// only counts of the form d * 2^k, where d divides the global batch size.
 std::vector<std::int64_t> neighboring_counts(const OfferComparison& comparison, const Offer& offer,
                                              const ClusterAnswer& answer);
 
@@ -33,8 +33,8 @@ struct SizeFindings {
   std::int64_t max_gpus = 0;  ///< the largest GPU count that the offer allows
 };
 
-/// Finds the best GPU count for `comparison.offers[offer]`. `clusters` must store its results in
-/// `comparison`.
+/// Finds the best GPU count for the price offer `comparison.offers[offer]`. `clusters` must append
+/// its search results to `comparison.answers`, because the return value indexes that list.
 SizeFindings search_sizes(const OfferComparison& comparison, std::size_t offer,
                           ClusterPlans& clusters);
 

@@ -18,7 +18,8 @@ using ProjectionKind = Projection::Kind;
 
 constexpr std::string_view kAllLinear = "all_linear";
 constexpr std::string_view kEmbeddingModule = "embedding", kHeadModule = "head";
-/// These prefixes restrict a target to routed or to shared experts.
+/// These prefixes restrict a LoRA target module name to the routed experts or to the shared
+/// experts.
 constexpr std::string_view kRoutedPrefix = "experts.", kSharedPrefix = "shared_experts.";
 constexpr int kAllSections = -1;
 
@@ -28,8 +29,8 @@ struct AdapterTarget {
   ProjectionKind kind{};
   int section = kAllSections;
   Use use = Use::kByName;
-  /// The number of consecutive sections of a fused matrix, such as Q, K and V, that the module
-  /// spans.
+  /// The number of consecutive sections of a fused weight matrix that the module spans. For
+  /// example, a fused QKV matrix has the sections Q, K and V.
   int sections = 1;
 };
 
@@ -90,8 +91,8 @@ constexpr AdapterTarget kAdapterTargets[] = {
     {"c_proj", ProjectionKind::kDown},
     {"c_fc", ProjectionKind::kUp},
     {"gate_up_proj", ProjectionKind::kGateUp},
-    // The module names of vision towers and projectors. They match only in a tower or projector
-    // that lists the name in its `modules`.
+    // The module names of vision towers and projectors. Such a name matches only an operator that
+    // lists it in Projection::modules.
     {"qkv", ProjectionKind::kQkv, kAllSections, kTower},
     {"proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
     {"out_proj", ProjectionKind::kAttentionOutput, kAllSections, kTower},
@@ -131,7 +132,8 @@ LinearModule module_of(const AdapterTarget& target, const WeightShape& matrix) {
           std::reduce(first, first + target.sections)};
 }
 
-/// Returns the modules of `op` that one entry of `targets` selects.
+/// Returns the linear modules of `op` that the LoRA target `name`, such as "q_proj" or
+/// "all_linear", selects.
 std::vector<LinearModule> modules_named(std::string_view name, const OperatorGraph& graph,
                                         const Operator& op) {
   if (name.starts_with(kRoutedPrefix) && op.projection.routed)
@@ -144,8 +146,8 @@ std::vector<LinearModule> modules_named(std::string_view name, const OperatorGra
         (name == kAllLinear ? target.use == kStandard || op.projection.modules
                             : name == target.name)) {
       const WeightShape& matrix = graph.weights[op.weights.front()].shape;
-      // Skip a section that the fused matrix lacks: only some input projections of Kimi Delta
-      // Attention (KDA) include the output gate.
+      // In Kimi Delta Attention (KDA), the fused input projection does not always include the
+      // output gate. Skip a target that refers to the missing gate.
       if (target.kind != ProjectionKind::kKdaInput || target.section < std::ssize(matrix.joined))
         modules.push_back(module_of(target, matrix));
     }
@@ -324,8 +326,8 @@ std::vector<LinearModule> quantized_modules(const Adapters& adapters, const Oper
   if (adapters.base_weights == BaseWeights::kUnquantized ||
       op.projection.kind == ProjectionKind::kSharedGate)
     return {};
-  // Without `on_experts`, routed experts are not treated as linear modules and stay unquantized.
-  // The exception is a GPTQ checkpoint, in which they are already quantized.
+  // If `on_experts` is false, routed experts are not linear modules (as in Transformers 5), so
+  // bitsandbytes does not quantize them. In a GPTQ checkpoint they are quantized regardless.
   if (op.projection.routed && !adapters.on_experts &&
       adapters.base_weights != BaseWeights::kGptqInt4)
     return {};
@@ -361,7 +363,9 @@ Bytes quantized_size(BaseWeights format, const WeightShape& shape) {
       break;
     case BaseWeights::kNf4:
       return Bytes(blocks(2) + 4 * blocks(64));
-    case BaseWeights::kNf4Double:  // 8-bit scales, which share an fp32 scale in blocks of 256
+    // Double quantization: an 8-bit scale per 64 weights, and an fp32 scale per 256 of those
+    // scales.
+    case BaseWeights::kNf4Double:
       return Bytes(blocks(2) + blocks(64) + 4 * blocks(std::int64_t{64} * 256));
     case BaseWeights::kInt8:
       return Bytes(count + 4 * shape.matrices * shape.rows);

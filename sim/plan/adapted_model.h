@@ -21,7 +21,8 @@ struct LinearModule {
   std::int64_t first = 0, count = 0;  ///< the range of output features on this rank
 };
 
-/// Returns the modules of `op` that get an adapter, in the order of its outputs.
+/// Returns the PyTorch modules within the possibly fused linear operator `op` that get a LoRA
+/// adapter, ordered by their position in its output.
 std::vector<LinearModule> adapted_modules(const Adapters& adapters, const OperatorGraph& graph,
                                           const Operator& op);
 
@@ -31,7 +32,8 @@ std::vector<LinearModule> adapted_modules(const Adapters& adapters, const Operat
 std::vector<LinearModule> quantized_modules(const Adapters& adapters, const OperatorGraph& graph,
                                             const Operator& op);
 
-/// Returns whether `also_trained` selects this weight of the model.
+/// Returns whether `adapters.also_trained` selects `weight`, so that it is trained along with the
+/// LoRA adapters instead of being frozen.
 bool is_also_trained(const Adapters& adapters, const Model& model, const OperatorGraph& graph,
                      WeightId weight);
 
@@ -47,13 +49,13 @@ std::int64_t trainable_parameters(const Model& model, const Training& training);
 /// LoRA checkpoint includes only the trained weights.
 double checkpoint_bytes(const Model& model, const Training& training, const Traits& traits);
 
-/// Returns the FLOPs per sequence that LoRA saves relative to full training, which costs three
-/// forward passes. Frozen matrices need no weight gradient and layers before the first adapter need
-/// no backward pass, but the adapters add their own GEMMs.
+/// Returns the FLOPs per sequence that LoRA saves relative to full training, whose FLOPs are three
+/// times those of the forward pass. Frozen matrices need no weight gradient and layers before the
+/// first adapter need no backward pass, but the adapters add their own GEMMs.
 FlopsByMask flops_saved_by_adapters(const Model& model, const Adapters& adapters,
                                     std::int64_t seq_len);
 
-/// Returns whether `name`, as an entry of `targets`, selects any module of the model.
+/// Returns whether the LoRA target name `name` matches any module of the model.
 bool has_adapter_target(const Model& model, std::string_view name);
 
 /// Adds a problem for every module name in `adapters` that the model lacks, or that selects weights

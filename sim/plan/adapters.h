@@ -23,7 +23,7 @@ struct Adapters {
   std::int64_t rank = 0;  ///< the LoRA rank, or 0 if LoRA is not used
   /// An adapter's output is scaled by alpha / rank. The value 0 selects alpha = rank.
   double alpha = 0;
-  double dropout = 0;  ///< probability, applied to the adapter's input
+  double dropout = 0;  ///< the dropout probability for the adapter's input
   /// The PEFT or Megatron-LM names of the modules that get an adapter, or the single name
   /// "all_linear".
   std::vector<std::string> targets = {"q_proj", "v_proj"};

@@ -15,17 +15,20 @@ namespace {
 
 constexpr NumberRange kTokenCounts = {.min = 0, .max = 1e15};
 
-/// The load imbalance of the router presets, as fractions of the largest skew that the model
-/// allows. The first value is from Wang et al. 2024: with an auxiliary loss on each microbatch,
-/// they measured a skew of 0.72 for top-6 of 64 experts, where the maximum is 9.7. The other two
-/// values were chosen to match published runs (tools/manual/moe.md). They are higher because models
-/// with many experts are now balanced over whole batches rather than microbatches, and because an
-/// untrained model routes all tokens similarly.
+/// The MoE load imbalance of the router presets. Skew is (max - mean) / mean of the experts' loads,
+/// and each constant is a fraction of the largest skew possible for the model.
+///
+/// The first value is from Wang et al. 2024: with an auxiliary loss on each microbatch, they
+/// measured a skew of 0.72 for top-6 of 64 experts, where the maximum is 9.7. The other two were
+/// chosen to match published runs (tools/manual/moe.md). The second is higher because models with
+/// many experts are now balanced over whole batches rather than microbatches. The third is higher
+/// because an untrained model routes all tokens similarly.
 constexpr double kSkewOfFewExperts = 0.074, kSkewOfManyExperts = 0.7, kSkewOfRandomWeights = 0.8;
 constexpr std::int64_t kMaxOfFewExperts = 16;
 constexpr std::int64_t kSampledLayers = 8;
 
-/// Returns the largest possible skew, which occurs when one expert receives every token.
+/// Returns the largest possible skew, (max - mean) / mean of the experts' loads. It occurs when one
+/// expert receives every token.
 double largest_skew(const Experts& experts) {
   return static_cast<double>(experts.count) / static_cast<double>(experts.per_token) - 1;
 }
@@ -59,9 +62,9 @@ std::vector<double> spread(const std::vector<double>& draws, double width) {
   return values;
 }
 
-/// Returns log-normal expert loads that have the requested skew. It searches for the width of the
-/// distribution: the ratio of the largest load to the mean grows with the width, from 1 to the
-/// number of experts.
+/// Returns log-normal expert loads whose imbalance equals `load.skew`. It searches for the
+/// distribution's width (sigma) that gives this skew. The search works because the ratio of the
+/// largest load to the mean grows with the width, from 1 to the number of experts.
 std::vector<double> drawn_shares(const ExpertLoad& load, std::int64_t experts) {
   const std::vector<double> own = draws(load.seed, experts);
   const auto fullest = [&](double width) {
@@ -153,7 +156,8 @@ double fullest_rank_of_layers(const ExpertLoad* load, const Experts& experts, st
                               double capacity_factor, std::int64_t layers) {
   const double in_one_layer = fullest_rank(load, experts, ranks, capacity_factor);
   if (!is_natural_routing(load)) return in_one_layer;
-  // Layers route independently, so the excess load, averaged over n layers, falls as 1 / sqrt(n).
+  // Layers route independently, so the busiest rank's load above the mean falls as 1 / sqrt(n) when
+  // averaged over n layers.
   return 1 + (in_one_layer - 1) / std::sqrt(static_cast<double>(std::max<std::int64_t>(layers, 1)));
 }
 

@@ -49,19 +49,20 @@ std::vector<double> expert_shares(const ExpertLoad& load, std::int64_t experts);
 double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t ranks,
                     double capacity_factor = 0);
 
-/// Like the overload above, but also supports the `router` presets. With a trained or untrained
-/// router, each layer has its own random load, so the result is averaged over several sampled
-/// layers.
+/// Returns the token count of the most loaded rank, relative to perfectly balanced routing. Unlike
+/// the overload above, supports the presets in ExpertLoad::router. With the "trained" or
+/// "untrained" preset, each layer has its own random load, so the result is averaged over several
+/// sampled layers.
 double fullest_rank(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                     double capacity_factor = 0);
 
-/// Returns the highest load of any rank after averaging each rank's load over `layers` layers,
-/// relative to perfectly balanced routing.
+/// Returns the expert load of the busiest rank, as a multiple of its load under perfectly balanced
+/// routing. Each rank's load is first averaged over `layers` MoE layers.
 double fullest_rank_of_layers(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                               double capacity_factor, std::int64_t layers);
 
-/// Returns whether `load` uses the preset kTrained or kUntrained. These presets do not force
-/// balanced routing, so their imbalance is an estimate.
+/// Returns whether `load` uses the router preset kTrained or kUntrained. With these presets,
+/// routing is not forced to be balanced, so the load imbalance can only be estimated.
 inline bool is_natural_routing(const ExpertLoad* load) {
   return load != nullptr && (load->router == ExpertLoad::Router::kTrained ||
                              load->router == ExpertLoad::Router::kUntrained);

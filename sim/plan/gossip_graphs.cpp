@@ -94,8 +94,9 @@ std::int64_t columns_of(const GossipGraph& graph, std::int64_t sites) {
   return graph.torus ? side_of(sites) : sites;
 }
 
-/// Returns the squared modulus of the second-largest eigenvalue of the mixing matrix of one cycle
-/// of exchanges. The eigenvectors are the Fourier modes of the ring or torus; the constant mode,
+/// Returns the worst-case fraction of the variance between sites that remains after one cycle of
+/// gossip exchanges. This is the squared modulus of the second-largest eigenvalue of the cycle's
+/// mixing matrix. The eigenvectors are the Fourier modes of the ring or torus; the constant mode,
 /// whose eigenvalue is 1, is skipped.
 double left_after_all_turns(const GossipGraph& graph, std::int64_t sites,
                             const std::vector<Peers>& turns) {
@@ -189,7 +190,8 @@ GossipSpeed gossip_speed(const GossipGraph& graph, std::int64_t sites) {
   const std::vector<Peers> turns = graph.turns(sites);
   const double squared = left_after_all_turns(graph, sites, turns);
   GossipSpeed speed{.left = 0, .exchanges_to_all = exchanges_to_all(graph, sites, turns)};
-  // Treat values up to 1e-24 as rounding error: the graph averages exactly, so `left` stays 0.
+  // A value of at most 1e-24 is rounding error. It means that one cycle of exchanges gives all
+  // sites the exact average, so the remaining difference `left` stays 0.
   if (squared > 1e-24)
     speed.left = exponential(natural_log(squared) / (2 * static_cast<double>(turns.size())));
   return speed;

@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::int64_t kMaxLayers = 100'000;
 
-/// Splits `text` at its first space, as for "every 2".
+/// Splits `text` at its first space. For example, "every 2" becomes "every" and "2".
 struct Words {
   std::string_view first, rest;
   explicit Words(std::string_view text) {

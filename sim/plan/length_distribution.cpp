@@ -107,8 +107,8 @@ LengthDistribution::LengthDistribution(const SequenceLengths& lengths, std::int6
   }
   double total = 0;
   for (const auto& [tokens, weight] : sequences) total += weight;
-  // If no sample is dropped or split, use a yield of exactly 1. The rounding error in `total` could
-  // otherwise add a step to a run.
+  // `yield_` is the mean number of sequences per sample. Set it to exactly 1 if no sample is
+  // dropped or split, because the rounding error in `total` could otherwise add a step to a run.
   const bool keeps_count = lengths.too_long == TooLong::kCut || too_long_share_ < 1e-9;
   yield_ = keeps_count ? 1 : total;
   double squares = 0;
@@ -154,7 +154,8 @@ double LengthDistribution::largest_sum(std::int64_t count, double sequences, dou
     if (left > 1) power = sum_of_lengths(power, power);
   }
   const double groups = std::max(sequences * epochs / static_cast<double>(count), 2.0);
-  // The result is at least the expected sum of the group that contains the longest sequence.
+  // One group of `count` sequences contains the longest sequence, so the result is at least that
+  // length plus `count` - 1 mean lengths.
   return std::max(length_with_tail(sum, kLnOfTwo / groups), most + others * std::min(mean_, most));
 }
 

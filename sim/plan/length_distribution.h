@@ -29,9 +29,9 @@ class LengthDistribution {
   /// different one of `count` intervals of equal probability.
   std::vector<std::int64_t> draw(std::size_t count, RandomDraws& random) const;
 
-  /// Returns the longest length in a data set of `sequences` sequences. For listed lengths, this is
-  /// their maximum. For a log-normal distribution, it is the median of the maximum over data sets
-  /// of that size.
+  /// Returns the length of the longest sequence in a data set of `sequences` sequences. If the user
+  /// listed the lengths, this is their maximum. If they follow a log-normal distribution, the
+  /// maximum is a random variable, and its median is returned.
   std::int64_t longest(double sequences) const;
   /// Estimates the tokens in the largest microbatch of a run, in which `sequences` sequences are
   /// shuffled into groups of `count` in each of `epochs` epochs. Returns the median over such runs.

@@ -56,8 +56,8 @@ std::optional<ListedPass> read_pass(std::string_view text) {
   return pass;
 }
 
-/// Parses a cell that holds one pass, or two overlapped passes. Returns an empty list if the cell
-/// is invalid.
+/// Parses a cell of the schedule's CSV file. It holds one pass, such as "0F1", or two overlapped
+/// passes (OVERLAP_F_B). Returns an empty list if the cell is invalid.
 std::vector<ListedPass> read_cell(std::string_view cell) {
   constexpr std::string_view kPair = ")OVERLAP_F_B";
   const bool pair = cell.starts_with('(') && cell.ends_with(kPair);
@@ -88,7 +88,7 @@ class Checker {
   }
 
  private:
-  // Virtual stage, microbatch, pass type.
+  // Identifies a pass: (virtual stage, microbatch, pass type such as 'F').
   using Key = std::tuple<std::uint32_t, std::uint32_t, char>;
   struct Place {
     std::uint32_t stage = 0, index = 0;
@@ -117,8 +117,8 @@ class Checker {
       for (std::uint32_t i = 0; i < passes(stage).size(); ++i) visit(Place{stage, i});
   }
 
-  /// Infers the placement of the virtual stages on pipeline stages: round-robin, or in a V with two
-  /// per stage.
+  /// Infers how virtual stages are assigned to pipeline stages: round-robin, or in a V shape (from
+  /// the first stage to the last and back), which gives each stage two.
   void find_places() {
     for_all([&](const Place& place) {
       listed_.num_parts = std::max(listed_.num_parts, at(place).part + 1);
@@ -174,8 +174,8 @@ class Checker {
   }
 
   static Key key(const ListedPass& pass, char what) { return {pass.part, pass.microbatch, what}; }
-  /// Returns the pass (B or I) that computes the input gradients of virtual stage `part` for
-  /// microbatch `m`.
+  /// Returns the pass that computes the input gradients of virtual stage `part` for microbatch `m`:
+  /// either a full backward pass ('B') or an input-gradient pass ('I').
   const Place& backward(std::uint32_t part, std::uint32_t m) const {
     const auto found = places_.find({part, m, 'B'});
     return found != places_.end() ? found->second : places_.at({part, m, 'I'});
@@ -201,11 +201,12 @@ class Checker {
     });
   }
 
-  /// Checks that the receiving passes are in the same order as the sending passes, because messages
-  /// between two stages arrive in order.
+  /// Checks that each pipeline stage consumes activations and gradients in the order in which the
+  /// neighboring stage sends them, because messages between two stages cannot overtake each other.
   void check_messages() {
-    // A message channel: the sending stage, the receiving stage, whether it carries gradients, and
-    // whether it is on the returning leg of a V.
+    // Identifies a message channel: the sending stage, the receiving stage, whether it carries
+    // gradients, and whether it is in the second half of a V-shaped schedule, where activations
+    // flow back toward the first stage.
     using Way = std::tuple<std::uint32_t, std::uint32_t, bool, bool>;
     std::map<Way, std::vector<std::pair<Place, Place>>> ways;
     for_all([&](const Place& place) {
@@ -234,8 +235,8 @@ class Checker {
         }
   }
 
-  /// Checks for deadlock by advancing all stages together. Two overlapped passes wait for the
-  /// dependencies of both.
+  /// Checks the schedule for deadlock by running every stage as far as its dependencies allow. Two
+  /// passes that the schedule overlaps start together, once the dependencies of both have finished.
   void check_progress() {
     std::vector<std::uint32_t> next(num_stages(), 0);
     const auto missing = [&](std::uint32_t stage) -> std::optional<std::pair<Place, Place>> {

@@ -16,8 +16,9 @@
 namespace stepcast {
 namespace {
 
-/// Limits for the random sampling of microbatches: how many microbatches are drawn, and how many
-/// samples they may contain.
+/// Limits for the random sampling of microbatches. Up to kDrawnMicrobatches are drawn, or fewer to
+/// stay within kDrawnSamples samples in total, but at least kLeastDrawnMicrobatches. One microbatch
+/// may have at most kMaxSamplesOfMicrobatch samples.
 constexpr std::int64_t kDrawnMicrobatches = 4096, kDrawnSamples = 1 << 17;
 constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMaxSamplesOfMicrobatch = 1 << 16;
 
@@ -25,7 +26,8 @@ constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMaxSamplesOfMicrobatch = 1
 struct SequenceMeans {
   double seq_len = 0;  ///< the sequence length, including padding
   double tokens = 0;   ///< the tokens of a sequence, excluding padding
-  double squares = 0;  ///< the sum of the squared lengths of a sequence's samples
+  /// The sum of the squared lengths of the samples that are packed into a sequence.
+  double squares = 0;
 
   void add(const SequenceMeans& other, double weight) {
     seq_len += other.seq_len * weight;
@@ -66,9 +68,10 @@ SequenceMeans sequence_of(std::int64_t length) {
   return {.seq_len = tokens, .tokens = tokens, .squares = tokens * tokens};
 }
 
-/// Packs samples into sequences of `seq_len` tokens, and returns the sequences in random order. As
-/// in TRL, it applies best-fit decreasing to groups of 1,000 samples. For short samples the groups
-/// are larger, so that the last, partly filled sequence of each group does not distort the result.
+/// Packs samples into sequences of `seq_len` tokens, and returns the sequences in random order.
+/// Like TRL, it applies best-fit-decreasing bin packing to groups of 1,000 samples. If samples are
+/// short, it uses larger groups, so that the last, partly filled sequence of each group does not
+/// distort the result.
 std::vector<SequenceMeans> packed_sequences(const LengthDistribution& distribution,
                                             std::int64_t seq_len, RandomDraws& random) {
   const double of_sequence = static_cast<double>(seq_len) / distribution.mean();
@@ -174,8 +177,9 @@ MicrobatchShape shape_with(const Training& training, std::int64_t seq_len, doubl
       .document = std::max<std::int64_t>(1, std::llround(squares / static_cast<double>(seq_len)))};
 }
 
-/// Gives `training` a private, mutable copy of its length settings, and returns it. The copy shares
-/// the cache, so the caller must not change settings that affect the sampled microbatches.
+/// Replaces `training.lengths` with a copy that the caller may modify, and returns the copy. It
+/// shares the original's cache of sampled microbatches, so the caller must not change settings that
+/// affect the sampling.
 SequenceLengths& own_lengths(Training& training) {
   const auto copy = std::make_shared<SequenceLengths>(*training.lengths);
   copy->cache.share(training.lengths->cache);
@@ -183,7 +187,8 @@ SequenceLengths& own_lengths(Training& training) {
   return *copy;
 }
 
-/// Estimates the FLOPs of a sequence, to order microbatches and to interpolate between them.
+/// Estimates the FLOPs of a sequence. The estimate is used to sort microbatches by cost, and to
+/// interpolate between the representative microbatches that are simulated.
 class SequenceWork {
  public:
   SequenceWork(const Model& model, const Training& training)
@@ -210,15 +215,16 @@ class SequenceWork {
 };
 
 /// Picks representative microbatches at a few quantiles of `sorted`, which is ordered by FLOPs. A
-/// quantile is skipped if its FLOPs are within 15 % of another pick. The quantiles are closer
-/// together at the upper end, because all replicas wait for the longest microbatch.
+/// quantile is skipped if its microbatch has FLOPs within 15 % of another chosen one. The quantiles
+/// are closer together at the upper end. Long microbatches matter most, because all replicas wait
+/// for the longest one.
 std::vector<SequenceMeans> representatives(const std::vector<SequenceMeans>& sorted,
                                            const SequenceWork& work) {
   constexpr double kLeastRatio = 1.15;
   std::vector<SequenceMeans> chosen = {sorted.front()};
   for (const double quantile : {0.1, 0.3, 0.5, 0.7, 0.9, 0.98}) {
-    // Average the microbatches within one percentile of the quantile, because microbatches with
-    // equal FLOPs can differ in shape.
+    // Microbatches with equal FLOPs can differ in shape, so a single one may be atypical. Average
+    // all microbatches between quantile - 0.01 and quantile + 0.01.
     const auto middle = static_cast<std::size_t>(quantile * static_cast<double>(sorted.size()));
     const std::size_t reach = sorted.size() / 100;
     SequenceMeans mean;
@@ -273,7 +279,8 @@ std::vector<Problem> check_lengths(const Plan& plan, const Training& training) {
 
 SequenceContent sequence_content(const Training& training) {
   const auto seq_len = static_cast<double>(training.seq_len);
-  // If all samples are dropped, any result will do, because check_lengths() rejects the scenario.
+  // Fall back to full-length sequences if no sample lengths are given. Do the same if every sample
+  // is dropped; the result does not matter then, because check_lengths() rejects the scenario.
   if (!has_lengths(training) || length_distribution(training)->yield() == 0)
     return {.tokens = seq_len, .attended = seq_len};
   const std::shared_ptr<const LengthDistribution> distribution = length_distribution(training);
@@ -294,8 +301,9 @@ MicrobatchShape lowered_shape(const Plan& plan, const Training& training) {
   const DrawnMicrobatches& drawn = drawn_microbatches(training, plan.micro_batch_size);
   const SequenceMeans& mean = drawn.mean;
   if (training.lengths->lowers_lower_bound) {
-    // Shrink the mean shape by a safety margin. Tile quantization makes a kernel's time a step
-    // function of the length, so the mean shape itself may not give a lower bound.
+    // For a lower bound on the step time, use a sequence length somewhat below the mean. Kernels
+    // work in whole tiles, so their time is a step function of the length, and the time at the mean
+    // length may exceed the mean time.
     constexpr double kShare = 0.9;
     // Round the length down to a multiple of 8, because an unaligned GEMM can be slower than a
     // larger, aligned one.
@@ -307,8 +315,8 @@ MicrobatchShape lowered_shape(const Plan& plan, const Training& training) {
     return shape_with(training, padded_for(plan, training, seq_len),
                       mean.squares * kShare * kShare);
   }
-  // The largest microbatch determines the peak memory. The length of the documents within it does
-  // not affect memory, so their average length is used.
+  // Use the largest microbatch, because it determines the peak memory. The lengths of the documents
+  // within it do not affect memory, so assume the average document length.
   const std::int64_t seq_len = padded_for(plan, training, drawn.largest_seq_len);
   return shape_with(training, seq_len, mean.squares / mean.seq_len * static_cast<double>(seq_len));
 }

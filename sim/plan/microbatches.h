@@ -28,9 +28,12 @@ std::vector<Problem> check_lengths(const Plan& plan, const Training& training);
 
 /// Averages that describe one sequence (row) of a batch.
 struct SequenceContent {
-  double samples = 1;  ///< the number of data set samples consumed, including dropped samples
-  double tokens = 0;   ///< the number of tokens, without padding
-  /// The length of the sample or sequence that a non-padding token attends over.
+  /// The number of data set samples consumed per sequence, including samples that the data loader
+  /// drops.
+  double samples = 1;
+  double tokens = 0;  ///< the number of tokens, without padding
+  /// The attention context length, averaged over non-padding tokens. It is the length of a token's
+  /// own sample, or of the entire sequence with Batching::kConcatenated.
   double attended = 0;
 };
 SequenceContent sequence_content(const Training& training);
@@ -39,9 +42,9 @@ SequenceContent sequence_content(const Training& training);
 MicrobatchShape lowered_shape(const Plan& plan, const Training& training);
 /// Returns `training` with microbatches that all have `shape`.
 Training with_shape(Training training, const MicrobatchShape& shape);
-/// Returns a copy of `training` whose microbatch shape is slightly smaller than the mean shape
-/// under any plan. Run time is approximately convex in a microbatch's work, so simulating the copy
-/// gives a lower bound on the step time.
+/// Returns a copy of `training` for computing a lower bound on the step time. With any plan, its
+/// microbatches are all slightly smaller than the average microbatch. This gives a lower bound
+/// because a microbatch's time is approximately convex in its work.
 Training with_lower_bound_shapes(Training training);
 
 /// A few representative microbatch shapes. The time of any microbatch of the run is interpolated
@@ -60,8 +63,9 @@ struct MicrobatchMix {
   std::vector<Drawn> drawn;
   double mean_seq_len = 0;  ///< the mean sequence length, including padding
 };
-/// Samples microbatches from training.lengths, which must be set, using its seed. Returns their
-/// representative shapes and interpolation weights.
+/// Samples microbatches from the length distribution `training.lengths`, which must be set and
+/// supplies the random seed. Returns a few representative shapes, and the weights that interpolate
+/// each sampled microbatch between those shapes.
 MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

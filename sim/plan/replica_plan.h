@@ -76,8 +76,8 @@ struct ReplicaPlan {
 std::string_view name_of(GradReduction reduction);
 std::string_view name_of(GradBuckets buckets);
 std::string_view name_of(Offload offload);
-/// Returns a summary of the data-parallel settings that differ from their defaults: ", shard_group
-/// 8, prefetch 2".
+/// Returns a summary of the data-parallel settings that differ from their defaults, with a leading
+/// comma. An example is ", shard_group 8, prefetch 2".
 std::string to_text(const ReplicaPlan& plan);
 
 }  // namespace stepcast

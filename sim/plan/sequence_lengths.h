@@ -23,8 +23,8 @@ enum class Batching : std::uint8_t {
 enum class TooLong : std::uint8_t { kCut, kDrop, kSplit };
 
 /// The shape of a microbatch in the simulation: micro_batch_size sequences of equal length. A
-/// padding-free microbatch is represented by sequences of its samples' mean length, which take the
-/// same work.
+/// padding-free microbatch is represented by sequences of its samples' mean length, so that the
+/// amount of computation stays the same.
 struct MicrobatchShape {
   std::int64_t seq_len = 0;
   std::int64_t document = 0;  ///< the document length under a document mask, or 0 without a mask
@@ -68,9 +68,10 @@ struct SequenceLengths {
   /// this from training.images.
   std::int64_t image_tokens = 0;
 
-  /// By default, programs are lowered for the largest microbatch of the run. `shape` selects a
-  /// specific shape instead, and `lowers_lower_bound` selects a shape slightly below the mean. See
-  /// with_shape() and with_lower_bound_shapes() in microbatches.h.
+  /// By default, programs are generated for the largest microbatch of the run. If `shape` is set,
+  /// they use that shape instead. If `lowers_lower_bound` is set, they use a microbatch slightly
+  /// smaller than the mean, which gives a lower bound on the step time. See with_shape() and
+  /// with_lower_bound_shapes() in microbatches.h.
   std::optional<MicrobatchShape> shape = {};
   bool lowers_lower_bound = false;
   LengthCache cache = {};

@@ -1,6 +1,7 @@
-// Training across sites. The replicas of one site reduce their gradients in every step, as in
-// ordinary data parallelism. Sites synchronize with less communication: they average periodically
-// (local SGD, DiLoCo), or with a few neighbors (gossip).
+// Settings for training across sites (groups of data-parallel replicas). Within a site, gradients
+// are reduced in every step, as in ordinary data parallelism. Between sites there is less
+// communication: they average only periodically (local SGD, DiLoCo) or only with a few neighbors
+// (gossip).
 #pragma once
 
 #include <cstdint>

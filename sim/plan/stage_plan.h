@@ -32,15 +32,16 @@ struct ListedSchedule;
 
 struct StagePlan {
   /// The layers of each virtual stage in Megatron-LM's pipeline_model_parallel_layout syntax;
-  /// `parts` is its parsed form. If it is empty, the fields below or the training framework's
-  /// stage_balance apply.
+  /// `parts` is its parsed form. If `layout` is empty, the fields below or the stage_balance
+  /// setting assign the layers to stages.
   std::string layout;
   std::vector<PartLayers> parts;
   std::vector<Tower> towers;
   std::optional<std::int64_t> first_stage_layers, last_stage_layers;
   bool embedding_as_layer = false, loss_as_layer = false;
 
-  /// Microbatches per group in the interleaved schedule; 0 means pp.
+  /// In the interleaved schedule, the number of microbatches that a rank runs through one virtual
+  /// stage before it switches to the next. 0 means pp.
   std::int64_t microbatch_group_size = 0;
   /// If true, the optimizer steps before the global gradient norm is known, and rolls back if
   /// necessary (Qi et al. 2023, section 4). Each stage can then begin the next training step

@@ -10,7 +10,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns why plan.towers does not fit the model or the rest of the plan, or "" if it does.
+/// Returns why plan.towers, which gives model components such as a vision encoder their own
+/// pipeline stages, conflicts with the model or the rest of the plan. Returns "" if it is valid.
 std::string why_not_towers(const Model& model, const Plan& plan) {
   if (plan.virtual_stages > 1) return "would share ranks with virtual_stages; set those to 1";
   const std::vector<Part>& parts = composition_of(model).parts;
@@ -61,7 +62,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
     return refuse(std::move(wrong));
   const std::vector<Tower>& towers = plan.stages->towers;
   std::vector<PartLayers> stages;
-  // The number of subgraphs assigned so far; the embedding and the head count as one each.
+  // The number of layers assigned to pipeline stages so far. The embedding and the head count as
+  // one layer each.
   std::int64_t placed = 0;
   for (const Part& part : composition_of(model).parts) {
     const auto tower = std::ranges::find(towers, part.name, &Tower::part);
@@ -77,8 +79,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
       return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
                     " stages, but it can be split into " + std::to_string(pieces) +
                     " at most; give it fewer");
-    // If the subgraphs do not divide evenly, give the extra subgraphs to the stages at both ends of
-    // the tower, because a tower's first and last subgraphs are small.
+    // If the tower's subgraphs (layers) do not divide evenly among its pipeline stages, give the
+    // remainder to the stages at both ends, because the first and last subgraphs are small.
     const std::int64_t left = pieces % tower->stages;
     for (std::int64_t i = 0; i < tower->stages; ++i) {
       const bool takes_more = i < (left + 1) / 2 || i >= tower->stages - left / 2;

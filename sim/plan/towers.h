@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// These two functions read and write a plan's "towers", the number of pipeline stages of each
-/// model component: {"vision": 3, "text": 1}.
+/// read_towers() and towers_json() read and write a plan's "towers" field. It gives the number of
+/// pipeline stages of each model component, such as {"vision": 3, "text": 1}.
 void read_towers(const JsonValue& value, Problems& problems, Plan& plan);
 std::string towers_json(const Plan& plan);
 

@@ -9,8 +9,8 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
   const std::int64_t gpus = first.num_gpus();
   if (first.has_hashed_cables() && options.fidelity == Fidelity::kMessage &&
       !topology.seeded_hashing) {
-    // Message-level simulation needs a concrete route for every chunk, so use seeded hashing
-    // instead of the expected collisions.
+    // Message-level simulation needs a concrete route for every chunk. Choose ECMP routes with a
+    // seeded hash, instead of estimating the effect of hash collisions statistically.
     topology.seeded_hashing = true;
     return simulate_draws(topology, job, Fabric(topology, gpus), costs, options);
   }
@@ -18,7 +18,8 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
   if (draws == 1 && first.has_hashed_cables())
     return simulate_with_hash_range(job, first, costs, options);
   if (draws == 1) return simulate(job, first, costs, options);
-  // Simulate every ECMP seed for its step time only, then the median seed again with all details.
+  // Simulate each ECMP seed to get only its step time. Then simulate the seed with the median step
+  // time again, and record all details.
   std::vector<std::pair<Seconds, int>> times;
   SimulateOptions in_full = options;
   if (options.progress)

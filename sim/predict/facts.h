@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// Returns the facts that do not depend on the plan. The scenario's plan may be missing or
-/// infeasible.
+/// Returns the properties of the workload that do not depend on the plan, such as its batch size,
+/// parameter count and model FLOPs. The scenario's plan may be missing or infeasible.
 WorkloadFacts workload_facts(const Scenario& scenario);
 std::shared_ptr<const StepFacts> step_facts(const Scenario& scenario);
 

@@ -13,7 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Random steps are sampled until they contain this many microbatches in total.
+/// The sample size for estimating the waits caused by unequal microbatch lengths. Random training
+/// steps are drawn until they contain this many microbatches in total.
 constexpr std::size_t kDealtMicrobatches = 1 << 16;
 
 /// Returns the channels on which `program` runs a collective in every microbatch.

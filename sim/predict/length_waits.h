@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// The waiting time per step that microbatches of unequal length cause. It is added to the mean of
-/// the step times that are simulated for each microbatch shape.
+/// The waiting time per step that is caused by microbatches of unequal length. A step is simulated
+/// once for each microbatch shape, and this time is added to the mean of those step times.
 struct LengthWaits {
   Seconds bubble;    ///< the time that stages wait for a longer microbatch on another stage
   Seconds replicas;  ///< the time that replicas wait for the slowest replica

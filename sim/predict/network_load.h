@@ -10,7 +10,7 @@
 namespace stepcast {
 
 struct LevelLoad {
-  std::string place;  ///< the network tier, as place_of() names it: "nic", "leaf"
+  std::string place;  ///< the network tier, such as "nic" or "leaf" (see place_of())
   /// The highest demand / capacity of any link in the tier; 0 for intra-node tiers.
   double peak = 0;
   /// The step time saved by giving this tier unlimited bandwidth when all tiers above it are
@@ -19,8 +19,8 @@ struct LevelLoad {
 };
 
 struct NetworkLoad {
-  /// The peak demand on each link of build_fabric(), as a multiple of its capacity
-  /// (find_peak_demand()).
+  /// The highest bandwidth that concurrent transfers demand of each link, as a multiple of its
+  /// capacity (find_peak_demand()). It is indexed like the links of build_fabric().
   std::vector<double> peak_of_link;
   std::vector<LevelLoad> levels;  ///< the tiers that carry traffic, from the GPUs outward
 };

@@ -34,7 +34,7 @@ BlockOutline outline_of(const Block& block, const CostModel& costs) {
   return outline;
 }
 
-/// The progress of one rank through its calls.
+/// One rank's progress through its program's sequence of block calls during the replay.
 struct ReplayedRank {
   std::vector<BlockOutline> blocks;
   std::size_t next_call = 0;
@@ -70,8 +70,8 @@ std::map<Rank, ReplayedRank> pipeline_ranks(const Job& job, std::span<const Cost
 
 PipelineReplay::PipelineReplay(const Job& job, std::span<const CostModel> models) {
   std::map<Rank, ReplayedRank> ranks = pipeline_ranks(job, models);
-  // Adds the rank's next call to the graph. Returns false if the rank has no calls left, or if the
-  // call needs a message that has not been sent yet.
+  // Adds the rank's next block call to the dependency graph. Returns false if the rank has no calls
+  // left, or if the call needs a message that has not been sent yet.
   const auto advance = [&](const RankPlace& place, ReplayedRank& rank) {
     const Program& program = job.programs[place.program];
     if (rank.next_call == program.calls.size()) return false;

@@ -18,8 +18,8 @@ class PipelineReplay {
   /// Program::device.
   PipelineReplay(const Job& job, std::span<const CostModel> models);
 
-  /// Returns the time of a step with unequal microbatches. `times[i]` is the step time if all
-  /// microbatches had the length of microbatch i.
+  /// Returns the time of a step whose microbatches differ in length. `times[i]` is the time that
+  /// the step would take if all microbatches had the length of microbatch i.
   double step_time(std::span<const double> times);
 
  private:

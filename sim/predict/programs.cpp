@@ -27,9 +27,9 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use) {
     rows.without_operands = use == ProgramUse::kUnverifiedTiming || rows.without_allocations;
     const Plan plan = with_least_recompute(scenario, scenario.plan);
     Traits traits = scenario.traits;
-    // When the programs will really be executed, do not fuse the routing weights into the
-    // activation of padded experts. The executable kernels need the experts' output, which the
-    // fusion does not save.
+    // For a real run with experts padded to a fixed capacity, do not fuse the multiplication by the
+    // routing weights into the experts' activation function. stepcast's kernels need the experts'
+    // output, which the fused version does not save.
     if (use == ProgramUse::kExecution && plan.experts.has_static_shapes())
       traits.routing_weights_in_activation = false;
     Job job = lower(scenario.model, plan, scenario.training, traits, rows);

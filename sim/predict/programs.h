@@ -10,9 +10,9 @@
 namespace stepcast {
 
 /// The purpose for which programs are built:
-/// - kExecution: as in build_programs() of sim/stepcast.h.
-/// - kTiming: as in build_timed_programs().
-/// - kUnverifiedTiming: as in write_programs().
+/// - kExecution: for running the kernels (build_programs() in sim/stepcast.h).
+/// - kTiming: for simulation only (build_timed_programs()).
+/// - kUnverifiedTiming: for simulating many plans quickly, without verification (write_programs()).
 /// - kMemory: for computing memory use only, which needs no kernel times.
 /// - kTimeOnly: like kUnverifiedTiming, but without allocations, so memory cannot be computed.
 enum class ProgramUse : std::uint8_t { kExecution, kTiming, kUnverifiedTiming, kMemory, kTimeOnly };
@@ -21,9 +21,9 @@ enum class ProgramUse : std::uint8_t { kExecution, kTiming, kUnverifiedTiming, k
 /// recorded programs instead. Throws the errors of build_programs().
 Job lower_scenario(const Scenario& scenario, ProgramUse use);
 
-/// Throws Error(kUnsupported) if the scenario's microbatches differ in length and `job` differs
-/// from the job that the scenario lowers to. simulate_mix() builds new jobs for such a scenario, so
-/// it would silently ignore the caller's changes to `job`.
+/// Throws Error(kUnsupported) if the caller has modified the lowered `job` of a scenario whose
+/// microbatches vary in length. Such a scenario is lowered again for simulation (simulate_mix()),
+/// so the modifications would be silently ignored.
 void require_own_job(const Scenario& scenario, const Job& job);
 
 /// Calls `work` and returns its result. If it throws an Error, fills in the scenario's file name

@@ -13,10 +13,10 @@ struct JobOutcome {
   Seconds step_time_alone;  ///< the mean step time while the other jobs' GPUs are idle
   Seconds step_time;        ///< the mean step time while all jobs are running
   Grade grade{};
-  /// `step_time_alone` and `step_time` after the correction from measured runs (see
-  /// Report::expected_time_of()).
+  /// `step_time_alone` and `step_time`, corrected for the simulator's error on similar measured
+  /// runs (Report::expected_time_of()).
   Seconds expected_step_time_alone{}, expected_step_time{};
-  /// Returns the ratio of the shared to the exclusive step time.
+  /// Returns how many times longer a step takes on the shared cluster than when the job runs alone.
   double slowdown() const { return step_time / step_time_alone; }
 };
 
@@ -27,8 +27,9 @@ struct SharedPrediction {
   /// The simulation of `job`.
   Simulation together;
   /// The busiest links, in descending order of utilization. Filled only if
-  /// SimulateOptions::attribute is set. HotLink::loads has one entry per job, and HotLink::busy
-  /// sums each job's transfer time divided by that job's run time.
+  /// SimulateOptions::attribute is set. HotLink::loads gives each job's share of the link's bytes.
+  /// HotLink::busy is the sum of the jobs' utilizations, each computed as transfer time / that
+  /// job's run time.
   std::vector<HotLink> hot_links;
 };
 

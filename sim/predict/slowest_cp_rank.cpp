@@ -7,8 +7,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the forward and backward attention time of the CP rank `context`, summed over one layer
-/// of each kind.
+/// Returns the forward and backward attention time on the context-parallel rank with the index
+/// `context`. Each distinct layer type of the model is counted once.
 Seconds attention_time(const Scenario& scenario, const CostModel& costs, std::int64_t context) {
   const Step step(scenario.model, scenario.plan, scenario.training, scenario.traits,
                   find_schedule(scenario.plan), context);
@@ -28,9 +28,10 @@ std::optional<std::int64_t> slowest_cp_rank(const Scenario& scenario) {
   if (sharers == 1) return {};
   const CostModel costs(scenario.topology.device, scenario.device_profile, scenario.network_profile,
                         scenario.stack);
-  // With the all-gather exchange, check every rank. Otherwise it is enough to check the first and
-  // the last. Ring attention uses two kernel shapes, and each successive rank replaces one kernel
-  // of the first shape with one of the second, so the time is linear in the rank index.
+  // If context parallelism uses all-gather, any rank may be the slowest. Otherwise the slowest is
+  // the first or the last rank. In ring attention, a rank runs kernels of two shapes, and each rank
+  // runs one more of the second shape and one fewer of the first than the previous rank. The time
+  // is thus linear in the rank index.
   const std::int64_t stride =
       scenario.plan.cp_exchange == ContextExchange::kAllGather ? 1 : sharers - 1;
   std::int64_t slowest = 0;

@@ -33,8 +33,8 @@ std::int64_t num_communicators(const Plan& plan) {
 /// Returns the size of NCCL's buffers for all-to-alls among `ranks` ranks that are `stride` GPUs
 /// apart. Unlike a ring, an all-to-all connects to every NVLink peer, and needs 12 MiB per peer and
 /// channel. There are 32 channels if the group is within one NVLink domain, and 2 if it crosses the
-/// network (ncclTopoComputeP2pChannels, NCCL 2.30). Larger domains are assumed to need no more
-/// memory than a node of eight GPUs.
+/// network (ncclTopoComputeP2pChannels, NCCL 2.30). An NVLink domain of more than eight GPUs is
+/// assumed to need no more memory than one of eight.
 Bytes all_to_all_buffers(std::int64_t ranks, std::int64_t stride, std::int64_t nvlink_gpus) {
   constexpr std::int64_t kPerChannel = 12 << 20, kMaxPeers = 7;
   const std::int64_t local = std::clamp<std::int64_t>(nvlink_gpus / stride, 1, ranks);
@@ -118,8 +118,9 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
   if (in_other_pools > Bytes(0))
     cached = std::max(
         cached, fragmented(peak_of_pool(program, Pool::kCompute), sizes_vary) + in_other_pools);
-  // Count the cached blocks only if they fit, because the allocator releases the free blocks of
-  // FSDP2's pools before it runs out of memory.
+  // Count the allocator's cached free blocks as reserved memory only if they fit on the GPU.
+  // Otherwise the allocator releases them, including those in FSDP2's pools, before it runs out of
+  // memory.
   const Bytes available = capacity - context;
   stage.releases_cache = needed <= available && cached > available;
   stage.held = std::max(needed, std::min(cached, available));
@@ -134,8 +135,9 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
 
 std::vector<std::string> unmodelled_savings(const Scenario& scenario) {
   std::vector<std::string> savings;
-  // List no savings if the step runs as a CUDA graph. The graph's memory pool is not modeled
-  // either, and it costs more memory than partial recomputation saves.
+  // Do not offer partial recomputation as a way to fit in memory if the step runs as a CUDA graph.
+  // The graph's memory pool, which is also not modeled, takes more memory than the recomputation
+  // would save.
   if (!scenario.recorded && scenario.stack.partial_recompute && !scenario.plan.says_recompute &&
       !scenario.stack.captured)
     savings.emplace_back("recomputing some modules only");
@@ -245,8 +247,10 @@ double least_memory_correction(const Scenario& scenario, const Plan& plan, doubl
   const std::vector<Observation>& runs = scenario.software.measured_runs;
   if (std::ranges::none_of(runs, [](const Observation& run) { return run.memory_ratio > 0; }))
     return 1;
-  // The real transient share is not known exactly. The factor is monotonic in it (its logarithm is
-  // linear), so take the smaller of the factors for a low and a high estimate.
+  // The correction factor depends on the fraction of memory that is transient (not resident for the
+  // whole step), and `transient_share` only estimates that fraction. The factor's logarithm is
+  // linear in the fraction, so the minimum is at one end of its range. Evaluate a low and a high
+  // value, and take the smaller factor.
   Regime regime = workload_regime(scenario, plan);
   const auto factor_at = [&](double share) {
     regime.transient_memory = share;

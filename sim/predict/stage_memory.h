@@ -1,5 +1,6 @@
-// Decides whether a pipeline stage fits on its GPU. The memory analysis of a program counts
-// tensors; this adds the overhead of the training software.
+// Decides whether a pipeline stage fits on its GPU. It starts from the peak size of the stage's
+// tensors, and adds the overhead of the training software, such as the caching allocator and the
+// CUDA context.
 #pragma once
 
 #include <algorithm>
@@ -15,10 +16,11 @@
 
 namespace stepcast {
 
-/// Whether a rank fits in GPU memory. kTight means that it uses more than the fraction kTightFrom
-/// of the capacity, or that the allocator must release its cache. kMayFit means that it exceeds the
-/// capacity, but either by at most kUncertainExcess, or by an amount that the optimizations in
-/// unmodelled_savings() could save.
+/// Whether a rank fits in GPU memory.
+/// - kTight: it uses more than the fraction kTightFrom of the capacity, or the allocator must
+/// release its cache.
+/// - kMayFit: it exceeds the capacity, but only by the fraction kUncertainExcess at most, or by an
+/// amount that optimizations not modeled by stepcast could save (unmodelled_savings()).
 enum class Fit : std::uint8_t { kFits, kTight, kMayFit, kDoesNotFit };
 constexpr std::string_view name_of(Fit fit) {
   constexpr std::string_view kNames[] = {"fits", "tight", "may fit", "does not fit"};
@@ -49,8 +51,8 @@ struct StageMemory {
   /// is 1 if `releases_cache` is set, because the allocator releases its cache only when the GPU is
   /// full.
   double occupied_share() const { return releases_cache ? 1 : share(); }
-  /// Returns the fraction of `reserved` that is not taken by resident tensors, which stay allocated
-  /// between passes.
+  /// Returns the fraction of `reserved` that is transient: everything except the tensors that stay
+  /// allocated between passes.
   double transient_share() const { return std::max(1 - peak.resident_total / reserved, 0.0); }
   bool peaks_without_activations() const {
     return peak.at_peak[static_cast<std::size_t>(BufferCategory::kActivations)] == Bytes(0);
@@ -80,11 +82,12 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
 /// empty.
 std::vector<std::string> unmodelled_savings(const Scenario& scenario);
 
-/// Returns the memory use of each pipeline stage's program in `job`. A stage that is too large gets
-/// the verdict "may fit" if it would fit with the software's optimizations that
-/// unmodelled_savings() lists.
+/// Returns the memory use of each pipeline stage in `job`. If a stage exceeds the capacity, but
+/// could fit with memory optimizations of the training software that stepcast does not model
+/// (unmodelled_savings()), its verdict is "may fit".
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job);
-/// Like the overload above, for a caller that already has StepFacts::regime.
+/// Like the overload above, for a caller that has already computed `regime` (StepFacts::regime),
+/// the properties of the run that its prediction error depends on.
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job,
                                        const Regime& regime);
 

@@ -18,8 +18,8 @@
 namespace stepcast {
 namespace {
 
-/// The probability of each microbatch shape is converted to an integer number of steps out of this
-/// total.
+/// The resolution of the weights of microbatch shapes: a shape's probability is converted to an
+/// integer number of steps out of kStepsOfMix.
 constexpr double kStepsOfMix = 1 << 24;
 
 /// Returns the scenario's network, with the communication channels that earlier simulations set up
@@ -109,8 +109,9 @@ Seconds StepMix::step_time() const {
 
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job) {
-  // The programs of the most common microbatch shape keep their allocations, because a prediction's
-  // trace shows their memory. A caller with its own `simulate_job` needs only times.
+  // Keep the Alloc and Free ops in the programs of the most common microbatch shape, because the
+  // prediction's trace shows the memory use of that shape. Omit them if the caller passes
+  // `simulate_job`, since such a caller needs only times.
   const ProgramUse use_of_usual =
       simulate_job ? ProgramUse::kTimeOnly : ProgramUse::kUnverifiedTiming;
   if (!simulate_job) simulate_job = std::bind_front(simulate_kinds, std::cref(scenario));
@@ -120,7 +121,8 @@ StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOpt
   const std::vector<double>& shares = microbatches.shares;
   const auto usual = static_cast<std::size_t>(std::ranges::max_element(shares) - shares.begin());
   Scenario shaped = scenario;
-  // Choose the recomputed layers once for all shapes, so that the largest microbatch fits.
+  // Choose how many layers to recompute so that the largest microbatch fits in memory, and use that
+  // choice for all microbatch shapes.
   shaped.plan = with_least_recompute(scenario, scenario.plan);
   StepMix mix;
   std::vector<Seconds> step_times;

@@ -12,7 +12,8 @@
 
 namespace stepcast {
 
-/// The load and the staleness in training with parameter servers.
+/// The results of training with parameter servers: the load imbalance between the servers, and the
+/// staleness of the workers' updates.
 struct ServersReport {
   double fullest = 1;  ///< the bytes of the most loaded server divided by the mean
   /// For asynchronous training only. `updates_per_s` is the number of worker steps per second.
@@ -22,10 +23,11 @@ struct ServersReport {
 };
 
 /// The simulation of one variant of the training step, such as a step with a given microbatch
-/// shape, or one in which sites synchronize.
+/// shape, or a step in which groups of replicas (sites) do their periodic synchronization.
 struct SimulatedStep {
-  /// The programs of this step, if they differ from the job that all steps share. If steps differ
-  /// only in microbatch shape, this is set only for the step StepMix::shown.
+  /// The programs of this step variant, if they differ from the job that all variants share. If the
+  /// variants differ only in microbatch shape, only the variant that traces display
+  /// (StepMix::shown) keeps its programs.
   std::optional<Job> job;
   Simulation simulation;
   std::int64_t times = 1;  ///< the relative frequency of this step, used as its weight in averages
@@ -42,7 +44,8 @@ struct StepMix {
   /// microbatch shape.
   std::size_t shown = 0;
 
-  /// Returns the mean step time, as make_report() does, but without the wait for the data loader.
+  /// Returns the mean step time over all step variants, excluding the wait for the data loader. The
+  /// averaging is the same as in make_report().
   Seconds step_time() const;
 };
 

@@ -24,7 +24,8 @@ struct CaptureContext {
 std::vector<JobFile> capture_probe_files(const Scenario& target, const std::string& text,
                                          const CaptureContext& context, std::int64_t gpus);
 
-/// These two return the text and the JSON that `stepcast probe` prints for a captured scenario.
+/// These functions return the output of `stepcast probe` for a captured scenario, as text and as
+/// JSON.
 std::string capture_probe_table(const Scenario& target, std::int64_t gpus,
                                 const std::string& folder);
 std::string capture_probe_json(std::int64_t gpus);

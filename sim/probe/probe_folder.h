@@ -12,8 +12,8 @@
 namespace stepcast {
 
 inline constexpr std::string_view kProbeTargetFile = "target.json", kProbeRunScript = "run.sh";
-/// A measurement NAME writes its output to NAME.log if it succeeds, and otherwise to NAME.oom or
-/// NAME.failed.
+/// run.sh saves the output of each measurement NAME in NAME.log if it succeeds, in NAME.oom if it
+/// runs out of memory, and in NAME.failed after any other failure.
 inline constexpr std::string_view kOutOfMemoryExtension = ".oom", kFailureExtension = ".failed";
 /// The names of the measurements that write a profile to NAME.json. A profile is complete once
 /// NAME.log exists.

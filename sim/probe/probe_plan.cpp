@@ -31,8 +31,9 @@ constexpr double kLeastProbeGain = 0.01;
 /// The assumed time to start a job, build its model and compile its kernels.
 constexpr Seconds kGpuJobStart(90), kCpuJobStart(15);
 
-/// The set of candidate probes. Each ProbeShape is simulated once, and either the resulting Probe
-/// or its error is stored.
+/// The candidates for probes, the short training runs that calibrate a prediction. Each
+/// configuration (ProbeShape) is simulated once, and either the resulting Probe or its error is
+/// stored.
 class ProbeCandidates {
  public:
   ProbeCandidates(const ProbePlan& plan, const Library& library) : plan_(plan), library_(library) {}
@@ -54,8 +55,8 @@ class ProbeCandidates {
     return probes;
   }
 
-  /// Reports why no probe is possible: throws the error of the candidate with the fewest layers on
-  /// the most GPUs.
+  /// Reports why no probe run is possible, by throwing the error of one rejected candidate. Among
+  /// the candidates with the most GPUs, it picks the one with the fewest layers.
   [[noreturn]] void reject() const {
     const auto size = [](const Tried& tried) {
       return std::pair(-tried.shape.gpus(), tried.shape.layers);
@@ -120,7 +121,8 @@ struct ProbeChoice {
   Evidence evidence;
 };
 
-/// Selects probes greedily: each round adds the one that narrows the target's interval most.
+/// Selects probe runs greedily from the candidates `left`. Each round adds the probe whose
+/// measurement would most narrow the prediction interval of the full-size run.
 ProbeChoice choose_probes(const ProbePlan& plan, std::vector<const Probe*> left) {
   ProbeChoice choice{.probes = {}, .evidence = plan.before.evidence};
   std::vector<Regime> planned;

@@ -23,11 +23,12 @@ struct Probe {
   Seconds duration;
 };
 
-/// How far probes on a given number of GPUs would narrow the interval of the target's prediction.
+/// How narrow the prediction interval of the full-size run would be after measuring short probe
+/// runs on `gpus` GPUs.
 struct ProbeReach {
   std::int64_t gpus = 0;
-  /// The evidence that the prediction is expected to have once the best probes are measured. It
-  /// differs from the current evidence only in the width of the interval.
+  /// The expected error estimate of the full-size prediction once the best probe runs have been
+  /// measured. It differs from the current estimate only in the width of the prediction interval.
   Evidence evidence;
 };
 
@@ -37,8 +38,9 @@ struct ProbePlan {
   Report before;
   std::vector<Probe> probes;
   ProbeReach reach;
-  /// The intervals that probes on one full node and on two nodes would achieve. The GPU counts are
-  /// capped at the target's count, and only counts above `reach.gpus` are listed.
+  /// How narrow the prediction interval would be with larger probe runs: on one full node, and on
+  /// two nodes. Their GPU counts are capped at that of the full-size run, and only counts above
+  /// `reach.gpus` are listed.
   std::vector<ProbeReach> larger;
   std::vector<CollectiveKind> collectives;  ///< the kinds of collective that the target uses
   /// Descriptions of the target's features that no probe exercises, such as "multi-token

@@ -64,8 +64,9 @@ ProbeShape probe_layout(const Scenario& target, std::int64_t gpus, std::int64_t 
   return shape;
 }
 
-/// Returns the probe's plan.recompute value. "first N" is scaled so that the probe recomputes the
-/// same fraction of its layers as the target.
+/// Returns plan.recompute for the probe, the scaled-down version of the `target` job. If the target
+/// recomputes only some layers ("first N"), N is scaled to cover the same fraction of the probe's
+/// layers.
 std::string scaled_recompute(const ProbeShape& shape, const Scenario& target) {
   const Plan& plan = target.plan;
   if (plan.recompute != Recompute::kBlock)

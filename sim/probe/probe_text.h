@@ -1,4 +1,5 @@
-// Formats a ProbePlan as text or JSON.
+// Formats a ProbePlan as text or JSON. The plan lists short training runs (probes) whose
+// measurements improve the prediction of a larger run.
 #pragma once
 
 #include <string>

@@ -50,7 +50,8 @@ class ChannelCursor {
     return ops_[program_.calls[call_].block];
   }
   const Program& program_;
-  /// For each block, the indices of its ops that use the channel.
+  /// For each op sequence in Program::blocks, the indices of the ops that use this cursor's
+  /// channel.
   std::vector<std::vector<std::uint32_t>> ops_;
   std::uint32_t call_ = 0;
   std::size_t at_ = 0;

@@ -60,8 +60,8 @@ class InOrderRank {
 
  private:
   using ChannelBits = std::uint32_t;
-  /// A condensed run of ops: wait for all transfers on the channels in `awaited`, and then issue
-  /// one transfer on the channel in `issued`, if that is nonzero.
+  /// The communication in a sequence of ops, with everything else omitted: wait for all transfers
+  /// on the channels in `awaited`, and then issue one transfer on the channel in `issued`, if any.
   struct Step {
     ChannelBits awaited = 0, issued = 0;
   };
@@ -89,8 +89,8 @@ class InOrderRank {
       for (const Op& op : block.ops) {
         for (const EventId event : op.waits_for) step.awaited |= signalling[event];
         step.issued = channel_bit(op);
-        // Make a transfer, an event signal or a host wait block on the earlier transfers of its
-        // stream. Other ops need not block, because they affect only their own stream. The op's own
+        // Transfers, event signals and host waits must wait for the earlier transfers on their
+        // stream. Other ops need not, because they affect only their own stream. The op's own
         // channel is excluded, because transfers on one channel finish in order anyway.
         if (step.issued != 0 || op.signals != kNone || std::holds_alternative<HostWait>(op.what))
           step.awaited |= on_stream[static_cast<std::size_t>(op.stream)] & ~step.issued;
@@ -115,7 +115,8 @@ class InOrderRank {
   const Program& program_;
   // The number of transfers issued so far on each channel.
   std::array<std::uint32_t, kMaxChannels> issued_{};
-  // For each channel, pointers to the other participants' counters in `issued_`.
+  // For each channel, pointers to the transfer counters (`issued_`) of the other ranks on that
+  // channel.
   std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;
   ChannelBits unfinished_ = 0;
   std::vector<std::vector<Step>> steps_;  // the steps of each block

@@ -22,7 +22,8 @@
 
 namespace stepcast {
 
-/// The set of ops that are guaranteed to have finished at some point during one call of a block.
+/// The set of ops that are guaranteed to have finished by a given point in one call (execution) of
+/// a block.
 template <int kStreams>
 struct Past {
   StreamClock<kStreams> ended;  ///< the number of finished ops of this call, per stream
@@ -55,8 +56,9 @@ class ClockSets {
   std::span<const std::uint32_t> operator[](std::uint32_t set) const {
     return {members_.data() + begin_[set], members_.data() + begin_[set + 1]};
   }
-  /// Returns the ID of the sorted set `members`, and adds the set if it is new. `members` must not
-  /// be one of the sets that the constructor created.
+  /// Returns the ID of the sorted set `members`, and adds the set if it is new. Do not pass one of
+  /// the single-element sets that the constructor created: they are not searched, so the set would
+  /// get a second ID.
   std::uint32_t number_of(std::span<const std::uint32_t> members) {
     const auto count = static_cast<std::uint32_t>(begin_.size() - 1);
     for (std::uint32_t set = count; set-- > singles_;)
@@ -206,8 +208,8 @@ class BlockOrderFinder {
   std::vector<std::uint32_t> signal_of_;  // each event's index in order_.signals, or kNone
 };
 
-/// The happens-before order (BlockOrder) within each block (reusable op sequence) of a program. The
-/// entries of blocks that are never executed are empty.
+/// The happens-before order of the ops within each block of a program. A block is a reusable
+/// sequence of ops. A block that is never executed has an empty entry in `blocks`.
 template <int kStreams>
 struct ProgramOrder {
   ProgramOrder(const Program& program, const std::vector<std::uint8_t>& is_called) {
@@ -347,15 +349,18 @@ class IssueOrder {
     std::size_t merge = 0;  ///< index into Effect::merges
     OwnOps own;
   };
-  /// The precomputed updates of the vector clocks that one execution of a block causes.
+  /// Describes how one execution of a block updates the vector clocks. It is precomputed for each
+  /// block.
   struct Effect {
     const BlockOrder<kStreams>* block = nullptr;
-    std::vector<Place> awaited = {};  ///< the clocks of BlockOrder::awaited
+    /// The clocks of the events that the block waits for and that earlier calls must signal.
+    std::vector<Place> awaited = {};
     /// The sets of clocks to combine by taking their elementwise maximum.
     std::vector<std::vector<Place>> merges = {};
     std::vector<Update> updates = {};
 
-    /// Returns the position in `clocks_` of `source`, a member of a set in BlockOrder::known.
+    /// Returns the position in `clocks_` of the vector clock `source`. A block numbers its clocks
+    /// locally: first the streams, then the CPU, then the events that it waits for.
     Place place_of(std::uint32_t source) const {
       return source < kFirstEvent ? Place{source, 0} : awaited[source - kFirstEvent];
     }
@@ -387,7 +392,7 @@ class IssueOrder {
 
   std::vector<Effect> effects_;  // indexed by block
   /// The vector clocks at the start of the current call: one for each stream, one for the CPU, and
-  /// one for each instance of an event.
+  /// one for each event. An event that is specific to a microbatch has one clock per microbatch.
   std::vector<Clock> clocks_;
   // Whether each entry of `clocks_` has been set. The flags are not bytes, because a byte store may
   // alias any member and would hinder optimization.

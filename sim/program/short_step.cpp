@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// The minimum number of steady-state periods to keep. The short step also keeps at least one
-/// period more than the lifetime of any microbatch.
+/// The minimum number of repetitions (periods) of the pipeline's steady state that a shortened step
+/// keeps. The kept calls must also span one period more than any microbatch does from its first
+/// call to its last.
 constexpr std::size_t kLeastPeriods = 3;
 
 /// The positions of the first and last call of a microbatch, and the number of its calls.
@@ -29,17 +30,19 @@ std::vector<MicrobatchCalls> calls_by_microbatch(std::span<const Call> calls,
   return microbatches;
 }
 
-/// The periods that the short step omits.
+/// In the steady state of a pipeline, a sequence of calls (a period) repeats. This struct describes
+/// the consecutive periods that are removed to shorten the step.
 struct OmittedPeriods {
-  std::size_t begin = 0;    ///< position of the first omitted call
-  std::size_t length = 0;   ///< calls per period
-  std::size_t advance = 0;  ///< microbatches per period
+  std::size_t begin = 0;   ///< position of the first omitted call
+  std::size_t length = 0;  ///< the number of calls in one repetition of the steady state
+  /// The number of microbatches in one repetition of the steady-state call sequence.
+  std::size_t advance = 0;
   std::size_t count = 0;
 };
 
-/// Looks for a repeating sequence of calls around the middle of the step, and returns the periods
-/// that can be omitted. `lifetime` is the largest distance between the first and the last call of
-/// any microbatch.
+/// Finds the pipeline's steady state, a sequence of calls that repeats around the middle of the
+/// step, and returns the repetitions that can be omitted. `lifetime` is the largest distance in
+/// `calls` between the first and the last call of any microbatch.
 std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::size_t lifetime) {
   const std::size_t middle = calls.size() / 2;
   // The number of calls compared so far, which is capped to keep the search linear.
@@ -67,8 +70,9 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
   return std::nullopt;
 }
 
-/// Returns whether every microbatch of the full step maps to a microbatch in `kept` that has the
-/// same number of calls. This is false if renumbering gave two microbatches the same number.
+/// Checks the shortened call list `kept`. Shortening renumbers the later microbatches; each
+/// microbatch of the full step must still have the same number of calls under its new number.
+/// Returns false otherwise, for example if two microbatches were merged by getting the same number.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
                       const OmittedPeriods& omitted) {
   std::vector<std::uint32_t> counts(microbatches.size());

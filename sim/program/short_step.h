@@ -28,8 +28,9 @@ namespace stepcast {
 
 struct ShortStep {
   std::vector<Call> calls;
-  std::uint32_t num_microbatches = 0;   ///< 1 + the highest microbatch of `calls`
-  std::vector<std::uint8_t> is_called;  ///< whether the step calls each block
+  std::uint32_t num_microbatches = 0;  ///< 1 + the highest microbatch of `calls`
+  /// One flag per block (op sequence) of the program: whether the step executes that block.
+  std::vector<std::uint8_t> is_called;
 };
 
 /// Returns the calls of `program` with most repetitions of the steady state omitted, or all calls

@@ -14,7 +14,8 @@ double share_sent(CollectiveKind kind, double members) {
     case CollectiveKind::kAllGather:
     case CollectiveKind::kReduceScatter:
     case CollectiveKind::kAllToAll:
-    case CollectiveKind::kBroadcast:  // The last rank of the chain sends nothing.
+    // A broadcast is forwarded from rank to rank, so every rank except the last one sends the data.
+    case CollectiveKind::kBroadcast:
     case CollectiveKind::kReduce:
       return all_but_own;
     case CollectiveKind::kSendRecv:

@@ -126,8 +126,8 @@ struct LifeStep {
     return kind == other.kind && are_same(columns, other.columns);
   }
 };
-/// One block's accesses to one buffer, in order. Accesses that an earlier access already covers are
-/// omitted.
+/// One block's accesses to one buffer, in order. Redundant accesses are omitted: reads of columns
+/// that were already read or written, and writes of columns that were already written.
 using LifeSteps = std::vector<LifeStep>;
 
 void add_step(LifeSteps& steps, const LifeStep& step) {
@@ -225,8 +225,8 @@ bool all_of(std::uint32_t streams, Holds holds) {
 /// write and the reads after it, which may conflict with later calls.
 template <int kStreams>
 struct OrderedUse {
-  /// An access on `stream` that must be ordered after earlier calls, because this block has not yet
-  /// allocated or written the buffer.
+  /// An access on `stream` that happens before this block allocates or writes the buffer. It may
+  /// race with accesses in earlier block calls, so it must be ordered after them.
   struct Demand {
     Stream stream{};
     const Past<kStreams>* past = nullptr;
@@ -269,7 +269,8 @@ class CallsCheck {
         uses_(program.blocks.size()),
         next_touch_(program.buffers.size()) {}
 
-  /// Checks each of the program's blocks, and then the call sequence of each of `steps`.
+  /// Returns whether all buffer accesses are valid. Checks each block on its own first, and then
+  /// the sequence of block calls in each of `steps`.
   bool run(std::span<const ShortStep> steps) {
     find_streams();
     for (BlockId block = 0; block < program_.blocks.size(); ++block)
@@ -389,8 +390,8 @@ class CallsCheck {
     return true;
   }
 
-  /// Records an access that must follow earlier calls, unless a recorded access on the same stream
-  /// already implies that order.
+  /// Adds `demand`, an access that must be ordered after earlier block calls, to `order`. Skips it
+  /// if a demand on the same stream already requires that ordering.
   static void demand(Order& order, const typename Order::Demand& demand) {
     for (const auto& known : order.demands)
       if (known.stream == demand.stream && (known.of_readers || !demand.of_readers)) return;
@@ -433,8 +434,8 @@ class CallsCheck {
     const InstanceIndex instances(classes_, microbatches);
     std::vector<Lives::State> states(instances.size(), Lives::kDead);
     std::vector<Users> users(instances.size());
-    // The table is left uninitialized: only the entries of the streams in Users::readers are read,
-    // so most of it is never touched.
+    // `last_reads` is left uninitialized because most of it is never used. An entry is read only if
+    // its stream is in Users::readers.
     const auto last_reads =
         std::make_unique_for_overwrite<std::uint32_t[]>(kStreams * users.size());
     const auto for_each_resident = [&](auto act) {

@@ -14,9 +14,9 @@ namespace stepcast {
 /// (verify_ops.h) would find no error. A result of false is inconclusive, because this check treats
 /// accesses to different rows of one buffer as conflicts. All IDs in the program must be in range.
 bool calls_are_sound(const Program& program);
-/// Returns whether calls_are_sound() is true for every program. Consecutive programs with the same
-/// buffer access pattern, such as the middle stages of a pipeline, share the analysis of their
-/// blocks.
+/// Quickly checks the buffer accesses and events of all `programs`, and returns true if every one
+/// passes. Consecutive programs with the same buffer access pattern, such as the middle stages of a
+/// pipeline, share the analysis of their blocks.
 bool calls_are_sound(std::span<const Program> programs);
 
 }  // namespace stepcast

@@ -173,8 +173,8 @@ class ProgramWalk {
           !order_.ordered(before.stream, before.position, stream_))
         add_race(id, writes ? "is overwritten" : "is read",
                  before.writes ? "was written" : "may still be read", before.stream);
-    // Forget the earlier accesses that the new access covers. Any later op that is ordered after
-    // the new access is also ordered after them.
+    // Forget the earlier accesses that the new access supersedes. Their ranges lie within the new
+    // range, and any later op that is ordered after the new access is also ordered after them.
     std::erase_if(state.touches, [&](const PieceTouch& before) {
       return piece.holds(before.piece) && (writes || (!before.writes && before.stream == stream_));
     });

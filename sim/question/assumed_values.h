@@ -14,11 +14,12 @@ namespace stepcast {
 
 class AssumedValues {
  protected:
-  /// Keeps a reference to `given`.
+  /// `given` holds the settings that the user has specified, and must outlive this object.
   explicit AssumedValues(const Changes& given) : given_(given) {}
 
-  /// Sets the field `path` to the default `value`, unless the user has set that field. The default
-  /// is listed in the note as "`flag` `value`", or not listed if `flag` is empty.
+  /// Sets the field `path` to the default `value`, unless the user has set that field. The note
+  /// that tells the user about assumed defaults lists it as the command-line option `flag` followed
+  /// by `value`. If `flag` is empty, it is not listed.
   void assume(std::string_view flag, const std::string& path, const std::string& value) {
     if (value_set(given_, path)) return;
     changes_.push_back(path + "=" + value);
@@ -36,7 +37,8 @@ class AssumedValues {
     assume("", path, value);
   }
 
-  /// Adds a default to the note. `prefix` is what a user would type before `value`.
+  /// Lists the default `value` of the field `path` in the note that tells the user what was
+  /// assumed. `prefix` is what the user would type before the value, such as "--set PATH=".
   void mention(const std::string& prefix, const std::string& path, const std::string& value) {
     note_.push_back(prefix + value);
     values_.push_back({path, value});

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the value of num_gpus in `changes`. If it is not set, returns the GPU count that the
-/// parallel sizes in `changes` require.
+/// Returns the num_gpus that the scenario overrides in `changes` set. If they do not set it,
+/// returns the GPU count that their parallelism degrees require.
 std::int64_t cards_needed(const Changes& changes) {
   // Cap each parallel size so that their product cannot overflow.
   constexpr std::int64_t kLargestDegree = 1024;
@@ -40,10 +40,11 @@ void resolve_card(Changes& changes, const Question& question, const Library& lib
     return;
   }
   const std::int64_t gpus = question.num_gpus > 0 ? question.num_gpus : cards_needed(changes);
-  // Do not select the single-card machine if the GPU count comes from a scenario file or a search.
+  // Do not switch to the single-GPU topology if a scenario file or a search determines the GPU
+  // count, which may then be larger than `gpus`.
   if (gpus == 1 && (question.open_size || !question.scenario.empty())) return;
-  // Do not select the single-card machine if the user overrides node or network fields, because
-  // those imply a server.
+  // Do not switch to the single-GPU topology if the user overrides node or network fields, because
+  // those imply a multi-GPU server or a cluster.
   if (gpus == 1 && std::ranges::any_of(changes, [](const std::string& change) {
         return is_listed(
             change,

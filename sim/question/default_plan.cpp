@@ -26,8 +26,8 @@ std::string fault_of_plan(const Scenario& scenario) {
 bool keeps_usual_settings(const Scenario& scenario) {
   const Framework framework = scenario.software.framework;
   const bool is_fine_tuning = scenario.training.adapters || scenario.run.counts_epochs();
-  // Keep the default plan if the software uses FSDP and its framework's restrictions are unknown
-  // (kAny). A search could otherwise choose a plan that the software cannot run.
+  // Keep the default plan for an FSDP run on an unspecified framework (kAny). Its restrictions are
+  // unknown, so a search might choose a plan that it cannot run.
   if (framework == Framework::kAny && scenario.plan.zero_stage == 3) return true;
   return is_data_parallel_only(framework) || (is_fine_tuning && framework != Framework::kMegatron);
 }

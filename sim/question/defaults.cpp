@@ -49,7 +49,8 @@ bool changes_any(const Changes& changes, std::initializer_list<std::string_view>
   });
 }
 
-/// Returns the number that `path` is set to, or 0.
+/// Returns the number that the overrides in `changes` assign to the field `path`, or 0 if there is
+/// none.
 double real_set(const Changes& changes, const std::string& path) {
   const std::string text = value_set(changes, path).value_or("");
   return number_of<double>(text).value_or(0);
@@ -265,8 +266,8 @@ class DefaultsChooser : AssumedValues {
 
   /// Adds the default plan settings that are typical for the stack's framework.
   void choose_plan(const Model& model, std::int64_t gpus, std::int64_t per_gpu) {
-    // A plan object that specifies dp is treated as complete, like the plans that a search prints.
-    // Add no defaults to it, because an option that it omits is meant to be off.
+    // If the user passes a plan object with dp, such as one printed by `stepcast search`, treat it
+    // as complete and add no defaults. An option that it omits is meant to be off.
     if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
     changes_.emplace_back("plan={}");
     if (number_set(given_, "plan.tp", 1) > 1) changes_.emplace_back("plan.sequence_parallel=true");
@@ -323,9 +324,11 @@ class DefaultsChooser : AssumedValues {
     if (stage == 0 || value_set(given_, "plan.zero_stage") == "0")
       return assume("", "plan.overlap_grad_reduce", "true");
     // Default to defer_grad_sync, because the Hugging Face Trainer runs all microbatches but the
-    // last under no_sync(). Skip this if ZeRO-3 was selected only through --set. The fixes
-    // suggested for an out-of-memory job are predicted without this default, and applying them must
-    // give the same result.
+    // last under no_sync().
+    //
+    // Skip this if ZeRO-3 was selected only through --set. stepcast suggests such a --set for a job
+    // that runs out of memory, and predicts its effect without this default. A user who follows the
+    // suggestion must get the same result.
     if (stage == 3 && follows_trl() && stack_->traits.fsdp2 &&
         number_set(question_.flags, "plan.zero_stage", shards ? 3 : 0) == 3)
       assume("", "plan.defer_grad_sync", "true");
@@ -367,8 +370,9 @@ class DefaultsChooser : AssumedValues {
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
     const std::int64_t unit = gpus * number_set(given_, "plan.micro_batch_size", 1);
-    // If `unit` is not a power of two, round to a larger multiple, so that more GPU counts divide
-    // the batch.
+    // Round the batch size to a multiple of `unit`, which is one microbatch per GPU. If `unit` is
+    // not a power of two, round more coarsely, so that the batch size is also divisible by more GPU
+    // counts.
     const std::int64_t multiple =
         unit *
         (std::has_single_bit(static_cast<std::uint64_t>(unit)) ? 1 : kPretrainingSequencesPerGpu);
@@ -415,8 +419,8 @@ class DefaultsChooser : AssumedValues {
            model.max_positions > 0 ? std::min(model.max_positions, usual) : usual);
   }
 
-  /// Adds the defaults that complete fine-tuning flags, such as the rank for --lora. Setting the
-  /// same field with --set does not trigger these defaults.
+  /// Adds the defaults that fine-tuning flags imply, such as a LoRA rank for --lora. They are not
+  /// added if the user enables the feature with --set instead of its flag.
   void choose_for_flags() {
     const Changes& flags = question_.flags;
     if (changes_adapters(flags) && !file_has("adapters")) {

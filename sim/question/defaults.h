@@ -46,9 +46,9 @@ struct QuestionDefaults {
   MessageFields values = {};  ///< the defaults in `note`, as (field path, value) pairs
 };
 
-/// Returns defaults for the fields that `question` does not set. If it has a scenario file,
-/// defaults are added only to complete fine-tuning flags, such as the rank for --lora. Throws
-/// Error(kUsage) for flags that contradict each other.
+/// Returns defaults for the scenario fields that the user's arguments (`question`) do not set. If
+/// the user gave a scenario file, the only defaults are those that fine-tuning flags need, such as
+/// the adapter rank for --lora. Throws Error(kUsage) for flags that contradict each other.
 QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library);
 
 }  // namespace stepcast

@@ -23,9 +23,10 @@ namespace {
 enum class ProbeUse : std::uint8_t { kNotAtAll, kOnlyRuns, kWithProfiles };
 using ProbeUses = std::map<std::string, ProbeUse>;
 
-/// Appends overrides for the device and network profiles in the probe `folder` to `profiles`, and
-/// returns which of the folder's results are usable. Profiles from a later folder replace those
-/// from an earlier folder, both for the target and for all probes.
+/// Appends to `profiles` the scenario overrides that select the device and network profiles
+/// measured by `stepcast probe` in `folder`. Returns which of the folder's results are usable. If
+/// there are several folders, the last one's profiles apply, both to the scenario being predicted
+/// and to the training runs of all folders.
 ProbeUse add_probe_profiles(const std::string& folder, const MeasurementContext& context,
                             Changes& profiles) {
   if (const std::string other = other_gpu_of_probes(folder, context.library); !other.empty()) {
@@ -115,8 +116,9 @@ bool is_same_measured_run(const Observation& one, const Observation& other) {
          (one.time_ratio > 0 || agree(one.memory_ratio, other.memory_ratio));
 }
 
-/// Applies the overrides of `source`, and returns the scenario's member `key` as a shipped name or
-/// JSON text. Returns "" if there is no such member.
+/// Returns the scenario's member `key`, such as "topology", after applying the overrides of
+/// `source`. The result is the name of a shipped file, or JSON text if the member is inline.
+/// Returns "" if there is no such member.
 std::string part_argument(const ScenarioSource& source, const Library& library,
                           std::string_view key) {
   const std::string text = changed_scenario_text(source.scenario, library, source.changes);
@@ -135,7 +137,8 @@ std::string part_argument(const ScenarioSource& source, const Library& library,
 
 }  // namespace
 
-// The message repeats the first warning, because some callers show no notes after an error.
+// The first warning in `notes` explains why a run was not usable. The error message repeats it,
+// because some callers do not print the notes after an error.
 void reject_without_runs(std::span<const std::string> paths, std::span<const Note> notes) {
   const auto reason = std::ranges::find(notes, Note::Kind::kWarning, &Note::kind);
   reject_measured(
@@ -222,8 +225,8 @@ std::string calibrated_network_argument(const ScenarioSource& source, const Libr
   std::optional<JsonValue> profile = document.root().member("network_profile");
   if (const auto topology = document.root().member("topology"); !profile && topology)
     profile = topology->member("network_profile");
-  // Ignore shipped profiles, which are given by name, and their variants, which have the key
-  // "like".
+  // Return only a profile that was fitted to the user's network. Skip shipped profiles, which the
+  // scenario gives by name, and profiles that inherit from another through the key "like".
   if (!profile || profile->member("like") || !profile->member("grade") ||
       profile->member("grade")->as_string() != name_of(Grade::kFitted))
     return "";

@@ -26,10 +26,13 @@ struct MeasurementContext {
 };
 
 struct UserMeasurements {
-  Changes profiles;               ///< overrides that select the profiles found in probe folders
+  /// The scenario overrides that select the calibration profiles found in the folders of `stepcast
+  /// probe`.
+  Changes profiles;
   std::vector<Observation> runs;  ///< the measured runs, each simulated with `profiles`
 
-  /// Returns the overrides that add `profiles` and `runs` to a scenario.
+  /// Returns the --set overrides that make a scenario use the calibration profiles in `profiles`
+  /// and the measured runs in `runs`.
   Changes changes() const;
   /// If the scenario `source` includes a measured step time, adds that measurement to `runs` unless
   /// it is already there. An implausible time is skipped with a warning.
@@ -51,7 +54,8 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
 [[noreturn]] void reject_without_runs(std::span<const std::string> paths,
                                       std::span<const Note> notes);
 
-/// Returns the shipped name or the JSON text of the topology of `source`.
+/// Returns the topology of the scenario `source`: its name if it is a built-in topology, and
+/// otherwise its JSON text.
 std::string topology_argument(const ScenarioSource& source, const Library& library);
 
 /// Returns the JSON text of the network profile of `source` if the user calibrated it, or else "".

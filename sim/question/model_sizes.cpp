@@ -15,8 +15,8 @@
 namespace stepcast {
 namespace {
 
-/// The model families in which a size such as "7b" is looked up, in order of preference. In these
-/// families, every model with such a plain size in its name is dense.
+/// The model families to search, in order of preference, when the user gives only a size such as
+/// "7b". In these families, a model whose name ends in such a size is dense, not MoE.
 constexpr std::string_view kCommonFamilies =
     "llama3.1 llama3.2 llama3 llama2 qwen3 qwen2.5 gemma3 gpt3";
 
@@ -51,7 +51,8 @@ std::vector<std::string> shipped_models_of_size(const std::string& name, const L
   return models;
 }
 
-/// The sizes of a model with the layers of Llama 3: GQA, SwiGLU, RMSNorm and no biases.
+/// The dimensions of a dense model with the architecture of Llama 3: GQA, SwiGLU, RMSNorm and no
+/// biases.
 struct DenseShape {
   static constexpr std::int64_t kKvHeads = 8;
   std::int64_t layers = 0, hidden = 0, ffn = 0, vocab = 0;

@@ -35,8 +35,8 @@ class Notes {
     add(omission_note(code, what, std::move(fields)));
   }
 
-  /// Returns the notes without the listener, so that a result can keep them after the listener's
-  /// captured variables are gone.
+  /// Returns these notes with the listener callback removed. A result can then store them safely
+  /// after the variables that the callback captures have been destroyed.
   Notes without_listener() && {
     listener_ = {};
     return std::move(*this);

@@ -1,4 +1,4 @@
-// Computes how much faster a searched plan is than a framework's default settings.
+// Computes how much faster the best plan of a search is than a framework's default plan.
 #pragma once
 
 #include <optional>

@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// run.sh writes the name of each GPU on a line of this file.
+/// The file in which the benchmark script (sim/probe/scripts/run.sh) records GPU names, one per
+/// line.
 constexpr std::string_view kRecordedGpuFile = "gpu.txt";
 
 std::string result_file(const std::string& folder, std::string_view name,
@@ -52,9 +53,10 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
     warning.fields.push_back({"folder", folder});
     notes.add(std::move(warning));
   }
-  // Drop the profile's residual corrections, which apply only at the measured number of ranks. They
-  // would hide the error of the fitted constants when the probes are simulated, so the prediction
-  // for the larger target job would not be corrected for that error.
+  // Drop the profile's residual corrections, which apply only at the measured number of ranks. The
+  // short benchmark runs (probes) would benefit from them, but the larger target job would not. The
+  // probes must show the same error as the target job, because that error is used to correct its
+  // prediction.
   calibration.profile.corrections.clear();
   try {
     return checked_profile_text(calibration.profile, "nccl-tests of stepcast probe");

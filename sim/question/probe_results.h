@@ -28,10 +28,12 @@ std::optional<std::vector<std::string>> measured_profiles(const std::string& fol
                                                           const std::string& cluster,
                                                           const Library& library, Notes& notes);
 
-/// Returns why the probe whose scenario is `file` has no log.
+/// Returns a message that explains why a trial run of `stepcast probe` has no log: it ran out of
+/// memory, failed, or has not run yet. `file` is the run's scenario file.
 std::string why_not_measured(const std::string& file);
 
-/// Returns whether the probe with the scenario `file` ran out of GPU memory, not host memory.
+/// Returns whether a trial run of `stepcast probe` failed because it ran out of GPU memory. `file`
+/// is the run's scenario file. Running out of host memory does not count.
 bool exhausted_gpu_memory(const std::string& file);
 
 }  // namespace stepcast

@@ -24,9 +24,9 @@ namespace stepcast {
 class DataSetCache;
 struct RlScenario;
 
-/// Returns an empty cache for Question::data_sets. Questions that share the cache read each data
-/// set only once. The cache does not detect modified files, so do not keep it longer than those
-/// Questions.
+/// Returns an empty cache of data sets, to be stored in Question::data_sets. Queries that share the
+/// cache read each data set only once. The cache does not detect modified files, so discard it when
+/// those queries are finished.
 std::shared_ptr<DataSetCache> new_data_set_cache();
 
 struct Question {
@@ -37,7 +37,7 @@ struct Question {
   /// `sets`, they also select related defaults, such as the LoRA rank.
   Changes flags = {};
   Changes sets = {};                       ///< the values of --set, applied after `flags`
-  std::vector<std::string> measured = {};  ///< the paths of --measured
+  std::vector<std::string> measured = {};  ///< the paths given with --measured
   std::string tokenizer = {};
   bool needs_plan = true;               ///< false for a search, which chooses the plan
   std::int64_t num_gpus = 0;            ///< if nonzero, overrides num_gpus in `flags` and `sets`
@@ -52,8 +52,8 @@ struct Question {
   std::shared_ptr<DataSetCache> data_sets = {};
   /// The value of --tokens, or 0 if not given. The default batch size depends on it.
   double tokens = 0;
-  /// Whether a plan search may replace the framework's default plan (choose_default_plan()). It
-  /// applies only if the user gives neither a scenario nor a plan setting.
+  /// Whether a plan search may replace the framework's default plan (choose_default_plan()). This
+  /// flag has an effect only if the user gives neither a scenario nor a plan setting.
   bool fits_plan = false;
   /// If true, a measured step time in the user's scenario file corrects the prediction, as if the
   /// file had been passed to --measured.
@@ -64,8 +64,8 @@ struct Question {
 struct ScenarioSource {
   std::string scenario;
   Changes changes;
-  /// The Hugging Face model name and the data set path as the user gave them. In `changes` they are
-  /// replaced by a model and by sample lengths.
+  /// The Hugging Face model name and the data set path, as the user gave them. `changes` holds what
+  /// they resolved to instead: the model's description and the data set's sample lengths.
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
   /// True if the plan is the framework's default, chosen by neither the user nor a search (see

@@ -147,7 +147,8 @@ class ReplicaSearch {
     return std::ranges::min_element(tried_[offer], {}, key_of)->first;
   }
 
-  /// Returns whether `gpus` GPUs might win if they were as efficient as the best count so far.
+  /// Returns whether `gpus` GPUs might rank above the offer's best GPU count so far, assuming that
+  /// throughput scales linearly with the GPU count.
   bool might_win(std::size_t offer, std::int64_t gpus) {
     const std::int64_t known = best(offer);
     const ClusterAnswer& answer = visit(offer, known);
@@ -209,7 +210,8 @@ class ReplicaSearch {
   OfferComparison& comparison_;
   const Scenario base_;
   std::vector<Topology> topologies_;  // indexed by offer
-  // tried_[offer][gpus] is the index of that result in comparison_.answers.
+  // tried_[offer][gpus] is the index in comparison_.answers of the prediction for that offer and
+  // GPU count.
   std::vector<std::map<std::int64_t, std::size_t>> tried_;
   std::map<std::string, std::vector<RecordOrigin>> records_;  // the captures of each GPU generation
 };

@@ -1,5 +1,5 @@
-// Chooses the cluster and the number of replicas for a captured script. The script fixes the rest
-// of its parallelism.
+// Chooses the cluster and the number of data-parallel replicas for a captured training script. All
+// other parallelism is determined by the script and is not searched.
 #pragma once
 
 #include <functional>
@@ -16,7 +16,8 @@ using CaptureOnGpus = std::function<std::string(const Topology& topology, std::i
 
 struct ReplicaOptions {
   double headroom = 0;  ///< the fraction of GPU memory that must stay free
-  /// If no callback is set, configurations that would need a new capture are rejected.
+  /// Captures the script again for another cluster or GPU count. If this callback is not set,
+  /// configurations that would need a new capture are rejected.
   CaptureOnGpus capture = {};
 };
 

@@ -60,8 +60,9 @@ class RlDefaults : AssumedValues {
       assume_field("rl.token_budget", std::to_string(std::max(longest, kUsualBudget)));
   }
 
-  /// Chooses default lengths, and default batch sizes that divide evenly among the trainer's `gpus`
-  /// GPUs. Returns the maximum prompt length plus the maximum response length.
+  /// Chooses defaults for the prompt and response lengths, and for batch sizes that divide evenly
+  /// among the trainer's `gpus` GPUs. Returns the maximum prompt length plus the maximum response
+  /// length.
   std::int64_t choose_batch(std::int64_t gpus) {
     constexpr std::int64_t kUsualPrompts = 512, kUsualMinibatch = 512;
     const auto power_of_two = [](std::int64_t least) {
@@ -94,8 +95,8 @@ class RlDefaults : AssumedValues {
     const std::string usual = needs_megatron ? "megatron-core" : "transformers";
     assume("--stack", "stack", usual);
     const std::string stack = value_set(given_, "stack").value_or(usual);
-    // Default to FlashAttention-2 on Ampere and later GPUs, which it requires. Support for bf16
-    // identifies those GPUs.
+    // Default to FlashAttention-2 if the GPU supports it. It requires Ampere or later, which is
+    // detected by the GPU's support for bf16.
     if (stack == "transformers" && device.peak_bf16 > FlopsPerSec{})
       assume("", "stack.attention", "flash2");
     assume("", "training.loss", "fused");
@@ -243,7 +244,7 @@ class RlRuns {
   const MeasurementContext& context_;
   const std::int64_t response_length_;
   std::vector<CheckedRun> runs_;
-  // Each run's observation and its summary for the user, keyed by file.
+  // Maps each run's file to its measured / simulated time ratios and to a summary for the user.
   std::map<std::string, std::pair<RlObservation, std::string>> details_;
 };
 

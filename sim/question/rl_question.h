@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Implements defaults_for() for RL, with the settings of verl's examples.
+/// Returns defaults for the fields of an RL scenario that the user's arguments (`question`) do not
+/// set. The values follow verl's examples.
 QuestionDefaults rl_defaults(const OpenQuestion& question, const Library& library);
 
 /// Reads measured RL runs from `paths`, and returns an "rl.observations=..." override that adds

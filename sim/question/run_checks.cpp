@@ -13,8 +13,8 @@ namespace {
 
 /// If a scenario describes a run correctly, the simulation is rarely off by more than this factor.
 constexpr double kPlausibleFactor = 2;
-/// A step time that is off by more than this factor is implausible, unless a slow network or the
-/// framework's overhead on CPUs could explain it.
+/// A measured step time that differs from the simulation by more than this factor is implausible,
+/// unless a slow network or the framework's overhead on CPUs could explain it.
 constexpr double kUnexplainedFactor = 3;
 /// A run is an outlier if it differs by more than kOutlierFactor from the median of similar runs,
 /// and most of those runs are within kAgreementFactor of the median.
@@ -35,8 +35,9 @@ std::string time_ratio_text(const Observation& observation) {
 std::string slow_network_text(const Observation& observation) {
   const Regime& regime = observation.regime;
   if (observation.time_ratio <= 1 || regime.network_load == 0) return "";
-  // Take the smaller of two estimates. Overlapped traffic explains the measured time once it fills
-  // the whole step. Exposed communication adds to the step in proportion to the network's slowdown.
+  // Estimate the network's slowdown in two ways, and take the smaller. In the first, the busiest
+  // link is slow enough to be busy for the entire measured step. In the second, exposed
+  // communication grows enough to account for the extra time.
   double slowdown = observation.time_ratio / regime.network_load;
   if (regime.network_wait > 0)
     slowdown = std::min(slowdown, 1 + (observation.time_ratio - 1) / regime.network_wait);
@@ -75,7 +76,7 @@ std::string implausible_time(const RunScenario& run, const Report& report,
 
 std::string implausible_memory(const RunScenario& run, const Report& report,
                                const Observation& observation) {
-  // Allow for confused units: a GiB is 7.4 % more than a GB.
+  // Tolerate a measurement that confuses GB with GiB, which is 7.4 % larger.
   constexpr double kCapacityTolerance = 1.08;
   Bytes weights = report.memory_capacity, capacity = report.memory_capacity;
   for (const StageMemory& stage : report.memory) {

@@ -27,7 +27,8 @@ struct SortedFile {
   std::string path;
   std::string stem;  ///< the path without its extensions, such as ".log.gz"
   RunFileKind kind;
-  std::string source = {};  ///< for a scenario: the `source` field of its measurements
+  /// For a scenario with measurements, where they came from, such as the name of a log file.
+  std::string source = {};
 
   bool describes_run() const {
     return kind == RunFileKind::kScenario || kind == RunFileKind::kConfiguration;
@@ -128,8 +129,8 @@ std::vector<RunFiles> runs_among(const std::vector<SortedFile>& files) {
   return runs;
 }
 
-/// Returns the runs in a folder of `stepcast probe`, without its scripts, profiles and failure
-/// logs.
+/// Returns the training runs among `files`, the contents of a folder that `stepcast probe` created.
+/// Ignores the folder's scripts, profiles and failure logs.
 std::vector<RunFiles> probes_among(std::vector<SortedFile> files, const std::string& folder) {
   std::erase_if(files, [](const SortedFile& file) {
     return is_beside_probes(file.path) || file.kind == RunFileKind::kConfiguration;
@@ -200,8 +201,8 @@ void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, N
     add_runs_in_folder(subfolder, found, notes);
 }
 
-/// Returns the run that `path` belongs to, paired with the log, scenario or configuration of the
-/// same base name.
+/// Returns the files of the training run to which `path` belongs. A log is paired with the scenario
+/// or framework configuration that has the same base name, and vice versa.
 RunFiles run_of_file(const std::filesystem::path& path) {
   const SortedFile named = sorted_file(path);
   if (named.kind == RunFileKind::kMeasuredScenario) return {.file = path, .is_scenario = true};

@@ -9,8 +9,9 @@ namespace stepcast {
 struct RunScenario {
   std::string file;  ///< names the run in messages
   Scenario scenario;
-  /// If the run was imported automatically, the equivalent `stepcast import` command, and otherwise
-  /// empty. Messages suggest it so that the user can inspect the generated scenario.
+  /// The `stepcast import` command that is equivalent to this run's automatic import, or empty if
+  /// the run was not imported. Messages suggest this command so that the user can inspect the
+  /// generated scenario.
   std::string import_command = {};
   bool is_probe = false;
 };

@@ -68,7 +68,9 @@ void resolve_image_size(Changes& changes, const Question& question, const Librar
     std::ranges::replace(changes, start + *size, start + std::to_string(std::llround(pixels)));
     return;
   }
-  const std::int64_t least = 4 * side * side;  // The processor's min_pixels is 2 x 2 tokens.
+  // The smallest image that the model's image processor allows (min_pixels) covers 2 x 2 image
+  // tokens.
+  const std::int64_t least = 4 * side * side;
   if (value_set(question.flags, kPixelsPath) && number_set(changes, kPixelsPath, least) < least)
     throw Error(ErrorKind::kUsage, "--image-pixels " + *size +
                                        " counts all pixels of an image, and this model needs at "

@@ -13,8 +13,8 @@
 
 namespace stepcast {
 
-/// Caches the sample lengths of data sets. Tokenizing takes seconds, and searches and advice
-/// resolve many variants of the same inputs.
+/// Caches the sample lengths of data sets. Tokenizing a data set takes seconds, and a search or a
+/// suggested fix loads many variants of a scenario that use the same data set.
 class DataSetCache {
  public:
   const DataSet& read(const std::string& file, const DataSetOptions& options) {
@@ -118,8 +118,9 @@ void resolve_lengths(UserFiles& files, const std::string& file, const DataSet& d
                           scenario_has(scenario, "run", "tokens");
   const std::string samples = "run.samples=" + std::to_string(data.samples);
   if (data.is_list_of_lengths) {
-    // Put the sample count in `defaults` rather than in `changes`, where it would select the
-    // fine-tuning defaults. A list of lengths may also describe pretraining documents.
+    // Setting run.samples in `changes`, the user's overrides, would make stepcast assume
+    // fine-tuning. A plain list of lengths may also describe pretraining documents, so set it in
+    // `defaults` instead.
     if (has_length || scenario_has(scenario, "run", "samples")) return;
     files.defaults.push_back(samples);
   } else {

@@ -13,8 +13,8 @@ struct UserFiles {
   /// accepts.
   Changes changes;
   Changes defaults = {};  ///< default overrides, to be applied before `changes`
-  /// The Hugging Face model name and the data set path as the user gave them, or empty if they were
-  /// not replaced in `changes`.
+  /// The Hugging Face model name and the data set path, as the user typed them. Each is set only if
+  /// resolve_user_files() replaced it with another value in `changes`.
   std::string checkpoint = {}, data_set = {};
 };
 

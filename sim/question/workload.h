@@ -1,5 +1,5 @@
-// A common interface to the three kinds of workload (described, captured and RL) for commands that
-// accept any of them.
+// A common interface to the three kinds of workload: a model with a parallelism plan, a captured
+// PyTorch script, and reinforcement learning (RL). Commands that accept any kind use it.
 #pragma once
 
 #include <cstdint>
@@ -22,19 +22,20 @@ enum class WorkloadKind : std::uint8_t {
   kRl,         ///< reinforcement learning: generating responses and training on them
 };
 
-/// Returns the kind of `scenario` after `changes`. `scenario` is a name, a path, JSON text or
-/// empty.
+/// Returns the kind of workload that `scenario` describes after the overrides `changes` are
+/// applied. `scenario` is a name, a path, JSON text or empty.
 WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
                      const Library& library);
 
-/// The options for comparing offers that apply only to some kinds of workload.
+/// Options for comparing GPU price offers that are specific to one kind of workload, such as RL.
 struct WorkloadOptions {
   ReplicaOptions replicas = {};
   RlSearchOptions rl = {};
 };
 
-/// A scenario source together with its WorkloadKind. The scenario is loaded only on demand, because
-/// the input of a search may have no plan yet, and loading it in full would fail.
+/// The source of a scenario, together with its kind of workload, such as RL. The scenario is loaded
+/// only on demand, because the input of a search may have no plan yet, and loading it in full would
+/// fail.
 class Workload {
  public:
   /// `library` must outlive the workload.
@@ -52,8 +53,8 @@ class Workload {
   Workload with(const Changes& changes) const;
 
   /// Returns a copy that can be loaded before a search has chosen its GPU count, which will be at
-  /// most `gpus`. For RL, num_gpus is set to `gpus`, but to at least one more than the number of
-  /// dedicated generation GPUs. Other workloads are returned unchanged.
+  /// most `gpus`. For RL, sets num_gpus to max(`gpus`, dedicated generation GPUs + 1), so that a
+  /// GPU remains for training. Other workloads are returned unchanged.
   Workload loadable_on(std::int64_t gpus) const;
 
   /// Loads the scenario and attaches its warnings. Throws for an RL workload; use rl() instead.
@@ -63,7 +64,8 @@ class Workload {
   /// nonzero `gpus` overrides the scenario's GPU count.
   Scenario trainer(std::int64_t gpus = 0) const;
 
-  /// Ranks the offers of `question`, whose scenario must be this workload's.
+  /// Ranks the GPU price offers in `question` for this workload. `question.scenario` must refer to
+  /// this workload's scenario.
   OfferComparison compare_offers(const OfferQuestion& question,
                                  const WorkloadOptions& options) const;
   /// Returns the overrides that apply the search result `answer`, with its GPUs and its plan, to

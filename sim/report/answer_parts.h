@@ -28,8 +28,8 @@ std::string memory_summary(const Report& report);
 void add_speed_line(Document& document, const Report& report);
 void add_run_line(Document& document, const Scenario& scenario, const Report& report);
 
-/// Adds a line that summarizes the assumptions behind the memory estimate of a fine-tuning job. It
-/// does not say how to change them.
+/// Adds a line that summarizes the assumptions behind the memory estimate of a fine-tuning job. The
+/// line omits the settings that change these assumptions.
 void add_assumed_memory(Document& document, const WorkloadFacts& facts);
 
 /// Adds a line for each warning. A non-verbose document gets only the first few warnings, followed

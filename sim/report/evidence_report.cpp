@@ -183,8 +183,8 @@ LabeledLines evidence_lines(const Report& report) {
 
 std::string least_certain_text(const Report& report) {
   const Evidence& evidence = report.evidence;
-  // Suggest no measurement if the data loader determines the step time, or if the kernels are
-  // measured already: it would not narrow the interval.
+  // A further measurement would not narrow the prediction interval if the data loader determines
+  // the step time, or if the kernel times are already measured. Suggest none in these cases.
   if (evidence.unknowns.empty() || report.step_time_high == report.loader_time ||
       report.facts->stack_sigma == 0)
     return "";

@@ -20,30 +20,34 @@ std::string close_limit_text(const Report& report);
 /// Returns "" if no measurement would help.
 std::string least_certain_text(const Report& report);
 
-/// Returns labeled lines: the user's runs, the most similar measured run, a nearby bottleneck, and
-/// the largest source of uncertainty.
+/// Returns report lines about the prediction's reliability: the user's measured runs, the most
+/// similar measured run, a resource that is close to being the bottleneck, and the largest source
+/// of uncertainty.
 LabeledLines evidence_lines(const Report& report);
 
 /// Returns report lines that explain adjustments to the expected step time: the correction from the
 /// user's measured runs, and a data loader bottleneck.
 LabeledLines correction_lines(const Report& report);
 
-/// Returns the evidence lines that are important enough for a short report: correction_lines(),
-/// plus a caution if no measured run is similar to the predicted run.
+/// Returns the lines about the prediction's reliability that a short report needs. They describe
+/// the correction from the user's measured runs and any data loader bottleneck, and warn if no
+/// measured run is similar to the predicted run.
 LabeledLines decisive_evidence_lines(const Report& report);
 
-/// Returns labeled lines that list the user's measured runs that corrected the time and the memory.
-/// Each run is shown with the deviation of its measurement from its simulation. Returns no lines if
-/// there are no such runs.
+/// Returns report lines that list the user's measured runs from which the predicted time and memory
+/// were corrected. For each run, they show how far the measurement deviates from its simulation.
+/// Returns no lines if there are no such runs.
 LabeledLines own_run_lines(const Scenario& scenario);
-/// Returns own_run_lines() as sentences, or "".
+/// Returns a paragraph that lists the user's measured runs from which the prediction was corrected,
+/// or "" if there are none.
 std::string own_runs_paragraph(const Scenario& scenario);
-/// Writes the user's runs as the member "measured_runs", unless there are none.
+/// Writes the user's measured runs, if there are any, as the JSON member "measured_runs".
 void write_own_runs(JsonWriter& json, const Scenario& scenario);
 
-/// Writes the members for the expected step time and its intervals.
+/// Writes the JSON members for the expected step time and its prediction intervals.
 void write_expected_time(JsonWriter& json, const Report& report);
-/// Writes the member "evidence".
+/// Writes the JSON member "evidence", which describes the measured runs that support the prediction
+/// and the sources of its uncertainty.
 void write_evidence(JsonWriter& json, const Report& report);
 
 }  // namespace stepcast

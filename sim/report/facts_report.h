@@ -1,4 +1,5 @@
-// Formats the StepFacts (workload/step_facts.h) of any kind of workload as text and JSON.
+// Formats a training step's metadata (StepFacts), such as its batch size and model FLOPs, as text
+// and JSON. It supports every kind of workload.
 #pragma once
 
 #include <span>
@@ -15,15 +16,17 @@ void write_facts(JsonWriter& json, std::span<const Fact> facts);
 /// samples. Throughputs such as samples/s use the expected step time. A memory-only report gets
 /// only the features that affect memory.
 LabeledLines feature_lines(const Report& report);
-/// Writes a JSON member for each feature that feature_lines() describes. Each throughput is written
-/// twice: for the simulated step time and for the expected step time.
+/// Writes a JSON member for each optional feature of the workload, such as images or
+/// variable-length samples. Each throughput is written twice: for the simulated step time, and for
+/// the expected step time, which is corrected with measured runs.
 void write_features(JsonWriter& json, const Report& report);
 
-/// Returns report lines about the traffic between sites and to parameter servers. Returns no lines
-/// if the plan uses neither.
+/// Returns report lines about the traffic between sites (groups of replicas that synchronize only
+/// every few steps) and to parameter servers. Returns no lines if the plan has neither.
 LabeledLines exchange_lines(const Report& report);
 
-/// Returns the condition under which the plan fits in memory, or "" if there is none.
+/// Returns a caveat for a plan that barely fits in memory or may not fit, such as that PyTorch must
+/// release its cached blocks. Returns "" if there is no caveat.
 std::string fit_condition_text(const Report& report);
 
 /// Formats the assumptions behind the memory estimate as one paragraph. Returns "" if there are

@@ -17,8 +17,8 @@ LabeledLines measured_lines(const Scenario& scenario, const Report& report, Deta
 /// Returns the line that compares `report` with the scenario's published step time, if it has one.
 LabeledLines published_lines(const Scenario& scenario, const Report& report);
 
-/// Writes the comparison of measured_lines() as the JSON member "measured". Writes nothing if the
-/// scenario has no `measured` values.
+/// Writes the comparison of the prediction with the scenario's `measured` values as the JSON member
+/// "measured". Writes nothing if the scenario has no such values.
 void write_measured(JsonWriter& json, const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -18,17 +18,20 @@ inline constexpr Ownership kUsualOwnership = {.capital = {},
                                               .power_per_gpu = {},
                                               .electricity_price = {}};
 
-/// Returns the cost of owning hardware with the price `purchase` for the duration `time`, under
-/// kUsualOwnership, plus the cost `electricity`.
+/// Returns the cost of owning hardware with the price `purchase` for the duration `time`:
+/// depreciation, interest and operation under the default terms (kUsualOwnership), plus
+/// `electricity`.
 Dollars cost_of_owning(Dollars purchase, Seconds time, Dollars electricity);
 
-/// Returns the power of the network equipment for which the topology specifies no power, including
-/// the facility's overhead (PUE). Predictions and upkeep() do not include this power.
+/// Returns the power that the network equipment draws according to the parts catalog, beyond what
+/// the topology specifies. The result includes the facility's overhead (PUE). Predicted energy and
+/// operating costs do not include this power.
 Watts unstated_network_power(const Topology& topology, const Switchgear& gear);
 
-/// Like cost_of_owning(), for a cluster whose servers and network `gear` together cost `purchase`.
-/// `electricity` is the cost from a prediction; this function adds the cost of
-/// unstated_network_power().
+/// Returns the cost of owning a cluster for the duration `time`, under the default financial terms.
+/// `purchase` is the price of its servers and its network equipment, `gear`. The result includes
+/// `electricity`, the predicted electricity cost, plus the electricity of network equipment whose
+/// power the topology does not specify.
 Dollars cost_of_owning_cluster(const Topology& topology, const Switchgear& gear, Dollars purchase,
                                Seconds time, Dollars electricity);
 
@@ -43,14 +46,15 @@ bool is_owned(const Topology& topology);
 /// network. Returns 0 if the cluster is not owned (see is_owned()).
 Dollars purchase_per_owned_gpu(const Topology& topology, std::int64_t num_gpus);
 
-/// Returns the hourly cost of owning the nodes that hold the first `num_gpus` GPUs and their
-/// network. It excludes the electricity that upkeep() reports. Returns 0 if the cluster is not
-/// owned.
+/// Returns the hourly cost of owning the nodes that hold the first `num_gpus` GPUs, and their
+/// network. Excludes the electricity for the power that the topology specifies, which upkeep()
+/// computes separately. Returns 0 if the cluster is not owned.
 Dollars owned_hour_of(const Topology& topology, std::int64_t num_gpus);
 
 struct OwnedCost {
   Dollars per_step = {};
-  /// The cost of the whole run with its spare nodes; 0 if the run has no length or never finishes.
+  /// The cost of the whole training run, including spare nodes. It is 0 if the run's length is not
+  /// specified, or if the run never finishes.
   Dollars run = {};
   DollarsPerHour per_gpu_hour = {};
 };

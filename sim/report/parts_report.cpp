@@ -14,8 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// How a part is configured in the parts list: its link speed, and its number of ports at that
-/// speed.
+/// How a hardware component, such as a switch or a cable, is used in the parts list: its link
+/// speed, and its number of ports at that speed.
 struct PartUse {
   BytesPerSec speed;  ///< the speed of one link, or 0 for a server
   std::int64_t ports = 1;
@@ -25,8 +25,8 @@ bool is_link_part(const NetworkPart& part) {
   return part.type == PartType::kCable || part.type == PartType::kTransceiver;
 }
 
-/// Returns whether the cable tier `tier` uses the part in `line`: as its cable, as a transceiver,
-/// or as a switch at either end.
+/// Returns whether the connections between two network levels (`tier`) use the hardware in `line`
+/// of the parts list: as their cable, as a transceiver, or as a switch at either end.
 bool serves_line(const PartsList& list, const CableTier& tier, const PartsLine& line) {
   if (line.part.type == PartType::kCable)
     return tier.name == line.level && tier.cable.name == line.part.name;
@@ -39,8 +39,8 @@ bool serves_line(const PartsList& list, const CableTier& tier, const PartsLine& 
   });
 }
 
-/// Returns the link speed and port count of a part. For a switch whose links have different speeds,
-/// uses the downlink speed.
+/// Returns the link speed and port count of the hardware in one `line` of the parts list. For a
+/// switch whose links have different speeds, uses the downlink speed.
 PartUse use_of_part(const PartsList& list, const PartsLine& line) {
   const NetworkPart& part = line.part;
   const auto tier = std::ranges::find_if(

@@ -30,7 +30,7 @@ void write_parts(JsonWriter& json, const PartsList& list);
 /// Returns a one-line description of a catalog part, including its price and the price's date and
 /// source.
 std::string catalog_part_text(const NetworkPart& part);
-/// Writes a part of the catalog as a JSON object.
+/// Writes one item of the hardware catalog, such as a switch or a cable, as a JSON object.
 void write_catalog_part(JsonWriter& json, const NetworkPart& part);
 
 }  // namespace stepcast

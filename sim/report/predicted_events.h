@@ -9,11 +9,11 @@
 
 namespace stepcast {
 
-/// Returns the TensorBoard tag for the time spent waiting on a communicator, named as in
-/// Report::idle: "wait/pipeline transfers".
+/// Returns the TensorBoard tag for the time spent waiting on a communicator, such as "wait/pipeline
+/// transfers". The text after the slash is the communicator's name in Report::idle.
 std::string wait_tag(const ChannelRow& channel);
-/// Returns the TensorBoard tag for the bytes sent on a communicator: "bytes_sent/data-parallel
-/// communication".
+/// Returns the TensorBoard tag for the bytes sent on a communicator, such as
+/// "bytes_sent/data-parallel communication".
 std::string bytes_tag(const ChannelRow& channel);
 
 /// Returns the predicted TensorBoard scalars `step_time_s`, `expected_step_time_s`, `tokens_per_s`,

@@ -61,8 +61,8 @@ std::string name_in(const Library& library, const std::string& file) {
   return file.starts_with(below) ? file.substr(below.size()) : file;
 }
 
-/// Returns the names of the snapshot's source files that still exist, but whose contents have
-/// changed.
+/// Returns the comma-separated names of the input files whose contents have changed since the
+/// prediction snapshot `quote` was saved. Files that no longer exist are skipped.
 std::string changed_files(const Quote& quote, const Library& library) {
   std::string names;
   for (const KnownFile& known : quote.files) {
@@ -99,7 +99,7 @@ std::string quotation(const std::string& name_or_path, const Library& library,
   std::string quote;
   for (const char c : json.text()) quote += c == '\n' ? "\n  " : std::string(1, c);
   quote.resize(quote.size() - 3);  // Remove the last line break and its indentation.
-  // Insert the snapshot's member before the closing brace of the scenario.
+  // Insert the "quote" member before the closing brace of the scenario's JSON.
   std::string text = written.text.substr(0, written.text.rfind('}'));
   while (text.back() == '\n') text.pop_back();
   return text + ",\n  \"quote\": " + quote + "\n}\n";

@@ -79,7 +79,7 @@ std::string devices_text(const Report& report) {
   return text;
 }
 
-/// Returns the link's traffic by process group: "data 80 %, pipeline 20 %".
+/// Returns each process group's share of the link's traffic, such as "data 80 %, pipeline 20 %".
 std::string loads_text(const HotLink& link) {
   std::string text;
   for (const auto& [group, share] : link.loads)
@@ -107,7 +107,8 @@ void add_hot_links(Document& document, const std::vector<HotLink>& links) {
                   ", ");
 }
 
-/// Formats the reserved memory of the most loaded stage, such as "61 GiB (90 %: 52 GiB to 72 GiB)".
+/// Formats the reserved memory of the most loaded stage with its 90 % interval, such as "61 GiB (90
+/// %: 52 GiB to 72 GiB)".
 std::string reserved_text(const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
   return to_text(fullest.reserved) + " (90 %: " + to_text(fullest.reserved_low) + " to " +

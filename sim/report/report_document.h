@@ -24,11 +24,13 @@ Document memory_document(const Scenario& scenario, const Report& report, Detail 
 /// peak memory.
 void add_peak(Document& document, const Report& report);
 
-/// Formats the step time with its interval and grade: "2.1 s (90 %: 1.7 s to 2.8 s, fitted)".
+/// Formats the step time with its prediction interval and how well its inputs are known (Grade),
+/// such as "2.1 s (90 %: 1.7 s to 2.8 s, fitted)".
 std::string step_time_text(const Report& report);
 
-/// Returns the entries of the time breakdown that are large enough to show, each with its color
-/// index. `is_idle` selects Report::idle instead of Report::compute.
+/// Returns the entries of the step-time breakdown that are large enough to show, each with its
+/// index in the chart's color palette. These are the waiting times if `is_idle` is set, and
+/// otherwise the compute times.
 std::vector<std::pair<Share, std::size_t>> shown_shares(const Report& report, bool is_idle);
 
 }  // namespace stepcast

@@ -67,8 +67,8 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
       (std::ranges::all_of(report.memory, &StageMemory::fits_on_host) ? "." : " in host memory."));
   add_job_lines(document, scenario, report);
   for (const FeatureFacts& feature : facts.features) {
-    // Give the line about how a capture's batch size was counted a high priority, so that it is
-    // kept even if warnings fill the screen. The user needs to verify it.
+    // The "counted" line tells how the batch size of a captured script was determined. The user
+    // needs to verify that, so keep the line even if warnings fill the screen.
     const Need need = feature.key == "counted" ? Need::kHigh : Need::kLow;
     if (!feature.lines.empty()) add_optional_lines(document, need, {feature.lines.front()});
   }

@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Adds the short summary of a prediction, with a placeholder for the chart "answer". `more` holds
-/// extra lines to include, for example about a straggler.
+/// Adds the short summary of a prediction to `document`. On an HTML page, the summary includes a
+/// placeholder for a chart, with the ID "answer". `more` holds extra lines, for example about a
+/// straggler.
 void add_step_answer(Document& document, const Scenario& scenario, const Report& report,
                      const LabeledLines& more);
 

@@ -33,12 +33,14 @@ std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
   return "";
 }
 
-/// Returns the labels under which a report lists the waits for gradients and sharded weights.
+/// Returns the report labels of data-parallel communication: the time spent waiting for gradient
+/// reductions and for all-gathers of sharded weights.
 std::set<std::string> data_parallel_labels() {
   std::set<std::string> labels;
   for (const ChannelRow& channel : first_channels())
     if (channel.report_key == "data") labels.insert(channel.report_line);
-  // The process group "shards" exists only with HSDP, so take its label from such a plan.
+  // The process group "shards" exists only with HSDP, so build a dummy HSDP plan to obtain that
+  // group's label.
   Plan hybrid;
   hybrid.dp = 4;
   hybrid.zero_stage = 3;
@@ -67,8 +69,9 @@ std::string few_steps_text(const Report& report) {
          ", too few to learn much; use a smaller batch or train longer";
 }
 
-/// Returns a warning for a single-node job on 5 to 7 AMD GPUs, and "" otherwise. The bandwidths are
-/// from amd-cloud/results/PRIMUS_REPORT.md of github.com/mit-orcd/amd-benchmarks.
+/// Returns a warning about RCCL's slow all-reduce if the job runs on 5 to 7 AMD GPUs of a single
+/// node, and "" otherwise. The bandwidths that the warning quotes are from
+/// amd-cloud/results/PRIMUS_REPORT.md of github.com/mit-orcd/amd-benchmarks.
 std::string partial_amd_node_text(const Scenario& scenario, const Report& report) {
   const std::int64_t gpus = report.devices.front().gpus;
   if (vendor_of(device_of(scenario, 0)) != "amd" || report.num_nodes > 1 || gpus < 5 || gpus > 7)
@@ -103,8 +106,9 @@ std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround
 
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
-  // Drop kUnfittedGpu, because stack_warning() already adds that warning to Report::warnings, along
-  // with warnings about unfitted precisions and sequence lengths.
+  // Drop the warning that the software stack was calibrated only on other GPU generations
+  // (kUnfittedGpu). stack_warning() already adds it to Report::warnings, along with similar
+  // warnings about precisions and sequence lengths.
   std::erase_if(grounds, [](const WeakGround& ground) {
     return ground.code == WeakGround::Code::kUnfittedGpu;
   });

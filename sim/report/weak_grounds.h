@@ -15,7 +15,7 @@ namespace stepcast {
 
 struct WeakGround {
   enum class Code : std::uint8_t {
-    kUnfittedGpu,       ///< The stack was fitted only on other generations of GPUs.
+    kUnfittedGpu,  ///< The training software's costs were fitted only on other GPU generations.
     kExposedGradients,  ///< Much of the step is exposed data-parallel communication.
     kFewSteps,          ///< The run has few optimizer steps.
     kPartialAmdNode,    ///< The job uses 5 to 7 AMD GPUs, where RCCL was measured to be slow.
@@ -36,14 +36,16 @@ constexpr std::string_view name_of(WeakGround::Code code) {
 /// of `scenario`. The scenario's plan is not read, so a search may pass a scenario without a plan.
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report);
 
-/// Returns `warnings` followed by the texts of `grounds`.
+/// Returns `warnings`, followed by the text of each caveat in `grounds`.
 std::vector<std::string> with_texts(std::vector<std::string> warnings,
                                     std::span<const WeakGround> grounds);
 
-/// Returns `notes` followed by a warning for each of `grounds`, with its code.
+/// Returns `notes`, followed by one warning for each caveat in `grounds`. Each warning has its
+/// caveat's machine-readable code.
 std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds);
 
-/// Like weak_grounds(), but omits the caveats that Report::warnings already contains.
+/// Returns the reasons to distrust the prediction `report` (see weak_grounds()), except those that
+/// Report::warnings already contains.
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report);
 
 /// Writes the member "weak_grounds", a list of objects with "code" and "text".

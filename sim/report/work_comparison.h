@@ -30,7 +30,9 @@ struct WorkComparison {
   /// The compared quantities. Memory is taken from the most loaded rank, and all other quantities
   /// are averaged over the ranks.
   std::vector<ComparedSection> sections;
-  std::vector<Note> warnings;  ///< mismatches that suggest that A and B are different runs
+  /// Warnings about differences which suggest that the two steps do not come from the same training
+  /// run.
+  std::vector<Note> warnings;
 };
 
 /// Compares the memory, FLOPs, kernels and communication of the steps of two scenarios. Throws the

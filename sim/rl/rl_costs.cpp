@@ -7,8 +7,9 @@
 namespace stepcast {
 namespace {
 
-/// Each row has a key, a member, a prior and its sigma. The priors are rough estimates that
-/// regularize the fit (sim/rl_tables/rl_fit.h). Predictions use the fitted data/costs.json.
+/// The constants of the RL cost model. Each row has a JSON key, a member of RlCosts, a prior value
+/// and the prior's sigma. The priors are rough estimates that regularize the fit
+/// (sim/rl_tables/rl_fit.h). Predictions use the fitted values in data/costs.json.
 constexpr RlConstant kRlConstants[] = {
     {"gemm_factor", &RlCosts::gemm_factor, 1, 0.15,
      "Factor on the profile's time of dense GEMMs in decoding"},

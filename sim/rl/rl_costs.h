@@ -12,8 +12,9 @@
 
 namespace stepcast {
 
-/// The fitted constants. Times are in seconds, and bandwidths in bytes per second. kRlConstants in
-/// rl_costs.cpp describes each field.
+/// The overheads of RL frameworks and the error statistics, fitted to measured RL runs. Times are
+/// in seconds, and bandwidths in bytes per second. kRlConstants in rl_costs.cpp describes each
+/// field.
 struct RlCosts : EngineCosts {
   double rollout = 0, rollout_token = 0;
   double update_factor = 0, forward_factor = 0, update_microbatch = 0, forward_microbatch = 0;

@@ -93,9 +93,9 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
                                                 (simulated[kWeightSync] + simulated[kGeneration]));
     times[kGeneration] -= times[kWeightSync];
   }
-  // For phases that were not measured, assume the same measured / simulated ratio as for the whole
-  // step without rewards. kMaxStepOverWork keeps the ratio positive even if the stated reward time
-  // exceeds the measured step.
+  // Scale the simulated time of each unmeasured phase by the whole step's measured / simulated
+  // ratio, with the reward time excluded from the step. kMaxStepOverWork keeps that ratio positive
+  // even if the configured reward time exceeds the measured step.
   constexpr double kMaxStepOverWork = 100;
   const Seconds work =
       std::max(measured.step_time - simulated[kReward], measured.step_time / kMaxStepOverWork);

@@ -73,9 +73,10 @@ class RlSizeSearch {
     return priced_plan(comparison_, offer, comparison_.answers.size() - 1);
   }
 
-  /// Doubles the GPU count as long as the ranking improves and the run gets faster by
-  /// kClearSpeedup. Adds the best count to the comparison, and also the first count that did not
-  /// improve, provided that it meets the deadline and the budget.
+  /// Searches for the best GPU count of `offer`, and adds it to the comparison. The count is
+  /// doubled as long as the result ranks better and the run speeds up by more than the factor
+  /// kClearSpeedup. The first count that fails this test is added too, if it meets the deadline and
+  /// the budget.
   void add_sizes(std::size_t offer) {
     const Offer& terms = comparison_.offers[offer];
     std::optional<PricedPlan> best;
@@ -97,8 +98,8 @@ class RlSizeSearch {
     return ranking_key(comparison_, plan) < ranking_key(comparison_, other);
   }
 
-  /// Refines `doubled`, the result of the doubling search, by trying the GPU counts between half
-  /// and twice its count. Returns the best result.
+  /// Refines `doubled`, the best result among the power-of-two GPU counts, by trying the counts
+  /// between half and twice its own. Returns the best result.
   PricedPlan best_near(PricedPlan doubled) {
     if (!doubled.refused.empty()) return doubled;
     const ClusterAnswer& known = comparison_.answers[doubled.answer];

@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// The counterpart of compare_offers() for an RL scenario. For each offer, it doubles the GPU count
-/// as long as the result improves.
+/// Compares GPU rental offers for an RL scenario, as compare_offers() does for ordinary training.
+/// For each offer, it doubles the GPU count as long as the result improves.
 OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchOptions& options,
                                   const Library& library);
 

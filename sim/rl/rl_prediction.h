@@ -22,9 +22,9 @@ struct RlPrediction {
   ByPhase<Seconds> simulated = {};
   RlEstimate expected;
   RlMemory memory;
-  /// Both are fractions of the generation time. `idle_share` is the time for which the average
-  /// engine has finished and waits for the slowest engine. `tail_share` is the time in which the
-  /// slowest engine decodes at most a tenth of its peak batch size.
+  /// Two fractions of the generation time. `idle_share` is the average fraction that an inference
+  /// engine spends waiting for the slowest engine to finish. `tail_share` is the fraction during
+  /// which the slowest engine decodes at most a tenth of its peak batch size.
   double idle_share = 0, tail_share = 0;
   std::int64_t cache_tokens = 0, preemptions = 0;
   double update_mfu = 0;
@@ -37,8 +37,8 @@ struct RlPrediction {
   Report report;
 };
 
-/// Builds the prediction from `work`, which must be rl_work(scenario). Leaves `other_lengths`
-/// empty.
+/// Builds the prediction from `work`, which must be rl_work(scenario). Does not compute the step
+/// times for other response lengths (RlPrediction::other_lengths).
 RlPrediction finish_prediction(const RlScenario& scenario, const RlWork& work);
 
 /// Predicts one RL step. Throws the errors of rl_work(). Running out of memory is not an error: see

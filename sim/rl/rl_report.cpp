@@ -86,11 +86,12 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
           "training: " + trainer_settings_key(scenario)};
 }
 
-/// A measured time that differs from the simulation by more than this factor probably has the wrong
-/// unit. Confusing minutes with seconds gives twice this factor.
+/// A measured time that differs from the simulated time by more than this factor probably has the
+/// wrong unit. The value is half of 60, the error from confusing minutes with seconds.
 constexpr double kWrongUnitFactor = 30;
 
-/// Returns the line that compares the measured step with the interval, if a step was measured.
+/// Returns the report line that compares the measured step time with the prediction interval.
+/// Returns no line if there is no measurement.
 LabeledLines measured_step_line(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
   const Seconds measured = scenario.rl.measured.step_time;

@@ -82,7 +82,8 @@ RlScenario read_rl_scenario(const JsonValue& root, const Library& library) {
   scenario.has_plan = root.member("plan").has_value();
   check_model_and_cluster(root, scenario, problems);
   problems.raise_if_any();
-  // An MoE policy is already trained, so assume a trained router's uneven expert load.
+  // RL starts from a pretrained model, so by default give an MoE model the uneven expert load of a
+  // trained router.
   if (trainer.model.experts.are_used() && !trainer.training.expert_load &&
       !trainer.plan.experts.has_static_shapes())
     trainer.training.expert_load =
@@ -147,8 +148,8 @@ std::string why_not_verl_batch(const RlScenario& scenario) {
   const bool has_fixed_microbatches = rl.token_budget == 0;
   const std::int64_t parts = plan.dp * (has_fixed_microbatches ? plan.micro_batch_size : 1);
   std::int64_t responses = parts * rl.minibatches;
-  // With FSDP and no token budget, verl also requires the number of responses to be divisible by
-  // the total number of trainer GPUs.
+  // With FSDP and a fixed microbatch size, verl also requires the number of responses to be
+  // divisible by the total number of trainer GPUs.
   if (has_fixed_microbatches && plan.zero_stage == 3)
     responses = std::lcm(responses, plan.world_size());
   // Compute the smallest valid number of prompts, `unit`. The prompts must split evenly into

@@ -26,8 +26,9 @@ struct RlScenario {
 bool is_rl_scenario(const std::string& scenario, const Library& library,
                     std::span<const std::string> changes = {});
 
-/// Loads an RL scenario with the overrides `changes`. The plan may be missing. Throws Error(kInput)
-/// with all problems of its files, and Error(kUnsupported) for RL that is not modeled.
+/// Loads a reinforcement learning (RL) scenario and applies the overrides `changes`. The scenario
+/// need not have a parallelism plan. Throws an Error(kInput) that lists all problems in the
+/// scenario's files, or Error(kUnsupported) for an RL setup that stepcast does not model.
 RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
                             std::span<const std::string> changes = {});
 
@@ -39,12 +40,12 @@ std::string why_not_engine_tp(const RlScenario& scenario, std::int64_t tp);
 /// explains this and suggests a valid batch. Otherwise returns "".
 std::string why_not_verl_batch(const RlScenario& scenario);
 
-/// Throws Error(kInput) if the scenario has no plan, and Error(kInfeasible) if its engine size, GPU
-/// count or number of minibatches is invalid.
+/// Throws Error(kInput) if the scenario has no parallelism plan. Throws Error(kInfeasible) if the
+/// generation engines' tensor-parallel size, the GPU count or the number of minibatches is invalid.
 void require_runnable(const RlScenario& scenario);
 
-/// These return strings that describe the settings that affect the speed of generation and of
-/// training. Reports print them. Do not change their wording: saved scenarios store them in
+/// Return descriptions, for reports, of the settings that affect the speed of generation and of
+/// training, respectively. Do not change their wording: saved scenarios store these strings in
 /// `rl.observations` to identify the settings of each measured run.
 std::string engine_settings_key(const RlScenario& scenario);
 std::string trainer_settings_key(const RlScenario& scenario);

@@ -20,10 +20,11 @@ namespace {
 
 // The following limits are heuristics that keep the search small.
 
-/// The token budget per GPU is not raised beyond this value, because larger microbatches are
-/// assumed to be no more efficient.
+/// The most tokens per GPU in one microbatch that the search tries. Larger microbatches are assumed
+/// to be no more efficient.
 constexpr std::int64_t kMaxTokensPerGpu = 32768;
-/// Token budgets are multiples of this many tokens per context-parallel rank.
+/// The search tries microbatch token limits that are multiples of this value times the
+/// context-parallel size.
 constexpr std::int64_t kTokenBudgetUnit = 1024;
 constexpr std::int64_t kMaxTrainerTp = 8, kMaxTrainerPp = 16, kMaxTrainerCp = 8;
 /// The number of tensor-parallel sizes that are tried for the generation engines, starting with the
@@ -41,8 +42,9 @@ std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t
   return std::make_shared<const StagePlan>(std::move(stages));
 }
 
-/// Returns the candidate trainer plans, ordered by increasing model parallelism. Depending on the
-/// stack, they are for verl's Megatron-Core backend or for its FSDP backend with Ulysses.
+/// Returns the candidate parallelism plans for the RL trainer, ordered by increasing model
+/// parallelism. They use verl's Megatron-Core backend if the scenario's framework is Megatron, and
+/// otherwise its FSDP backend with Ulysses sequence parallelism.
 std::vector<Plan> trainer_plans(const RlScenario& question) {
   const Scenario& trainer = question.trainer;
   const bool is_megatron = trainer.software.framework == Framework::kMegatron;
@@ -140,8 +142,8 @@ class RlSearch {
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
       chosen = rl.token_budget;
-      // With pipeline parallelism, stop at the smallest budget. A larger budget gives fewer
-      // microbatches and thus a larger bubble.
+      // With pipeline parallelism, stop at the smallest token limit per microbatch. A larger limit
+      // gives fewer microbatches and thus a larger pipeline bubble.
       if (plan.pp > 1 || static_cast<double>(chosen) >= needed ||
           2 * chosen > kMaxTokensPerGpu * plan.cp)
         break;
@@ -176,7 +178,8 @@ class RlSearch {
   /// and at most vLLM's default of 0.9.
   double largest_share(const TrainerMemory& memory) const {
     constexpr double kStepsPerGpu = 20, kMaxSteps = 18;
-    // An assumed allowance for memory outside the engine's budget, such as the CUDA context.
+    // The assumed GPU memory that the inference engine needs beyond its gpu_memory_utilization
+    // limit, such as for the CUDA context.
     constexpr Bytes kAllowance{std::int64_t{2} << 30};
     const Bytes capacity = tried_.trainer.topology.device.memory_capacity;
     Bytes outside = capacity - limit_ + kAllowance;
@@ -192,7 +195,8 @@ class RlSearch {
 
   RlScenario tried_;
   const PlanPattern& pattern_;
-  const std::int64_t kept_tp_;  // the engines' fixed tp, or 0 if it is searched
+  // The tensor-parallel size of the inference engines, or 0 if the search chooses it.
+  const std::int64_t kept_tp_;
   const Bytes limit_;
   std::vector<std::int64_t> responses_;
   SequenceMoments lengths_;

@@ -22,20 +22,23 @@ struct RlChoice {
 };
 
 struct RlSearchOptions {
-  std::size_t plans = 6;       ///< how many plans of the trainer are simulated
-  bool is_exhaustive = false;  ///< if true, simulates all plans and ignores `plans`
-  double headroom = 0;         ///< the fraction of GPU memory to leave free
+  std::size_t plans = 6;  ///< how many plans of the trainer are simulated
+  /// If true, all trainer plans are simulated, regardless of the limit `plans`.
+  bool is_exhaustive = false;
+  double headroom = 0;  ///< the fraction of GPU memory to leave free
   bool keeps_engine_tp = false;
   PlanPattern pattern = {};  ///< restricts the trainer's plans to these parallel sizes
 };
 
-/// Simulates trainer plans that fit in memory, starting with the least model parallelism. Returns
-/// one RlChoice per plan, with the best remaining settings for that plan, sorted fastest first. A
-/// choice must leave kRlMemoryRisk bytes free in every phase. The result is empty if no plan does.
+/// Simulates the trainer's parallelism plans that fit in memory, starting with the least model
+/// parallelism. Returns one RlChoice per plan, sorted fastest first. Each choice has the best
+/// values of the other settings, such as the tokens per microbatch. A choice must leave
+/// kRlMemoryRisk bytes free in every phase. The result is empty if no plan does.
 std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOptions& options = {});
 
-/// Returns the index of the choice with the simplest plan among those within kEqualWithin of the
-/// best step time. `choices` must be sorted fastest first.
+/// Returns the index of the recommended choice. Choices whose step time exceeds the best by at most
+/// the fraction kEqualWithin count as equally fast, and the one with the simplest parallelism plan
+/// wins. `choices` must be sorted fastest first.
 std::size_t recommended_choice(const std::vector<RlChoice>& choices);
 
 /// Returns the overrides that apply the settings of the search result `chosen` to the original

@@ -22,10 +22,13 @@ struct MeasuredPhases {
   std::string source = {};
 };
 
-/// One of the user's measured runs, which corrects predictions for the same model and GPU.
+/// The result of an RL run that the user has measured. Its measured / simulated ratios correct
+/// later predictions for the same model and GPU.
 struct RlObservation {
   std::string model, gpu;
-  std::string engine, trainer;  ///< the run's engine_settings_key() and trainer_settings_key()
+  /// Text descriptions of the run's inference engine settings and trainer settings, which identify
+  /// the configuration that was measured. See engine_settings_key() and trainer_settings_key().
+  std::string engine, trainer;
   ByPhase<double> ratios = {};  ///< measured / simulated time per phase, or 0 if not measured
 };
 

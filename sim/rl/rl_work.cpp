@@ -83,7 +83,9 @@ Seconds rl_step_time(const RlSettings& rl, const ByPhase<Seconds>& times) {
 
 RlMemory rl_memory(const RlScenario& scenario, const Decoder& decoder,
                    const TrainerMemory& trainer) {
-  constexpr Bytes kSyncBucket{std::int64_t{2} << 30};  // verl's update_weights_bucket_megabytes
+  // The buffer for sending weights to the inference engine (verl's
+  // update_weights_bucket_megabytes).
+  constexpr Bytes kSyncBucket{std::int64_t{2} << 30};
   const RlSettings& rl = scenario.rl;
   RlMemory memory{.capacity = scenario.trainer.topology.device.memory_capacity};
   const Bytes context = scenario.trainer.stack.context_memory;
@@ -109,7 +111,8 @@ RlMemory rl_memory(const RlScenario& scenario, const Decoder& decoder,
   memory.cache_may_be_too_small = static_cast<double>(decoder.least_cache_tokens()) < longest;
   memory.on_host = trainer.on_host;
   if (rl.offload) memory.on_host += trainer.offloaded;
-  // With LoRA, a colocated engine keeps its weights in host memory while the trainer runs.
+  // With LoRA, an inference engine that shares the trainer's GPUs keeps its weights in host memory
+  // while the trainer runs.
   if (is_colocated && rl.engine.has_adapters) memory.on_host += decoder.weights();
   memory.host_capacity = trainer.host_capacity;
   const Bytes peak = phases[memory.peak_phase];

@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// A forward-only pass holds the logits and their softmax for the entropy, both in 16 bits.
+/// The bytes per logit in a forward-only pass. The pass holds the logits, and their softmax for
+/// computing the policy's entropy, both in 16 bits.
 constexpr std::int64_t kForwardBytesPerLogit = 4;
 /// The activation memory of a forward-only pass, in bytes per element of the hidden state. The pass
 /// saves no activations, so only one layer's tensors exist at a time. Their size is assumed to
@@ -20,7 +21,8 @@ constexpr std::int64_t kForwardBytesPerHiddenElement = 40;
 /// The token count of a run's largest microbatch is assumed to be this many standard deviations
 /// above the mean.
 constexpr double kLargestMicrobatchSigmas = 3;
-/// Synthetic sequence lengths are multiples of this, so that their GEMMs are aligned.
+/// The simulation replaces the varying sequence lengths with one representative length. It is a
+/// multiple of this value, so that the GEMM dimensions are aligned.
 constexpr std::int64_t kSequenceAlignment = 16;
 
 /// How microbatches are formed: with at most `tokens` tokens each, or with a fixed number of
@@ -52,8 +54,8 @@ struct Microbatches {
   double mean_tokens = 0, max_tokens = 0;
 };
 
-/// Splits the step's responses into `parts` equal minibatches, and returns the microbatches that
-/// one replica runs for one minibatch.
+/// Splits the sequences generated in one RL step into `parts` equal minibatches. Returns the
+/// microbatches that one data-parallel replica runs for one minibatch.
 Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& lengths,
                              std::int64_t parts, MicrobatchRule rule) {
   const Plan& plan = scenario.trainer.plan;
@@ -170,7 +172,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       scenario.rl.reference && plan.zero_stage == 3 && !scenario.rl.engine.has_adapters;
   const Bytes reference = holds_reference ? weights : Bytes(0);
   Bytes on_host = stage.on_host;
-  // Each rank holds a shard of the reference's 16-bit weights.
+  // Each rank stores a shard of the reference model's 16-bit weights in host memory.
   if (streams_reference) on_host += Bytes(2 * count_parameters(model).total / plan.world_size());
   const Bytes gradients = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kGradients)];
   return {
@@ -181,7 +183,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       .update = stage.reserved,
       .reference = reference,
       .on_host = on_host,
-      // Exclude the gradients, which offloading frees instead of copying to the host.
+      // Offloading frees the gradients and does not copy them to the host, so exclude them.
       .offloaded = stage.peak.resident_total - gradients + reference,
       .host_capacity = stage.host_capacity};
 }

@@ -14,11 +14,14 @@ struct Timed {
   const RlRow* row = nullptr;
   const RlTiming* timing = nullptr;
   double weight = 1;
-  double held_out_error = 0;  ///< ln(measured / simulated), with this row's source held out
+  /// The error ln(measured / simulated), using constants that were fitted without any measurement
+  /// from the same data source as `row`.
+  double held_out_error = 0;
 };
 
-/// Returns RlCosts whose fitted constants are `values`, in the order of rl_constants(). The sigmas
-/// and correlations, which are not fitted, get their prior values.
+/// Builds RlCosts from the fit's parameter vector `values`, which is in the order of
+/// rl_constants(). The error statistics (sigmas and correlations) are not in that vector, and get
+/// their prior values.
 RlCosts costs_at(const std::vector<double>& values) {
   RlCosts costs;
   for (std::size_t i = 0; const RlConstant& constant : rl_constants())
@@ -78,8 +81,9 @@ RlCosts fit_without(const std::vector<Timed>& all, const std::string& source) {
   return costs_at(fit_logs(model, priors, data).at.values);
 }
 
-/// Sets the sigmas and correlations in `costs` from the held-out errors of all sources except
-/// `without`. A value for which there is no data is left unchanged.
+/// Sets the error statistics (sigmas and correlations) in `costs` from the timings' held-out
+/// errors. Timings from the data source named `without` are ignored. A statistic without data keeps
+/// its value.
 void add_error_statistics(const std::vector<Timed>& all, const std::string& without,
                           RlCosts& costs) {
   const std::map<std::string, double RlCosts::*> sigmas = {
@@ -100,8 +104,9 @@ void add_error_statistics(const std::vector<Timed>& all, const std::string& with
       }
     if (squares > 0) costs.*sigma = std::sqrt(squares / weights);
   }
-  // Estimate a correlation as the slope of a weighted regression of y on x. For each timing, x is
-  // its standardized error, and y is the mean standardized error of the timings related to it.
+  // Estimates the correlation between the prediction errors of related timings, such as the phases
+  // of one run. It is the slope of a weighted regression of y on x, where x is a timing's error in
+  // units of sigma, and y is the mean of x over the timings related to it.
   const auto correlate = [&](double& correlation, const auto& are_related) {
     double products = 0, squares = 0;
     for (const Timed& a : phases) {

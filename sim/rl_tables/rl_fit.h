@@ -8,8 +8,10 @@
 
 namespace stepcast {
 
-/// Returns the text of sim/rl/data/costs.json: the costs fitted to all rows, and those fitted with
-/// each source held out. The sigmas and correlations come from the errors on the held-out rows.
+/// Fits the overheads of RL frameworks to the measurements `rows`, and returns the contents for
+/// sim/rl/data/costs.json. The file has one fit to all rows, and one for each data source with that
+/// source held out. The errors on the held-out rows give the standard deviations and correlations
+/// of the prediction error.
 std::string fitted_rl_costs(const std::vector<RlRow>& rows);
 
 }  // namespace stepcast

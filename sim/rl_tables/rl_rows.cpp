@@ -215,10 +215,11 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
         asked);
     const Iteration decoding = decoder.iteration(batch, batch * context),
                     prefill = decoder.iteration(0, 0, kPrefillChunk);
-    // If the time to first token is known, compare the total latency per output token instead of
-    // TPOT. Depending on the scheduler, the prefills of other requests delay either the first token
-    // or later tokens, and only the total is unaffected by that choice. During one request, every
-    // slot of the batch is prefilled once.
+    // If the time to first token is known, compare the request's total latency divided by its
+    // output tokens, instead of the time per output token (TPOT). Depending on the scheduler, the
+    // prefills of other requests delay either the first token or later tokens, but the total is the
+    // same. While one request runs, each slot of the batch starts one new request, so the total
+    // includes one prefill per slot.
     const auto tokens = static_cast<double>(output);
     const auto first = cells.number("ttft_ms");
     if (first) timing.measured_s += (*first / 1000 - timing.measured_s) / tokens;

@@ -16,20 +16,24 @@ namespace stepcast {
 struct RlTiming {
   std::string quantity;  ///< what was timed, such as "step", "generation" or "decoding"
   double measured_s = 0;
-  /// Returns the predicted time under the given costs, from stored simulation results.
+  /// Returns the predicted time for a given set of fitted cost constants. It reuses stored
+  /// simulation results instead of simulating again.
   std::function<Seconds(const RlCosts&)> simulated;
 };
 
 struct SimulatedRl {
-  RlScenario scenario;  ///< the row's scenario; its measured step time excludes the reward time
+  /// The scenario built from a table row. Its measured step time is the row's step time minus the
+  /// time spent computing rewards.
+  RlScenario scenario;
   RlWork work;
 };
 
 struct RlRow {
   std::string id;
-  std::string source;            ///< the data source, which is `id` up to its last "-"
-  std::string skipped = {};      ///< why the row was skipped, or empty if it was simulated
-  std::string faulty_file = {};  ///< see RowAnswer::faulty_file
+  std::string source;        ///< the data source, which is `id` up to its last "-"
+  std::string skipped = {};  ///< why the row was skipped, or empty if it was simulated
+  /// If the row was skipped because of an error in a file, the name of that file; otherwise empty.
+  std::string faulty_file = {};
   std::string model = {}, gpu = {};
   bool was_oom = false;
   std::shared_ptr<const SimulatedRl> step = {};  ///< null for a decoding benchmark

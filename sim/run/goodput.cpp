@@ -23,7 +23,8 @@ Seconds best_checkpoint_interval(const FailureModel& model) {
     const double middle = (low + high) / 2;
     if (middle == low || middle == high) break;
     const double x = middle / mean;
-    // Tests exp(y) (1 - x) > 1 in the form (exp(y) - 1) (1 - x) > x, which avoids cancellation.
+    // The interval `middle` is shorter than the optimum if exp(y) (1 - x) > 1, where y = (middle +
+    // blocking) / mean. Test this as (exp(y) - 1) (1 - x) > x to avoid cancellation.
     const double left = exponential_less_one((middle + blocking) / mean);
     (left * (1 - x) > x ? low : high) = middle;
   }

@@ -11,8 +11,8 @@ namespace {
 constexpr double kHour = 3600;
 
 /// Adds the offer's preemptions to `settings`. Each counts as a failure that costs a restart and
-/// the wait for new GPUs. If the notice is long enough to save a checkpoint, no work is lost, and
-/// it counts as a planned stop instead.
+/// the wait for new GPUs. If the provider announces a preemption early enough to save a checkpoint,
+/// no work is lost, and the preemption counts as a planned stop instead.
 RunSettings with_interruptions(const Offer& offer, RunSettings settings, const RunStep& step) {
   const double rate = offer.interruptions_per_node_day;
   if (rate == 0) return settings;
@@ -26,7 +26,8 @@ RunSettings with_interruptions(const Offer& offer, RunSettings settings, const R
   }
   const double failures = settings.failures_per_node_day;
   settings.failures_per_node_day = failures + rate;
-  // Only preemptions wait for new GPUs, so average the two restart times, weighted by their rates.
+  // `restart` must be the mean over failures and preemptions. Only a preemption adds a wait for new
+  // GPUs, so average the two restart times, weighted by how often each event occurs.
   settings.restart = settings.restart * ((failures + rate * with_wait) / (failures + rate));
   return settings;
 }

@@ -28,7 +28,7 @@ constexpr std::string_view name_of(Term term) {
   return kNames[static_cast<std::size_t>(term)];
 }
 
-/// A provider's storage and egress prices. G is 10^9, and a month is a twelfth of 365 days.
+/// A provider's storage and egress prices. A GB is 10^9 bytes, and a month is 365 / 12 days.
 struct DataPrices {
   Dollars stored_gb_month;
   Dollars egress_gb;  ///< per GB that leaves the data center
@@ -40,8 +40,8 @@ struct RunData {
   double egress = 0;
 };
 
-/// Returns the stored and egress bytes of a run with the storage settings `kept`.
-/// `checkpoint_bytes` is the size of one checkpoint.
+/// Returns how many bytes a run stores and how many it transfers out (egress), given the storage
+/// settings `kept`. `checkpoint_bytes` is the size of one checkpoint.
 RunData run_data(const KeptData& kept, double checkpoint_bytes);
 
 struct Offer {
@@ -51,7 +51,8 @@ struct Offer {
       file;
   int line = 0;  ///< the offer's line number in `file`; 0 if unknown
   std::string name;
-  std::string topology;  ///< a shipped name, or a path relative to the working directory
+  /// The name of a built-in topology, or a path relative to the working directory.
+  std::string topology;
   std::string provider, region, instance;
   Term term{};
   DollarsPerHour price;  ///< per GPU; for owned GPUs it is derived from `ownership`
@@ -70,8 +71,8 @@ struct Offer {
   std::int64_t rented_in = 1;   ///< GPUs are billed in multiples of this.
   /// The provider's description of the network, such as "8x400G InfiniBand". May be empty.
   std::string network;
-  double interruptions_per_node_day = 0;  ///< preemptions per day and node of 8 GPUs
-  Seconds notice;                         ///< warning time before a preemption
+  double interruptions_per_node_day = 0;  ///< preemptions per day for each 8-GPU node
+  Seconds notice;                         ///< the advance notice of a preemption
   Seconds wait;                           ///< time after a preemption until GPUs are available
   /// Electricity price for owned GPUs; overrides that of the topology.
   std::optional<DollarsPerJoule> electricity_price{};
@@ -105,7 +106,8 @@ struct Bill {
   /// includes only the share of that price that is amortized during this run.
   Dollars spent;
   Dollars due_at_start;  ///< the part of the total that is paid before the first hour
-  /// The cost breakdown of owned GPUs; `capital` and `operation` assume full utilization.
+  /// The hourly cost breakdown of owned GPUs. Its capital and operating costs assume 100 %
+  /// utilization.
   std::optional<OwnedHour> owned{};
   double gpus = 0;  ///< billed GPUs, including spares
 

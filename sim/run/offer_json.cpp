@@ -16,7 +16,8 @@ constexpr std::array kTerms = {Term::kOnDemand, Term::kSpot, Term::kReserved, Te
                                Term::kOwned};
 constexpr double kMaxHours = 24 * 366 * 50;
 
-/// A field of an offer that is valid only with certain terms, such as spot or reserved.
+/// A field of a GPU price offer that is valid only for certain contract types, such as spot or
+/// reserved.
 struct OfTerm {
   std::string_view field;
   std::array<Term, 2> terms;
@@ -39,8 +40,8 @@ constexpr OfTerm kOfTerm[] = {
     {"power_usage_effectiveness", {Term::kOwned, Term::kOwned}},
 };
 
-/// Rejects the fields that do not apply to `term`. Marks them as read, so that Fields::finish()
-/// does not also report them as unknown.
+/// Rejects the offer's fields that do not apply to its contract type `term`, such as spot or
+/// reserved. Marks them as read, so that they are not also reported as unknown keys.
 void reject_fields_of_other_terms(Fields& fields, Term term) {
   for (const OfTerm& row : kOfTerm)
     if (fields.has(row.field) && std::ranges::find(row.terms, term) == row.terms.end()) {

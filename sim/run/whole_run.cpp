@@ -63,7 +63,8 @@ WholeRun whole_run(const RunSettings& settings, const RunStep& step) {
   return run;
 }
 
-/// The capital cost is an annuity on the purchase price, less the discounted resale value.
+/// The capital cost is an annuity over the hardware's lifetime. Its present value is the purchase
+/// price minus the discounted resale value.
 OwnedHour owned_hour(const Ownership& own) {
   const double discount = exponential(-own.years * natural_log(1 + own.interest));
   const double yearly = own.interest > 0 ? own.interest / (1 - discount) : 1 / own.years;

@@ -57,8 +57,8 @@ std::string bridges_json(const Node& node, std::int64_t gpus) {
   return list.empty() ? list : list + "]";
 }
 
-/// Returns the JSON members to replace in order to resize `node` to `gpus` GPUs and remove its
-/// NICs. The result has the format of the `values` argument of with_members().
+/// Returns the edits to the JSON of `node` that resize it to `gpus` GPUs and remove its NICs, for
+/// with_members() to apply. Each entry maps a key to its new value, or to "" to remove the key.
 std::map<std::string, std::string> members_of_box(const Node& node, std::int64_t gpus) {
   const double share = static_cast<double>(gpus) / static_cast<double>(node.gpus);
   const std::int64_t per_switch = std::gcd(gpus, node.gpus_per_pcie_switch);

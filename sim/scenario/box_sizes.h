@@ -15,10 +15,10 @@ namespace stepcast {
 /// Returns the topology names, such as "rtx4090-2", that "smaller_boxes" in `file` declares.
 std::vector<std::string> smaller_box_names(const std::string& file);
 
-/// Returns the topology of a server variant such as "rtx4090-2", or nullopt if no library file
-/// declares `name`. The variant is one node of the declaring file, without NICs, and with host
-/// memory and power scaled by the GPU count. The default topology of a PCIe card implicitly
-/// declares variants with 1 and 8 GPUs.
+/// Returns a single-server topology such as "rtx4090-2", derived from the library file that lists
+/// this GPU count under "smaller_boxes". Returns nullopt if there is no such file. The server is
+/// one node of that file, without NICs, and with host memory and power scaled by the GPU count. For
+/// the default topology of a PCIe card, the counts 1 and 8 need not be listed.
 std::optional<JsonDocument> find_smaller_box(const std::string& name, const Library& library);
 
 struct ResizedNodes {

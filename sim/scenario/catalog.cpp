@@ -16,8 +16,8 @@ std::string text_member(const JsonValue& root, std::string_view key) {
   return value ? value->as_string().value_or("") : "";
 }
 
-/// Listings hide a model whose `source` field starts with this prefix. The prefix is part of the
-/// model file format.
+/// A model whose `source` field starts with this prefix is meant for live runs, and is hidden in
+/// listings. Model files rely on this exact text, so it is part of their format.
 constexpr std::string_view kLiveModelMark = "made for live runs";
 
 void describe_model(CatalogEntry& entry, const Library& library) {
@@ -36,8 +36,9 @@ void describe_model(CatalogEntry& entry, const Library& library) {
 void describe_topology(CatalogEntry& entry, const Library& library) {
   const Topology topology = load_topology(entry.name, library);
   entry.description = topology.description;
-  // Generate a description if the file has none, or if the entry is a smaller variant of a server
-  // (these are already marked hidden), whose file describes the full server.
+  // Generate a description if the file has none. Also generate one for a smaller variant of a
+  // server, because its file describes the full server. At this point, only such variants are
+  // hidden.
   if (entry.hidden || entry.description.empty())
     entry.description = counted(topology.num_nodes, "node") + " of " +
                         std::to_string(topology.node.gpus) + " x " + topology.device.name;

@@ -1,4 +1,5 @@
-// Describes the files of the library for listings and menus.
+// Lists the names and descriptions of the available input files, such as models and topologies, for
+// listings and menus.
 #pragma once
 
 #include <string>
@@ -12,7 +13,7 @@ struct CatalogEntry {
   std::string name;
   std::string description;
   std::string file;
-  bool hidden = false;  ///< If true, listings show the entry only on request, as for test files.
+  bool hidden = false;  ///< Whether listings omit the entry by default, as they do for test files.
 };
 
 /// Lists the library's files of one kind, ordered by name. An invalid file is listed with the

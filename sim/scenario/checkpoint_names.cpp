@@ -33,8 +33,8 @@ constexpr std::string_view kReshapingWords =
 constexpr std::string_view kMultimodalWords =
     "vl vision llava* pixtral omni audio voxtral paligemma* internvl* smolvlm* idefics*";
 
-/// Maps space-separated checkpoint names to a differently named shipped model with the same
-/// dimensions. The checkpoint names are normalized with bare_name().
+/// Each entry maps a space-separated list of checkpoint names, normalized with bare_name(), to a
+/// shipped model that has the same dimensions under a different name.
 constexpr std::pair<std::string_view, std::string_view> kSameSizes[] = {
     {"llama3.370b deepseekr1distillllama70b", "llama3.1-70b"},
     {"deepseekr1distillllama8b llama3.1tulu38b", "llama3.1-8b"},
@@ -145,8 +145,8 @@ std::string model_among(NameWords words, const std::map<std::string, std::string
     for (std::size_t first = 0; first + count <= words.size(); ++first) {
       const NameWords run = words.subspan(first, count);
       const auto found = models.find(bare_name(run));
-      // A partial match must include a size, because a name without one, such as DeepSeek-R1, is
-      // also a prefix of other models' names.
+      // A match of only some of the words must include a model size such as "7b". A name without a
+      // size, such as DeepSeek-R1, is also a prefix of other models' names.
       if (found != models.end() &&
           (count == words.size() || std::ranges::any_of(run, is_size_word)) &&
           !hints_at_sizes(words.first(first)) && !hints_at_sizes(words.subspan(first + count)))
@@ -195,7 +195,8 @@ ModelOfName shipped_model_for(const std::string& name, const Library& library) {
     const std::string model = model_among(words, models);
     if (!model.empty() && is_last && models.contains(bare_name(words)))
       return {model, name + " has the sizes of the shipped model " + model, true};
-    // Accept a folder's name as that of a model only if it includes a size, such as "8b".
+    // Any other match, such as a partial match or one with a parent folder, counts only if the name
+    // includes a model size, such as "8b".
     if (!model.empty() && std::ranges::any_of(words, is_size_word))
       return {model, name + " is derived from the shipped model " + model +
                          " and has its sizes, as its name suggests; if not, pass its config.json "

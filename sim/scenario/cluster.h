@@ -34,8 +34,8 @@ struct OwnProfiles {
 /// `problems` must outlive the reader.
 class ClusterReader {
  public:
-  /// Reads the topology. If `topology` is missing (an error that was already reported), the
-  /// profiles in `own` are still read.
+  /// Reads the topology. A missing `topology` is an error that the caller has already reported. The
+  /// scenario's overriding profiles (`own`) are read even then.
   ClusterReader(std::optional<JsonValue> topology, OwnProfiles own, References& references,
                 Problems& problems);
 

@@ -53,9 +53,9 @@ ClusterReader::ClusterReader(std::optional<JsonValue> topology, OwnProfiles own,
       cluster.network_profile = read_network_profile(*root, problems_);
 }
 
-/// Returns the profile that the scenario gives (`own`), or else the topology's member `key`. A
-/// member that is neither a string nor an object is ignored here, because the topology's reader
-/// reports it.
+/// Returns the JSON value that selects a calibration profile. The scenario's value `own` takes
+/// precedence over the topology's member `key`. That member is ignored if it is neither a string
+/// nor an object, because the topology's reader reports the error.
 std::optional<JsonValue> ClusterReader::named(std::string_view key,
                                               const std::optional<JsonValue>& own) const {
   if (own) return own;

@@ -1,4 +1,5 @@
-// Applies training.images to a scenario that is being read.
+// Adds the vision tower and the image tokens to a scenario that sets training.images, while the
+// scenario is being loaded.
 #pragma once
 
 #include "sim/model/model.h"

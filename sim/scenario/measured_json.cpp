@@ -8,7 +8,8 @@ namespace {
 // Markers that are appended to a measurement's `source` string. Their exact text is part of the
 // scenario format (tools/manual/scenario.md).
 constexpr std::string_view kRemarkMark = " (";
-// The marker continues with the guessed options and a closing parenthesis.
+// Marks a run whose settings were partly guessed. The marker is followed by the options that the
+// user did not give, and a closing parenthesis.
 constexpr std::string_view kGuessedMark = " (guessed without ";
 constexpr std::string_view kFirstStepMemoryMark = " (memory of the first step)";
 constexpr std::string_view kUnknownLongestMark = " (longest sample unknown)";
@@ -72,7 +73,8 @@ void mark_as_guessed(Published& figures, const std::string& options) {
 }
 
 void mark_memory_as_partial(Published& figures, PartialMemory reason) {
-  // If both reasons apply, PartialMemory::kFirstStep takes precedence.
+  // partial_memory holds only one reason why the measured peak cannot be compared with the
+  // prediction. Never overwrite kFirstStep (the peak covers only the first step).
   if (figures.partial_memory != PartialMemory::kFirstStep) figures.partial_memory = reason;
   if (reason == PartialMemory::kFirstStep) figures.source += kFirstStepMemoryMark;
   if (reason == PartialMemory::kUnknownLongestSample) figures.source += kUnknownLongestMark;

@@ -55,8 +55,8 @@ void read_scattered(Fields& fields, const Topology& topology, NodePlacement& pla
       "scattered over " + counted(among, "node") + " (seed " + std::to_string(seed) + ")";
 }
 
-/// Returns how many GPUs of `node` the job uses: `gpus_per_node`, or all of the node's GPUs if that
-/// is 0. `first` is the result of first_gpus().
+/// Returns how many GPUs of `node` the job uses: `gpus_per_node`, or all of the node's GPUs if
+/// `gpus_per_node` is 0. first[n] is the index of node n's first GPU.
 std::int64_t gpus_used(std::int64_t gpus_per_node, const std::vector<std::int64_t>& first,
                        std::size_t node) {
   return gpus_per_node > 0 ? gpus_per_node : first[node + 1] - first[node];

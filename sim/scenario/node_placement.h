@@ -14,7 +14,7 @@ struct NodePlacement {
   /// The job's node indices, in rank order. If empty, the job uses the cluster's first nodes in
   /// cabling order.
   std::vector<std::int64_t> nodes;
-  std::string description = "in leaf order";  ///< for reports
+  std::string description = "in leaf order";  ///< how reports describe the choice of nodes
   /// All nodes that the scenario allows the job to use; `nodes` is a prefix of this list. If it is
   /// empty, any node is allowed.
   std::vector<std::int64_t> allowed_nodes{};
@@ -31,8 +31,9 @@ bool can_leave_gpus_idle(const Topology& topology);
 NodePlacement read_node_placement(const JsonValue& value, const Topology& topology,
                                   std::int64_t num_gpus, Problems& problems);
 
-/// Returns the topology-wide GPU index of every rank on `nodes`. A positive `gpus_per_node` limits
-/// the GPUs used on each node; an empty `nodes` then means all nodes.
+/// Places `num_gpus` ranks on `nodes` in order, and returns each rank's GPU index in the whole
+/// topology. If `gpus_per_node` is positive, at most that many GPUs are used per node, and an empty
+/// `nodes` means all nodes.
 std::vector<std::uint32_t> gpus_on(const std::vector<std::int64_t>& nodes, const Topology& topology,
                                    std::int64_t num_gpus, std::int64_t gpus_per_node = 0);
 

@@ -10,17 +10,18 @@
 namespace stepcast {
 namespace {
 
-/// A job is spread evenly over its nodes only if that leaves less than 1 / kIdleOneIn of their GPUs
-/// idle. Nodes of eight GPUs are therefore filled, as schedulers do.
+/// A job's ranks are spread evenly over its nodes only if that leaves less than 1 / kIdleOneIn of
+/// the GPUs idle. On nodes with eight GPUs, one idle GPU is already too many, so the ranks fill one
+/// node after another, as with cluster schedulers.
 constexpr std::int64_t kIdleOneIn = 8;
 
 std::int64_t nodes_for(std::int64_t num_gpus, std::int64_t per_node) {
   return (num_gpus + per_node - 1) / per_node;
 }
 
-/// Returns three sizes, for tensor, expert and context parallelism. Each is the size of an aligned
-/// range of consecutive ranks that contains complete groups of that kind. The order is the priority
-/// for keeping a group within one node.
+/// Returns a block size for each of tensor, expert and context parallelism. If the ranks are split
+/// into consecutive blocks of that size, no process group of that kind spans two blocks. The sizes
+/// are listed in order of priority for keeping a group within one node.
 std::vector<std::int64_t> group_blocks(const Plan& plan) {
   const RankGrid grid(plan);
   const auto block_of = [&](Axis axis) {
@@ -57,8 +58,9 @@ std::vector<std::int64_t> nodes_of_ranks(const Topology& topology, std::int64_t 
   return nodes;
 }
 
-/// Counts the groups of `size` ranks that cross nodes. A group holds consecutive ranks of one
-/// pipeline stage, numbered by tp, then cp, then dp.
+/// Counts the process groups of `size` ranks that span more than one node. The groups are formed
+/// from consecutive ranks of one pipeline stage, ordered with the TP index changing fastest, then
+/// CP, then DP.
 CrossingGroups count_crossing(CrossingGroups groups, std::int64_t size, const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const RankGrid grid(plan);

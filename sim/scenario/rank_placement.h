@@ -10,12 +10,13 @@
 
 namespace stepcast {
 
-/// Returns how many GPUs of each node `plan` uses: `placement.gpus_per_node` if it is set, or else
-/// the number that a topology-aware scheduler would allocate. The scheduler takes the largest
-/// number that does not split a tensor-, context- or expert-parallel group that fits in a node. It
-/// lowers that number if the job then fills all its nodes equally and leaves less than an eighth of
-/// each idle: a job of 256 GPUs uses 64 GPUs of each NVL72 rack. If the cluster has too few nodes
-/// for that, whole nodes are used.
+/// Returns how many GPUs of each node `plan` uses. This is `placement.gpus_per_node` if it is set.
+///
+/// Otherwise the function imitates a topology-aware scheduler. It takes the most GPUs per node for
+/// which no tensor-, context- or expert-parallel group spans nodes, ignoring groups larger than a
+/// node. It takes fewer if the job then fills all its nodes equally and leaves less than an eighth
+/// of each idle. For example, a job of 256 GPUs uses 64 GPUs of each NVL72 rack. If the cluster has
+/// too few nodes to leave GPUs idle, whole nodes are used.
 std::int64_t gpus_per_node(const Scenario& scenario, const Plan& plan);
 
 /// Returns the number of GPUs that the placement leaves idle on the job's nodes. The job's cost

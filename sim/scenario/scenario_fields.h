@@ -10,8 +10,9 @@ namespace stepcast {
 /// fields that do not affect execution, such as prices: measurements of the run remain valid when
 /// they change.
 enum ScenarioEffect : std::uint8_t {
-  kOfTheWorkload = 1,  ///< A change of the field invalidates published measurements.
-  kOfOwnCluster = 2,   ///< The field's value does not carry over to another topology.
+  /// If the field is overridden, the scenario's published measurements no longer apply.
+  kOfTheWorkload = 1,
+  kOfOwnCluster = 2,  ///< The field, such as "placement", is valid only for one topology.
   kBesideTheRun = 4,
 };
 

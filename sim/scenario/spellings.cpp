@@ -71,7 +71,8 @@ std::string model_meant_by(const std::string& name, const Library& library) {
   return found.is_exact ? found.model : "";
 }
 
-/// Returns the device of the GPU or the instance type `name`, or "".
+/// Returns the name of the device that `name`, a GPU name or cloud instance type, refers to.
+/// Returns "" if `name` is not recognized.
 std::string device_meant_by(const std::string& name, const Library& library) {
   const std::string cluster = cluster_of_gpu(name, library);
   if (cluster.empty()) return "";
@@ -107,9 +108,10 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
   return "";
 }
 
-/// Marks this thread as checking a device file. The check loads a topology and thus resolves names,
-/// which must not start another check. It also hides the fields that it reads from the observer of
-/// any file that is being parsed.
+/// While this object exists, the current thread is marked as validating a device file. Validation
+/// loads a topology, which resolves GPU names, and the mark keeps that from starting a nested
+/// validation. The object also mutes any active JSON field observer (FieldWatch), so that the
+/// fields read during validation are not attributed to another file that is being parsed.
 class DeviceCheckScope {
  public:
   DeviceCheckScope() { ++depth_; }
@@ -124,7 +126,8 @@ class DeviceCheckScope {
   FieldWatch unobserved_{[](const JsonValue&, const FieldRequest&) {}};
 };
 
-/// Returns why the topology `cluster` is not a cluster of `device`, or "" if it is one.
+/// Returns "" if the GPUs of the topology `cluster` are of the type `device`. Otherwise returns a
+/// message that explains the mismatch.
 std::string cluster_mismatch(const std::string& cluster, const std::string& device,
                              const Library& library) {
   try {
@@ -135,7 +138,8 @@ std::string cluster_mismatch(const std::string& cluster, const std::string& devi
   }
 }
 
-/// Returns a problem unless `cluster`, the usual_cluster of `device`, is a topology of that device.
+/// Checks that `cluster`, the default topology (usual_cluster) of `device`, actually consists of
+/// that device. Returns a problem if it does not.
 std::optional<Problem> usual_cluster_problem(const std::string& cluster, const std::string& device,
                                              const Library& library) {
   const std::string why = cluster_mismatch(cluster, device, library);

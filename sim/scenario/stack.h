@@ -73,7 +73,7 @@ struct Software {
   std::int64_t year = 0;  ///< year of the version; 0: unspecified
   std::string use;        ///< advice for users on when to choose this stack
   std::string fitted_to;  ///< the measured training runs that its costs were fitted to
-  std::string newer;      ///< name of the shipped stack for newer versions, if any
+  std::string newer;      ///< name of the shipped stack for newer versions of this software, if any
   /// The memory-saving options to suggest when a plan runs out of memory.
   EnumSet<MemoryOption> memory_options = {};
   /// The JSON keys of framework options, such as the attention backend, that vary between users and
@@ -86,8 +86,8 @@ struct Software {
   /// Runs that the user measured. They are used to correct the predicted step time and its
   /// uncertainty interval.
   std::vector<Observation> measured_runs = {};
-  /// Whether the costs were fitted to the user's own measurement table or profiler trace. It is not
-  /// set for a fit that lists its runs in `measured_runs`.
+  /// Whether the stack's costs were fitted to the user's own measurement table or profiler trace.
+  /// It stays false if the stack has `measured_runs`, which then correct the prediction.
   bool is_calibrated = false;
 };
 

@@ -8,9 +8,9 @@
 
 namespace stepcast {
 
-/// Records that the training software differs by `change` from the configuration that its modeled
-/// costs were fitted to. This caps the confidence grade of the costs at `transferred`, and adds
-/// `sigma` to their uncertainty in quadrature.
+/// Records that the training software differs from the configuration that its costs were fitted to.
+/// `change` describes the difference. This lowers the costs' confidence grade to at most
+/// "transferred", and adds `sigma` to their uncertainty in quadrature.
 void note_change(Stack& stack, const std::string& change, double sigma);
 
 }  // namespace stepcast

@@ -213,9 +213,10 @@ void set_cost(Stack& stack, bool on) {
   stack.profile.*kMember = on;
 }
 
-// Returns the table of framework options. Each `sigma` was estimated from published runs of stacks
-// that inherit from another stack. Each `spread` is an assumption: about half of the option's
-// effect on its part of the step time.
+// Returns the table of framework options. `sigma` is the uncertainty added by overriding an option.
+// It was estimated from published runs of stacks that inherit from another stack. `spread` is the
+// uncertainty of leaving the option unspecified. It is assumed to be about half of the option's
+// effect on the affected portion of the step time.
 std::vector<StackChoice> own_choices() {
   using enum StepPart;
   std::vector<std::string_view> attentions;

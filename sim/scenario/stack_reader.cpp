@@ -38,9 +38,9 @@ std::vector<std::string> read_open_switches(const JsonValue& list, Problems& pro
   return keys;
 }
 
-/// Returns the entry to remove from Software::open_switches (the unspecified options) when the user
-/// sets `key`. Setting "operators" removes "compile", because both options choose whether operators
-/// are fused.
+/// Returns the name under which the option `key` is listed in Software::open_switches, the options
+/// that the user has not specified. "operators" is listed as "compile", because both options choose
+/// whether operators are fused.
 std::string_view switch_of(std::string_view key) { return key == "operators" ? "compile" : key; }
 
 /// Removes the options that `fields` sets from software.open_switches, the list of unspecified
@@ -80,8 +80,9 @@ bool is_about_figures(const std::string& key) {
          std::ranges::find(kAbout, key) != kAbout.end();
 }
 
-/// The suffix that is appended to a stack's name if its settings differ from those used in its fit.
-/// It is never appended twice: a saved stack may already have it in `costs.name`.
+/// The suffix that marks a software stack whose settings were changed after its costs were fitted
+/// to measurements. It is appended to the stack's name unless already present, as it may be in the
+/// `costs.name` of a saved stack.
 constexpr std::string_view kChangedMark = " (changed)";
 
 /// Returns whether `stepcast fit` or `stepcast diagnose` derived `costs` from the user's own
@@ -129,8 +130,8 @@ Stack StackReader::read(const JsonValue& value) {
   if (model) stack = like(*model);
   apply(fields, !model, stack);
   if (const auto on = fields.child("on")) read_generations(*on, stack);
-  // Read "software" last, so that an option that the file both sets and lists in open_switches
-  // still counts as unspecified.
+  // Read "software" last. Setting an option removes it from open_switches, the list of unspecified
+  // options. An option that this file both sets and lists there must stay in the list.
   if (const auto software = fields.child("software"))
     read_software(*software, problems_, stack.software);
   fields.finish();
@@ -154,8 +155,8 @@ Stack StackReader::like(const JsonValue& value) {
 }
 
 void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
-  // The fit covers all values of an option in open_switches, so setting such an option does not
-  // count as a deviation from the fitted configuration.
+  // Software::open_switches lists options that vary between users. The stack's fitted costs cover
+  // all their values, so setting one does not count as a deviation from the fitted configuration.
   const std::vector<std::string> closed = close_switches(fields, stack.software);
   const Stack before = stack;
   for (const StackChoice& choice : stack_choices()) choice.read(fields, stack);
@@ -179,8 +180,9 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
     if (const std::string now = choice.text(stack), then = choice.text(before); now != then)
       note_change(stack, now + " instead of " + then, choice.sigma);
   }
-  // Ignore the traits that affect only memory when looking for changes: the foreach optimizer's
-  // temporary tensors and the sizes of DeepSpeed's buffers.
+  // Custom traits add uncertainty to the step time, unless they affect only memory. The comparison
+  // therefore ignores the foreach optimizer's temporary tensors and the sizes of DeepSpeed's
+  // buffers.
   Traits timed = stack.traits;
   for (const auto size :
        {&Traits::reduce_bucket_size, &Traits::sub_group_size, &Traits::max_live_parameters})

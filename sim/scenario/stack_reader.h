@@ -13,8 +13,8 @@ class StackReader {
  public:
   /// Creates a reader of training software descriptions (stacks) for the GPU architecture
   /// `generation`. If `generation` is empty, only the settings common to all architectures apply.
-  /// Errors go to `problems`, which must be the list that `references` uses. Keeps references to
-  /// both.
+  /// Errors go to `problems`, which must be the list that `references` uses. `references` and
+  /// `problems` must outlive the reader.
   StackReader(References& references, Problems& problems, std::string generation)
       : references_(references), problems_(problems), generation_(std::move(generation)) {}
 
@@ -33,9 +33,9 @@ class StackReader {
   int depth_ = 0;
 };
 
-/// Returns a fingerprint of the "traits" and "costs" in a JSON description of training software,
-/// ignoring their metadata. Fitted files store it in "fitted_figures", so that a copy with edited
-/// values is detected.
+/// Returns a hash of the "traits" and "costs" in a JSON description of training software, ignoring
+/// their metadata. A file whose values were fitted stores this hash in "fitted_figures", so that
+/// stepcast can detect a copy with edited values.
 std::string figures_print(const JsonValue& stack);
 
 }  // namespace stepcast

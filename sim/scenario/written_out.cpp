@@ -92,8 +92,8 @@ bool is_key_of_stack(const std::string& key) {
          std::ranges::find(stack_choices(), key, &StackChoice::key) != stack_choices().end();
 }
 
-/// Returns the text after the "=" at index `equals` of `change`. An amount of money is converted
-/// from command-line syntax to the syntax of JSON files.
+/// Returns the value of the override `change`, which is the text after the "=" at index `equals`.
+/// An amount of money is normalized: "$67000" becomes "67000 USD".
 std::string typed_value(const std::string& change, std::size_t equals) {
   try {
     return typed_money(std::string_view(change).substr(equals + 1));
@@ -251,8 +251,9 @@ class Copy {
     if (reference && reference->shipped == &Library::device_file && value)
       if (auto redundant = redundant_device_keys(*value); !redundant.empty())
         value = value->over(*value, std::move(redundant));
-    // A stack may override its costs for each GPU generation. Put the changes into a new stack that
-    // inherits from it, so that they take precedence on every generation.
+    // Put the user's overrides into a new stack that inherits from the referenced one. The
+    // referenced stack may have costs for specific GPU generations, which would otherwise take
+    // precedence over the overrides.
     if (part == Part::kStack && reference && value && changes && !changes->below.empty()) {
       std::vector<std::pair<std::string, Text>> members;
       members.emplace_back("\"like\": ", this->value(*value, part, nullptr, depth + 1));

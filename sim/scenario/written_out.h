@@ -1,5 +1,6 @@
-// Inlines every file that a scenario references into one self-contained document. It can be
-// archived, shared and predicted years later, and any value in it can be overridden by its path.
+// Turns a scenario into one self-contained document by inlining every file that it references. The
+// document can be archived, shared and simulated years later, and any of its values can be
+// overridden by JSON path.
 #pragma once
 
 #include <cstdint>
@@ -40,9 +41,8 @@ struct InlinedScenario {
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
-/// Returns the scenario as one JSON document with the overrides in `changes` applied. Unlike
-/// write_out(), it keeps a reference by name to a shipped file that no override changes, instead of
-/// inlining that file.
+/// Returns the scenario as one JSON document with the overrides in `changes` applied. A built-in
+/// file that no override changes stays a reference by name, whereas write_out() inlines it.
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes);
 

@@ -107,7 +107,8 @@ std::string table_schema(const Library&) {
 /// derived.
 struct Observed {
   std::set<std::string> types;  ///< JSON Schemas of the types that parsers have requested
-  /// Set if a parser takes the raw value, which may then also be a list or an object.
+  /// Whether a parser reads the raw JSON value without requesting a type. The value may then also
+  /// be a list or an object.
   bool is_untyped = false;
   std::map<std::string, Observed> members;
   /// `elements` describes the elements of a list, and `others` describes object members with
@@ -142,8 +143,8 @@ struct Observed {
     if (request.type == kChoice) known.insert(object_of(one_of(request.choices)));
   }
 
-  /// Returns the JSON Schema of this node. For a member whose key is in `known`, the schema in that
-  /// map is used instead of the recorded types.
+  /// Returns the JSON Schema of this node. `known` maps member keys to predefined schemas. The
+  /// schemas of other members are derived from the types that the parser requested.
   std::string schema(const std::map<std::string, std::string>& known) const {
     Members properties, nested;
     for (const auto& [key, member] : members)
@@ -192,8 +193,8 @@ class Observer {
     std::map<std::string, std::string> known;
     for (const auto& [key, kind] : named) known[key] = any_of({kString, reference_to(kind)});
     for (const auto& [key, kind] : objects) known[key] = reference_to(kind);
-    // Declare these two device fields as string arrays by hand, because the observer does not see
-    // their elements being read.
+    // Declare these two device fields as string arrays by hand. The schema is derived by observing
+    // the parser, which does not report how it reads their elements.
     for (const char* key : {"aliases", "form_factors"})
       known[key] = object_of({{"type", R"("array")"}, {"items", kString}});
     return root_.schema(known);
@@ -243,8 +244,8 @@ std::string model_schema(const Library& library) {
       .read(R"({"parts": {}, "tasks": [{}], "task_seed": 1})");
   for (const PartKind& kind : part_kinds())
     parts.read(R"({"parts": {"a": {"kind": )" + in_quotes(kind.name) + "}}}");
-  // Two forms are not checked: a Hugging Face config.json may have any keys, and a model with
-  // "like" may omit keys that it inherits.
+  // The schema does not validate two kinds of model files. A Hugging Face config.json may have any
+  // keys, and a model that inherits from another with the key "like" may omit keys.
   return R"({"if": {"required": ["parts"]}, "then": )" + parts.schema() +
          R"(, "else": {"if": {"anyOf": [{"required": ["model_type"]}, {"required": ["architectures"]}, {"required": ["like"]}]},
          "else": )" +

@@ -94,7 +94,8 @@ double closed_between(const Gap& gap, double inner, double gap_inner, double out
   return inner;
 }
 
-/// Returns the break-even factor nearest to 1, by searching outwards in both directions.
+/// Returns the factor on a speed parameter at which both scenarios take equally long. Searches
+/// outwards from 1, between 1/8 and 8, and returns the nearest such factor, if any.
 std::optional<double> turning_point(const Gap& gap, double gap_now) {
   if (gap_now == 0) return 1;
   constexpr std::array<double, 3> kFactors = {2, 4, 8};

@@ -13,12 +13,14 @@
 namespace stepcast {
 
 struct TurningPoint {
-  std::string_view rate;  ///< name of the scaled throughput: "matrix products"
+  /// The name of the throughput, bandwidth or latency parameter that is varied, such as "matrix
+  /// products".
+  std::string_view rate;
   /// True if the parameter is scaled in both scenarios, false if only in the slower scenario.
   bool of_both = false;
-  /// The factor, from 1/8 to 8, by which the parameter `rate` must be scaled for both scenarios to
-  /// be equally fast. If several factors work, this is the factor nearest to 1. It is nullopt if no
-  /// factor in that range works.
+  /// The factor by which the performance parameter named in `rate` must be multiplied to make both
+  /// scenarios equally fast. Factors from 1/8 to 8 are considered, and the one nearest to 1 is
+  /// chosen. It is nullopt if no factor in that range works.
   std::optional<double> factor{};
   /// How implausible the change is: |ln factor| divided by the parameter's relative uncertainty
   /// (one sigma).
@@ -30,9 +32,10 @@ struct BreakEven {
   /// Time that each scenario needs to train on 10^12 tokens; their batch sizes may differ.
   Seconds faster_time, slower_time;
   bool other_is_faster = false;
-  std::vector<TurningPoint> points;  ///< break-even points, likeliest first
-  /// Price per GPU hour at which the slower scenario costs as much as the faster one; nullopt
-  /// without prices.
+  /// The parameter changes that would make both scenarios equally fast, the most plausible first.
+  std::vector<TurningPoint> points;
+  /// The price per GPU hour that the slower scenario would need in order to cost the same as the
+  /// faster one. It is nullopt if the prices are unknown.
   std::optional<DollarsPerHour> even_at{};
 };
 
@@ -40,8 +43,9 @@ struct BreakEven {
 /// for them to be equally fast. Throws the errors of predict().
 BreakEven find_break_even(const Scenario& scenario, const Scenario& other);
 
-/// Returns the scenario to compare `scenario` with. Loads `other` as a scenario name or file, or
-/// applies it as plan overrides to `scenario`: "tp 4, pp 2". Throws what load_scenario() throws.
+/// Returns the scenario to compare `scenario` with. `other` is either the name or file of a
+/// scenario, or plan overrides such as "tp 4, pp 2", which are applied to `scenario`. Throws the
+/// errors of load_scenario().
 Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library);
 
 std::string break_even_table(const Scenario& scenario, const Scenario& other,

@@ -9,10 +9,10 @@
 namespace stepcast {
 namespace {
 
-/// Similarity factors, one for each entry of features_of(). When a simulated plan's error is used
-/// to correct another plan's estimate, its weight is the product of the factors of all features in
-/// which the two plans differ. The values are tuning choices, and are lowest for features that
-/// change the communication.
+/// After a plan is simulated, the error of its estimate is used to correct the estimates of similar
+/// plans. For each setting in features_of() in which two plans differ, the weight of that
+/// correction is multiplied by the corresponding factor below. The factors are tuning choices, and
+/// are lowest for settings that change the communication.
 constexpr double kResemblance[] = {0.3, 0.2, 0.3, 0.3, 0.3, 0.15, 0.15,
                                    0.1, 0.3, 0.4, 0.5, 0.7, 0.4,  0.7};
 
@@ -51,8 +51,8 @@ void CandidateQueue::apply(const Lesson& lesson, Entry& entry) {
 double CandidateQueue::estimate(const Entry& entry) const {
   const double excess =
       entry.candidate.bound.likely_memory_share() + entry.memory.mean() - memory_limit_;
-  // Penalize a plan that is expected to exceed the memory limit: each 1 % of GPU memory above the
-  // limit adds 10 % to its estimate.
+  // Move a plan back in the queue if it is expected to exceed the memory limit: each 1 % of GPU
+  // memory above the limit adds 10 % to its estimated time, cost or energy.
   return entry.candidate.likely * (1 + entry.time.mean()) * (1 + 10 * std::max(excess, 0.0));
 }
 

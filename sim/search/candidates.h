@@ -76,8 +76,10 @@ class CandidateQueue {
   /// the estimates of similar plans.
   struct Lesson {
     Features features{};
-    std::optional<double> time;  ///< relative error: simulated objective / Candidate::likely - 1
-    double memory = 0;           ///< simulated minus estimated fraction of GPU memory
+    /// The relative error of the estimated time, cost or energy per step: simulated / estimated -
+    /// 1.
+    std::optional<double> time;
+    double memory = 0;  ///< simulated minus estimated fraction of GPU memory
   };
   using Key = std::pair<double, std::size_t>;  ///< estimate, and index into `entries_`
 

@@ -64,7 +64,8 @@ bool compute_in_bf16(Scenario& scenario) {
   return true;
 }
 
-/// Switches to 8-bit Adam, except under DeepSpeed, which replaces the optimizer when it offloads.
+/// Replaces Adam or AdamW with 8-bit Adam, and returns whether it did. Applies only to FSDP2,
+/// because DeepSpeed substitutes its own optimizer when it offloads.
 bool use_8_bit_adam(Scenario& scenario) {
   std::string& optimizer = scenario.training.optimizer;
   if ((optimizer != "adam" && optimizer != "adamw") || !scenario.traits.fsdp2) return false;

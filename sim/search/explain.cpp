@@ -86,10 +86,11 @@ class ScaledStep {
     return {factor, busy, report_.expected_time_of(busy)};
   }
 
-  /// Moves the scale factor of `outer` towards 1 until the resulting step time lies within the
-  /// prediction's uncertainty interval. That interval comes from a linear error model, and near a
-  /// bottleneck the step reacts more strongly. Without this limit, one parameter could appear to
-  /// cause more uncertainty than the whole prediction has.
+  /// `outer` is a simulation with the speed parameter `rate` scaled by some factor. Moves that
+  /// factor towards 1 until the step time lies within the prediction's uncertainty interval, and
+  /// returns the result. The interval comes from a linear error model, but near a bottleneck the
+  /// step time changes more than linearly. Without this limit, one parameter could appear to cause
+  /// more uncertainty than the whole prediction has.
   Point inside_interval(const Rate& rate, Point outer) const {
     constexpr int kBisections = 6;
     const auto is_inside = [&](const Point& point) {
@@ -112,8 +113,9 @@ class ScaledStep {
   Seconds busy_;
 };
 
-/// Writes one speed parameter's effect on the step time as a JSON object. For a link type,
-/// `part_of` names the bandwidth that includes it; otherwise `part_of` is empty.
+/// Writes one speed parameter's effect on the step time as a JSON object. If `effect` is for a
+/// single type of network link, `part_of` names the bandwidth parameter that applies to these
+/// links. Otherwise `part_of` is empty.
 void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
   json.begin_object(JsonWriter::Layout::kOneLine);
   json.member("name", effect.name);
@@ -159,8 +161,9 @@ const InputEffect* close_limit_of(const Explanation& explanation) {
       *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
   for (const InputEffect& input : explanation.inputs) {
     const double loss = input.slow / explanation.step_time - 1;
-    // Extrapolate linearly to the relative slowdown at `slowest_rate`. A 10 % speedup saves 1/11 of
-    // the time that depends on this parameter, so that time is the fraction -11 * gain of the step.
+    // Estimate by linear extrapolation how much longer the step gets if the parameter is scaled by
+    // `slowest_rate`. A 10 % speedup saves 1/11 of the time that depends on the parameter, so that
+    // time is the fraction -11 * gain of the step.
     const double by_slope = -input.gain * kNudge / (kNudge - 1) * (1 / input.slowest_rate - 1);
     const bool is_widest = &input == &explanation.inputs.front();
     if (&input != &bottleneck && loss - (is_widest ? 0 : by_slope) >= kWorthNaming) return &input;

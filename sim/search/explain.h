@@ -15,7 +15,7 @@
 namespace stepcast {
 
 struct InputEffect {
-  std::string_view name;  ///< name of the varied throughput: "matrix products"
+  std::string_view name;  ///< the name of the varied parameter, such as "matrix products"
   /// The elasticity of the step time T with respect to this speed parameter x:
   ///
   ///   (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1)
@@ -28,17 +28,22 @@ struct InputEffect {
   /// The expected step times with the parameter at the fast and the slow end of its 90 % interval.
   Seconds fast, slow;
   Seconds simulated_fast{}, simulated_slow{};
-  double slowest_rate = 1;  ///< scale factor of the parameter that gives the time `slow`
-  double gain = 0;          ///< relative step-time change if the parameter is 10 % higher
-  /// If this input is a bandwidth that covers several types of network links: the effect on the
-  /// step time of scaling each type alone.
+  /// The factor by which the parameter was scaled to obtain the step time `slow`.
+  double slowest_rate = 1;
+  double gain = 0;  ///< relative step-time change if the parameter is 10 % higher
+  /// If this parameter is a bandwidth that applies to several types of network links, holds one
+  /// entry per type: the effect on the step time of scaling only that type's bandwidth.
   std::vector<InputEffect> links = {};
 };
 
 struct Explanation {
-  Seconds step_time;                ///< the expected step time
-  std::vector<InputEffect> inputs;  ///< sorted by step-time interval, widest first
-  double other = 0;                 ///< unattributed elasticity: -1 minus the sum over `inputs`
+  Seconds step_time;  ///< the expected step time
+  /// The effect of each speed parameter, sorted by the range of step times that its uncertainty
+  /// causes (slow - fast), largest first.
+  std::vector<InputEffect> inputs;
+  /// The elasticity that `inputs` do not explain. All elasticities should sum to -1, so this is -1
+  /// minus the sum of those in `inputs`.
+  double other = 0;
   Report report = {};
   std::optional<Advice> advice = {};  ///< suggested edits; only for a captured training script
 };
@@ -51,13 +56,14 @@ Explanation explain(const Scenario& scenario, const AdviceOptions& options = {})
 /// latency.
 struct ExplanationRow {
   std::string label;
-  /// True if the row shows one link type. It is indented under the bandwidth that includes that
-  /// type.
+  /// True if the row is for one type of network link. Such a row is indented under the row of the
+  /// bandwidth parameter that applies to these links.
   bool is_link = false;
   const InputEffect* effect = nullptr;
 };
-/// Returns the rows of the sensitivity table: one for each throughput, bandwidth or latency,
-/// followed by one for each type of network link that it covers. The rows point into `explanation`.
+/// Returns the rows of the sensitivity table, one for each throughput, bandwidth or latency. If a
+/// bandwidth applies to several types of network links, its row is followed by one row per type.
+/// The rows point into `explanation`.
 std::vector<ExplanationRow> explanation_rows(const Explanation& explanation);
 
 /// Returns the throughput, bandwidth or latency to which the step time is most sensitive. If that
@@ -70,16 +76,18 @@ std::string gain_text(double gain);
 /// Converts an elasticity (d ln step time / d ln speed) to the relative change in step time for a
 /// 10 % higher speed. It is used to display Explanation::other.
 double gain_of(double elasticity);
-/// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
-/// step 6.3 % shorter." It also names the result of close_limit_of(), if any.
+/// Returns a sentence that names the bottleneck, such as "Bound by GEMMs: a 10 % speedup there
+/// makes the step 6.3 % shorter." If another resource is close to becoming the bottleneck
+/// (close_limit_of()), the text names that too.
 std::string bound_by_text(const Explanation& explanation);
-/// Returns a speed parameter that is not the bottleneck but could become one, or null. A parameter
-/// qualifies if, at the slow end of its uncertainty interval, it lengthens the step by at least 5 %
-/// more than a linear extrapolation predicts. The parameter with the widest step-time interval
-/// qualifies if it lengthens the step by 5 % in total.
+/// Returns a speed parameter that is not the bottleneck but could become one, or null. Each
+/// parameter is evaluated at the slow end of its uncertainty interval. It qualifies if the step
+/// then grows by at least 5 % more than a linear extrapolation predicts. For the parameter whose
+/// uncertainty affects the step time most, a total growth of 5 % is enough.
 const InputEffect* close_limit_of(const Explanation& explanation);
-/// Returns a sentence on how much a slowdown of the near-bottleneck from close_limit_of() would
-/// lengthen the step, or "" if there is no near-bottleneck.
+/// Returns a sentence about a resource that is close to becoming the bottleneck (see
+/// close_limit_of()). It states how much a slowdown of that resource would lengthen the step.
+/// Returns "" if there is no such resource.
 std::string limit_text(const Explanation& explanation);
 
 /// Returns the report of `stepcast explain`, including a tornado chart of the sensitivities.

@@ -6,13 +6,13 @@
 namespace stepcast {
 namespace {
 
-/// The upper limit on the recorded ratio of new score to old score for a change of a setting. It
-/// ensures that a change that hurt one plan family can still be tried on others. The value is a
-/// tuning choice.
+/// The search remembers how changing each setting affected the score, as the ratio new score / old
+/// score. This cap on the ratio ensures that a change that hurt one plan family can still be tried
+/// on others. The value is a tuning choice.
 constexpr double kWorstRatio = 1.15;
-/// If the best score with a ZeRO stage is worse than the overall best score, the expected scores of
-/// moves from that ZeRO stage are raised by this fraction of the relative gap. The value is a
-/// tuning choice.
+/// Makes the search explore less promising ZeRO stages later. If a stage's best score is a fraction
+/// g worse than the overall best score, the expected scores of moves from that stage are multiplied
+/// by 1 + g times this weight (lower is better). The value is a tuning choice.
 constexpr double kWeightOfOtherShardings = 0.25;
 
 }  // namespace

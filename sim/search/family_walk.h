@@ -14,10 +14,10 @@
 
 namespace stepcast {
 
-/// A best-first search over plan families. It begins at PlanSpace::starting_points(), and changes
-/// one setting (axis) of a well-scoring family at a time. Scores are based on lower bounds, whose
-/// tightness depends on the ZeRO stage. Each score is therefore compared with the best score of the
-/// same ZeRO stage.
+/// A best-first search over plan families, which are sets of parallelism plans that differ only in
+/// their pipeline settings. Starting from PlanSpace::starting_points(), it changes one setting of a
+/// well-scoring family at a time. Scores are based on lower bounds, which are tighter for some ZeRO
+/// stages than for others, so a score is compared only with the best score of the same ZeRO stage.
 class FamilyWalk {
  public:
   /// Starts a best-first search over the parallelism plans of `space`. Keeps a reference to
@@ -35,7 +35,8 @@ class FamilyWalk {
   void record(const PlanFamily& family, std::optional<double> score);
 
  private:
-  /// The changed axis, and the indices of its old and new value.
+  /// A change to one setting of a parallelism plan: the indices of the setting, of its old value
+  /// and of its new value.
   using Change = std::tuple<std::size_t, std::size_t, std::size_t>;
   struct Move {
     double expected = 0;

@@ -97,8 +97,8 @@ bool split_context(Scenario& scenario) {
   return split_model<&Plan::cp>(scenario);
 }
 
-/// The number of elements to which DeepSpeed's reduce buckets and optimizer sub-groups are shrunk.
-/// They are still efficient at this size.
+/// The size, in elements, that is suggested for DeepSpeed's reduce buckets and optimizer sub-groups
+/// to save memory. Both are still efficient at this size.
 constexpr std::int64_t kSmallDeepspeedBuffer = 100'000'000;
 
 bool shrink_sub_groups(Scenario& scenario) {
@@ -113,8 +113,8 @@ bool shrink_deepspeed_bucket(Scenario& scenario) {
   std::int64_t& of_stack = scenario.traits.reduce_bucket_size;
   std::int64_t& size =
       of_stack == 0 && plan.replicas.bucket_elements > 0 ? plan.replicas.bucket_elements : of_stack;
-  // A size of 0 selects the default bucket size. Shrink the default only for ZeRO-1 and ZeRO-2,
-  // where it is large.
+  // A size of 0 means DeepSpeed's default bucket size. That default is large only for ZeRO-1 and
+  // ZeRO-2, so leave it unchanged for ZeRO-3.
   return (size > kSmallDeepspeedBuffer || (size == 0 && plan.zero_stage < 3)) &&
          set(size, kSmallDeepspeedBuffer);
 }
@@ -159,8 +159,9 @@ constexpr Change kChanges[] = {
      [](Scenario& s) { return set(s.plan.replicas.offload_activations, true); }},
     {kOptimizerOffload,
      [](Scenario& s) {
-       // FSDP2 cannot offload the optimizer state alone, so it offloads the weights and gradients
-       // too. If FSDP is the only way to offload, enable it first.
+       // The Hugging Face Trainer without DeepSpeed can offload only through FSDP, so enable FSDP
+       // first. FSDP2 cannot offload the optimizer state alone, so it also offloads the weights and
+       // gradients.
        if (has_only_fsdp(s) && set(s.plan.zero_stage, 3)) s.plan.overlap_grad_reduce = false;
        const bool all = s.traits.fsdp2 && s.plan.zero_stage == 3;
        return s.plan.replicas.offload == Offload::kNone &&
@@ -172,7 +173,8 @@ constexpr Change kChanges[] = {
      }},
 };
 
-/// Turns on the Trainer's sync_each_batch, with which FSDP keeps no unsharded gradients.
+/// Turns on the Hugging Face Trainer's sync_each_batch. FSDP then reduce-scatters the gradients
+/// after every microbatch, and need not hold unsharded gradients during accumulation.
 bool reduce_every_microbatch(Scenario& scenario) {
   std::optional<bool>& defers = scenario.plan.replicas.defer_grad_sync;
   return defers == true && set(defers, false);
@@ -240,8 +242,9 @@ class RemedySearch {
     return fits_in_memory(changed, changed.plan);
   }
 
-  /// Returns the step time that remedies are compared with. If the original scenario cannot be
-  /// simulated, as in an unsupported precision, it is that of the fastest remedy.
+  /// Returns the baseline step time with which the memory-saving suggestions are compared, normally
+  /// that of the original scenario. If that cannot be simulated, for example because its precision
+  /// is not supported, returns the step time of the fastest suggestion.
   Seconds original_step_time() const {
     try {
       return predict(original_).report.expected_step_time;
@@ -251,7 +254,8 @@ class RemedySearch {
     }
   }
 
-  /// Predicts and records a remedy. If it cannot be simulated, records the reason instead.
+  /// Predicts `changed`, a scenario with memory-saving changes, and adds it to the suggested fixes.
+  /// If it cannot be simulated, records the reason instead.
   void add(const Scenario& changed) {
     try {
       const Report report = predict(changed).report;

@@ -16,8 +16,9 @@ struct MemoryRemedy {
 };
 
 struct MemoryRemedies {
-  /// The baseline for comparing remedies: the original scenario's step time with unlimited memory.
-  /// If that scenario cannot be simulated, it is the step time of the fastest remedy.
+  /// The step time with which the memory-saving remedies are compared: that of the original
+  /// scenario with unlimited memory. If that scenario cannot be simulated, the fastest remedy's
+  /// step time is used.
   Seconds step_time;
   std::vector<MemoryRemedy> found;  ///< the remedies that fit in memory, fastest first
   /// The --set options of the first remedy that fits in memory but cannot be simulated, followed by
@@ -25,10 +26,10 @@ struct MemoryRemedies {
   std::string untimed = {};
 };
 
-/// Returns the memory-saving changes that each make the plan fit. The candidates are the techniques
-/// in Software::memory_options and, for fine-tuning frameworks, the settings in economies(). If no
-/// single change is enough, returns one minimal combination of changes, or an empty list if no
-/// combination fits. `progress` is called with each setting before it is tried.
+/// Returns the memory-saving changes that each make the plan fit. Tries the framework's memory
+/// options (Software::memory_options) and, for fine-tuning frameworks, settings such as 8-bit Adam
+/// (economies()). If no single change is enough, returns one minimal combination of changes, or an
+/// empty list if no combination fits. `progress` is called with each setting before it is tried.
 MemoryRemedies find_memory_remedies(const Scenario& scenario,
                                     const std::function<void(const std::string&)>& progress = {});
 

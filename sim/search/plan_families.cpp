@@ -21,13 +21,14 @@ using AxisValues = std::vector<std::int64_t>;
 /// The value of kTpOverlapAxis that leaves plan.tp_overlap unset, so that the training framework's
 /// default applies.
 constexpr std::int64_t kOverlapOfStack = -1;
-/// The largest expert-parallel size in a search's default starting points.
+/// The largest expert-parallel size of the initial plans from which the search starts.
 constexpr std::int64_t kUsualEp = 64;
-/// The microbatch size, in tokens per rank, of the FSDP starting point with large microbatches. At
-/// this size, compute hides FSDP's all-gathers.
+/// The tokens per rank in a microbatch of one of the initial FSDP plans from which the search
+/// starts. At this size, compute hides FSDP's all-gathers.
 constexpr std::int64_t kLargeMicrobatchTokens = 16384;
-/// The microbatch size, in tokens per rank, of the MoE starting point with large microbatches. From
-/// about this size, an MoE layer's kernels hide its CPU launch time.
+/// The tokens per rank in a microbatch of one of the initial MoE plans from which the search
+/// starts. At about this size, an MoE layer's kernels become long enough to hide their CPU launch
+/// time.
 constexpr std::int64_t kMoeMicrobatchTokens = 8192;
 
 template <typename Value>
@@ -93,8 +94,8 @@ void PlanSpace::choose_degrees() {
   if (pins("cp")) values_[kCpAxis] = {pinned.cp};
   if (pins("ep")) values_[kEpAxis] = {pinned.experts.ranks};
   if (pins("micro_batch_size")) values_[kMicrobatchAxis] = {pinned.micro_batch_size};
-  // Shard group sizes count GPUs, including tensor-parallel ones. The value -1 stands for the size
-  // that the scenario or the user's partial plan specifies.
+  // The candidate HSDP shard group sizes are in GPUs, including tensor-parallel ranks. The value -1
+  // means the size that the scenario or the user's partial plan specifies.
   values_[kShardGroupAxis] = {0};
   for (std::int64_t size = node; axes_.shared_gradients && size < gpus; size *= 4) {
     values_[kShardGroupAxis].push_back(size);
@@ -120,8 +121,8 @@ void PlanSpace::choose_techniques() {
       add_value(values_[kDispatcherAxis], dispatcher);
     add_value(values_[kTpOverlapAxis], kOverlapOfStack);
     add_value(values_[kTpOverlapAxis], TensorOverlap::kRing);
-    // Drop selective recomputation with FlashAttention, which does not store the attention scores
-    // that it would free.
+    // With FlashAttention, do not try selective recomputation. It frees only the attention scores,
+    // which FlashAttention never stores.
     if (scenario_.traits.flash_attention) recomputes_.erase(recomputes_.begin() + 1);
     // Try several sets of modules to recompute, because frameworks restrict which modules can be
     // recomputed together with FP8 or EP overlap.
@@ -166,8 +167,9 @@ void PlanSpace::choose_offload() {
   values_[kOffloadAxis] =
       axes_.offload ? AxisValues{1}
                     : values(MemoryOption::kOptimizerOffload, own.offload != Offload::kNone);
-  // The Hugging Face Trainer offloads activations only through TRL, so that is tried only as a last
-  // resort, together with context parallelism.
+  // The Hugging Face Trainer can offload activations only through TRL, so the search tries this
+  // only as a last resort. For the Trainer, `axes_.context_parallel` marks that last attempt, which
+  // also enables context parallelism.
   const bool waits = axes_.framework == Framework::kAccelerate && !axes_.context_parallel;
   values_[kActivationOffloadAxis] =
       waits ? AxisValues{0} : values(MemoryOption::kActivationOffload, own.offload_activations);
@@ -207,7 +209,8 @@ std::optional<Plan> PlanSpace::layer_plan(const PlanFamily& family) const {
   if (group >= 0) plan.replicas.shard_group = group / plan.tp;
   if (group < 0 && pins("shard_group"))
     plan.replicas.shard_group = pattern_.values.replicas.shard_group;
-  // Skip a shard group of fewer than two ranks, and one that duplicates another value of the axis.
+  // Skip an HSDP shard group of fewer than two ranks. Also skip the user's own group size (`group`
+  // < 0) if the search already tries that size as one of its standard values.
   const bool repeats = group < 0 && std::ranges::count(values_[kShardGroupAxis],
                                                        plan.replicas.shard_group * plan.tp);
   if (repeats || (group > 0 && plan.replicas.shard_group < 2)) return std::nullopt;
@@ -269,8 +272,10 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     const auto below = std::ranges::upper_bound(values_[axis], most) - values_[axis].begin();
     return static_cast<std::size_t>(std::max<std::ptrdiff_t>(below - 1, 0));
   };
-  // Returns `family` if it has a valid plan. The framework may not support an axis's default value,
-  // so otherwise this tries other values for the CP exchange, etp and ep.
+  // Returns `family` if it contains a valid parallelism plan. It may contain none, because the
+  // training framework may not support a default setting. In that case, looks for a valid family
+  // with another context-parallel communication method, expert tensor-parallel size or
+  // expert-parallel size.
   const auto runnable = [&](const PlanFamily& family) -> std::optional<PlanFamily> {
     if (has_plans(family)) return family;
     for (const LayerAxis axis : {kExchangeAxis, kEtpAxis, kEpAxis})
@@ -289,8 +294,8 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
       std::ranges::find(recomputes_, Recompute::kModules, &RecomputeChoice::recompute);
   const std::int64_t node = scenario_.topology.node.installed_gpus();
   // Returns a variant of `family` with full recomputation, microbatches of up to `tokens` tokens
-  // per GPU, and expert parallelism within one node. FSDP and MoE plans have a second local optimum
-  // there.
+  // per GPU, and expert parallelism within one node. This combination is a second local optimum for
+  // FSDP and MoE plans, so the search also starts from it.
   const auto recomputed = [&](PlanFamily family, std::int64_t tokens) {
     const Training& training = scenario_.training;
     const std::int64_t split =
@@ -306,8 +311,8 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
       PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
-      // Add a starting point for MoE models that are short of memory: DeepEP over two nodes, with
-      // cheap recomputation.
+      // Also start the search from a plan that saves memory for MoE models: DeepEP over two nodes,
+      // and recomputation of the modules without large GEMMs, such as norms.
       if (axes_.refinements && cheap != recomputes_.end() && values_[kEpAxis].size() > 1 &&
           !pins("dispatcher"))
         add(moved(moved(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)), kDispatcherAxis, 1),

@@ -39,7 +39,8 @@ const FieldRow<Plan>& pinnable_field(std::string_view name) {
   throw Error(ErrorKind::kUsage, unknown_name("field of a plan", std::string(name), names));
 }
 
-/// Reads "tp 4", "sequence_parallel" or "gpipe" into `plan`, and returns the field's name.
+/// Parses one plan setting, such as "tp 4", "sequence_parallel" or "gpipe", into `plan`. Returns
+/// the name of the field that it sets.
 std::string_view set(Plan& plan, std::string_view part) {
   const std::size_t gap = part.find_first_of(" =:");
   std::string_view name = part.substr(0, gap);

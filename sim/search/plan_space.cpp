@@ -1,5 +1,6 @@
-// Enumerates the plans within one plan family: its pipeline schedules, layer layouts and on/off
-// options. plan_families.cpp enumerates the families themselves.
+// Enumerates the pipeline schedules, stage layouts and on/off options within one plan family. A
+// family is a set of plans with the same per-layer settings, such as tp, cp and ep.
+// plan_families.cpp enumerates the families themselves.
 #include "sim/search/plan_space.h"
 
 #include <algorithm>
@@ -22,10 +23,10 @@
 namespace stepcast {
 namespace {
 
-/// Returns the virtual-stage counts above 1 to try on each pipeline rank. For even layouts, these
-/// are the divisors of `slots`, the number of layers per rank. `uneven_slots` is the layers per
-/// rank in an uneven layout, or 0. For each limit on the layers per virtual stage, the smallest
-/// count that holds `uneven_slots` layers is added.
+/// Returns the numbers of virtual stages per pipeline rank that the search should try, excluding 1.
+/// `slots` is the number of layers per rank if the layers are split evenly, and its divisors are
+/// candidates. `uneven_slots` is the number of layers per rank in an uneven split, or 0. It adds
+/// the candidate ceil(uneven_slots / L) for each possible limit of L layers per virtual stage.
 std::vector<std::int64_t> chunk_counts(std::int64_t slots, std::int64_t uneven_slots) {
   std::vector<std::int64_t> counts = divisors(std::max<std::int64_t>(slots, 1));
   for (std::int64_t longest = 1; longest < uneven_slots; ++longest)
@@ -46,7 +47,7 @@ bool framework_runs(Framework framework, const Scenario& scenario, const Plan& p
   return reasons_not_to_run(framework, scenario, plan).empty();
 }
 
-/// Returns `plan` with the schedule and the layout of `pipeline`.
+/// Returns `plan` with the pipeline schedule and stage layout copied from the plan `pipeline`.
 Plan with_pipeline(Plan plan, const Plan& pipeline) {
   plan.schedule = pipeline.schedule;
   plan.virtual_stages = pipeline.virtual_stages;

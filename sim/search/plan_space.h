@@ -22,8 +22,8 @@ namespace stepcast {
 /// same normal form. Only the fields that a partial plan (PlanPattern) can set are changed.
 Plan canonical(Plan plan, const Scenario& scenario);
 
-/// Returns whether `plan`, which must be canonical(), matches the partial plan `pattern`: setting
-/// the pattern's fields gives an equivalent plan.
+/// Returns whether `plan` matches the partial plan `pattern`, meaning that applying the pattern's
+/// values to `plan` gives an equivalent plan. `plan` must be in canonical() form.
 bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scenario);
 
 /// The dimensions of the plan search space that determine a layer's kernels and collectives, such
@@ -32,8 +32,8 @@ enum LayerAxis : std::uint8_t {
   kTpAxis,
   kCpAxis,
   kEpAxis,
-  /// The axes up to and including this one have sizes in ascending order as their values.
-  /// values_near() relies on this.
+  /// The values of the axes from kTpAxis to kMicrobatchAxis are sizes, sorted in ascending order.
+  /// values_near() relies on this order to find similar sizes.
   kMicrobatchAxis,
   kExchangeAxis,
   kEtpAxis,
@@ -69,16 +69,17 @@ class PlanSpace {
   /// Returns the combinations of layer settings (plan families) at which a search starts: the usual
   /// settings for each tp and cp.
   std::vector<PlanFamily> starting_points() const;
-  /// Returns `family`, a combination of layer settings, with the setting `axis` (such as tp)
-  /// changed to its value number `value`. Settings that no longer apply are reset.
+  /// Returns a copy of `family`, a combination of layer settings, in which the setting `axis` (such
+  /// as tp) has the value with index `value`. Settings that no longer apply are reset.
   PlanFamily moved(PlanFamily family, std::size_t axis, std::size_t value) const;
-  /// Returns the indices of the values of the plan setting `axis` that a search tries next after
-  /// value number `value`. For a size such as tp, they are the adjacent sizes and those within a
-  /// factor of two. For other settings, they are all values.
+  /// Returns the values of the plan setting `axis` that a search tries after `value`. All values
+  /// are given as indices. For a size such as tp, the result has the next smaller and larger sizes,
+  /// and any within a factor of two. For other settings, it has every other value.
   std::vector<std::size_t> values_near(std::size_t axis, std::size_t value) const;
 
-  /// Returns the variants of `plan` that change exactly one of the minor options that
-  /// for_each_plan() does not enumerate.
+  /// Returns the variants of `plan` that each change one minor option, such as
+  /// reshard_after_forward or overlap_param_gather. for_each_plan() does not enumerate these
+  /// options.
   std::vector<Plan> with_one_switch_changed(const Plan& plan) const;
 
   /// Adapts `plan`, which was chosen for a different GPU count, to this scenario by adjusting its
@@ -95,15 +96,16 @@ class PlanSpace {
   /// Returns whether the user's partial plan (PlanPattern) fixes the plan field `field`.
   bool pins(std::string_view field) const;
   PlanFamily normalized(PlanFamily family) const;
-  /// Returns the settings that all plans of `family` share, or nothing if it has no plans.
+  /// Returns a Plan with the layer settings (tp, cp, ep, ...) that all plans of `family` share, or
+  /// nullopt if the family has no plans.
   std::optional<Plan> layer_plan(const PlanFamily& family) const;
   bool has_plans(const PlanFamily& family) const;
   const std::shared_ptr<const StagePlan>& layout_of(std::int64_t chunks) const;
   /// Returns the variants of `plan` for each pipeline schedule, number of virtual stages and layer
   /// layout.
   std::vector<Plan> pipelines(Plan plan) const;
-  /// Returns the variants of `plan` for each combination of the data-parallel on/off options, the
-  /// preferred variant first.
+  /// Returns the variants of `plan` for the combinations of sequence parallelism, ZeRO-1 and
+  /// overlap of data-parallel communication. The preferred variant comes first.
   std::vector<Plan> switch_settings(const Plan& plan) const;
   bool is_member(const Plan& plan) const;
   void visit_grid(const Plan& plan, const Visit& visit) const;

@@ -25,14 +25,16 @@ struct PlanColumn {
   std::function<std::string(const FoundPlan&)> cell;
 };
 
-/// Returns the duration of the run, or of 10^12 tokens if the scenario has no run.
+/// Formats the duration of the whole training run. If the scenario gives no run length, formats the
+/// time to train on 10^12 tokens.
 std::string duration_cell(const Report& report) {
   if (!report.run)
     return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
   return report.run->ends ? duration_text(report.run->time) : "never ends";
 }
-/// Formats the rental cost of the run, or of 10^12 tokens if the scenario has no run. Without a
-/// rental price, it uses the cost of owning the GPUs, and without any price, the energy.
+/// Formats the rental cost of the whole training run, or of training on 10^12 tokens if the
+/// scenario gives no run length. Falls back to the cost of owning the GPUs if there is no rental
+/// price, and to the energy used if there is no price at all.
 std::string cost_cell(const Scenario& scenario, const Report& report) {
   if (report.run && !report.run->ends) return "";
   const double steps = report.steps_per_trillion_tokens;

@@ -23,20 +23,22 @@ class PlanTimer {
  public:
   explicit PlanTimer(const Scenario& question);
 
-  /// Simulates `job` and returns the report that predict() would, up to rounding
-  /// (network/flow_solver.h). `scenario` is the constructor's scenario with a candidate plan, `job`
-  /// holds its programs, and `memory` is their memory_report().
+  /// Simulates `job` and returns the same report as predict(), except for rounding differences
+  /// between network solvers (network/flow_solver.h). `scenario` must be the constructor's scenario
+  /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
+  /// memory_report().
   Report report(const Scenario& scenario, const Job& job, const Report& memory);
 
-  /// Returns how many ranks report() would run for `job` after merging equivalent ranks into one,
-  /// or 0 if that is unknown. A later report() of the job reuses the result.
+  /// Returns how many ranks report() would simulate for `job`, or 0 if that is unknown. Each class
+  /// of equivalent ranks is simulated as one rank. A later report() of the same job reuses this
+  /// analysis.
   std::size_t count_simulated_ranks(const Job& job);
 
   /// Returns whether the network uses hashed (ECMP) routing. Plans are then timed with one random
   /// choice of routes, whereas predict() takes the median of several.
   bool uses_one_route_draw() const { return network_ && network_->fabric().num_route_draws() > 1; }
-  /// Returns how many ranks the last simulation ran after merging equivalent ranks into one, or 0
-  /// if that is unknown.
+  /// Returns how many ranks the last simulation contained, or 0 if that is unknown. Each class of
+  /// equivalent ranks is simulated as one rank.
   std::size_t simulated_ranks() const { return simulated_ranks_; }
   /// Returns the number of simulations run so far. A plan takes one simulation per microbatch
   /// shape.

@@ -16,7 +16,8 @@ namespace stepcast {
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-/// The tolerance for rounding errors: bounds add up times in a different order than the engine.
+/// The tolerance factor for comparing a lower bound with a simulated time. The two add up the same
+/// times in different orders, so their rounding errors differ.
 constexpr double kRounding = 1 + 1e-9;
 
 // Work budgets of the search's phases, such as computing bounds and simulating. One unit of work is
@@ -25,27 +26,31 @@ constexpr double kRounding = 1 + 1e-9;
 // choices.
 constexpr std::int64_t kThoroughBounding = 250'000, kMaxBoundingWork = 3'000'000;
 constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
-/// Lower bounds are computed for at least this many plan families, even if large MoE layers exhaust
-/// the kThoroughBounding budget earlier.
+/// Lower bounds are computed for at least this many plan families (sets of plans that differ only
+/// in their pipelines), even after the kThoroughBounding budget is spent. Large MoE layers can
+/// spend that budget on only a few families.
 constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
-/// The minimum number of plans to try before the search may stop because the remaining plans have
-/// poor estimates.
+/// The search tries at least this many plans before it dismisses the remaining plans on the basis
+/// of their estimated costs.
 constexpr std::size_t kThoroughTrials = 6;
 constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
-/// Lower bounds are computed for the plan families whose expected score is within this factor of
-/// the best one.
+/// A plan family (plans that differ only in their pipelines) is promising if its expected score is
+/// within this factor of the best score with the same ZeRO stage. The search computes lower bounds
+/// for the promising families.
 constexpr double kFamilySlack = 1.1;
-/// Once the kThoroughSimulation budget is spent, a plan is simulated only if its estimate is within
-/// a margin of the best plan. The margin is kErrorOfEstimates times the relative error of the best
-/// plan's own estimate, but at most kMaxEstimateSlack.
+/// The search has a quick cost estimate for each plan before it simulates the plan. Once the
+/// kThoroughSimulation budget is spent, it simulates only plans whose estimate is within a margin
+/// of the best result. The margin is kErrorOfEstimates times the relative difference between the
+/// best plan's estimate and its simulated cost, but at most kMaxEstimateSlack.
 constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
 /// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
 /// simulated plans is skipped unless it might beat the best plan by this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
-/// Memory bounds are usually below the simulated peak by about this fraction of GPU memory.
+/// A plan's lower bound on memory is usually below its simulated peak by about this fraction of the
+/// GPU's capacity.
 constexpr double kMemoryBoundGap = 0.02;
 /// The number of additional plans to try if the time limit or work budget runs out before any plan
 /// has fit in memory.
@@ -109,7 +114,8 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
   result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
 }
 
-/// Returns the cached simulator and bounds for the number of GPUs per node that `plan` uses.
+/// Returns the simulator and the lower-bound calculator for the rank placement of `plan`. They are
+/// cached by the number of GPUs per node that the plan uses.
 QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
   std::unique_ptr<Placed>& known = placed_[gpus_per_node(question_, plan)];
   if (!known) {
@@ -154,9 +160,10 @@ Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
       .order = order};
 }
 
-/// Computes the lower bounds of `plan`, queues it if it may fit in memory, and returns its score
-/// (lower is better). The score includes a penalty for excess memory, which steers FamilyWalk
-/// towards plans that fit.
+/// Computes the lower bounds of `plan`, queues it for simulation if it may fit in memory, and
+/// returns its score (lower is better). The local search (FamilyWalk) explores the neighbors of
+/// plans with good scores, so the score includes a penalty for excess memory to steer it towards
+/// plans that fit.
 double QuestionSearch::bound_plan(const Plan& plan) {
   const auto order = static_cast<std::size_t>(result_.counts.plans++);
   Candidate candidate = candidate_of(plan, placed(plan).bounds.of(plan), order);
@@ -174,8 +181,9 @@ double QuestionSearch::bound_plan(const Plan& plan) {
   return score;
 }
 
-/// Calls bound_plan() for each plan of `family`. Returns the lowest score, or nullopt if the family
-/// has no plans.
+/// Computes lower bounds for all plans of `family`, which differ only in their pipeline settings,
+/// and queues those that may fit in memory. Returns their lowest (best) score from bound_plan(), or
+/// nullopt if the family has no plans.
 std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
   std::optional<double> score;
   work_ += kWorkOfFamily;
@@ -198,16 +206,16 @@ void QuestionSearch::bound_shortlist() {
   result_.is_exact = false;
 }
 
-/// Returns whether `family` uses offloading and should be postponed until try_offload(). On one
-/// GPU, offloading helps only if memory is short, so a search for only the best plan first tries
-/// the families that do not offload.
+/// Returns whether the plans of `family` use offloading and should be postponed until
+/// try_offload(). On one GPU, offloading helps only if memory is short. A search that needs only
+/// the best plan therefore tries the plans without offloading first.
 bool QuestionSearch::is_deferred(const PlanFamily& family) const {
   return question_.num_gpus == 1 && options_.within == 0 && options_.pattern.fields.empty() &&
          !options_.exhaustive && (family[kOffloadAxis] > 0 || family[kActivationOffloadAxis] > 0);
 }
 
-/// Searches the offloading families that is_deferred() postponed. This is skipped if the best plan
-/// fits without recomputation, because memory is then not short.
+/// Searches the plans with offloading, which is_deferred() postponed. Does nothing if the best plan
+/// fits without recomputation, because offloading helps only if memory is short.
 void QuestionSearch::try_offload() {
   if (question_.num_gpus > 1 || (best_ && result_.plans[*best_].plan.recompute == Recompute::kNone))
     return;
@@ -266,8 +274,9 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());
   work_ += work_of_simulating(job, on.timer.simulated_ranks());
-  // Add the simulations of additional microbatch shapes to the reported work (result_.work) only,
-  // so that they do not use up this search's budgets.
+  // With variable-length samples, a plan takes one simulation per microbatch shape. Count the extra
+  // simulations in the reported work (result_.work) but not in `work_`, so that they do not use up
+  // this search's budgets.
   if (const std::int64_t shapes = on.timer.simulations() - simulations_before; shapes > 1)
     result_.work += (shapes - 1) * (work_ - work_before);
   found.figure = options_.goal == Goal::kEnergy
@@ -315,9 +324,9 @@ void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
                            static_cast<std::size_t>(result_.counts.plans++)));
 }
 
-/// Returns whether `candidate` can be skipped because nearly identical plans that were already
-/// simulated show that it cannot clearly beat the best plan. Each of those plans yields an estimate
-/// for the candidate, and the spread of these estimates is used as the error margin.
+/// Returns whether `candidate` need not be simulated because it cannot clearly beat the best plan.
+/// Its cost is extrapolated from each nearly identical plan that was already simulated, and the
+/// spread of these extrapolations serves as the error margin.
 bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   std::vector<double> estimates;
   bool has_room = false;
@@ -325,8 +334,8 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
     if (!CandidateQueue::are_variants(found.plan, candidate.plan)) continue;
     if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
       estimates.push_back(found.figure * candidate.likely / likely);
-    // Do not skip the candidate if all simulated variants are nearly out of memory and it needs
-    // less than they do. It is then useful even if it is slower.
+    // Keep the candidate if all of its simulated variants nearly fill the GPU's memory and the
+    // candidate needs less memory than they do. It is then useful even if it is slower.
     has_room |= found.memory_share <= kTightFrom ||
                 found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
   }
@@ -335,8 +344,9 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
 }
 
-/// Returns the highest estimated cost at which a plan is still worth simulating. The more accurate
-/// the best plan's own estimate was, the smaller is the margin above the best result.
+/// Returns the highest estimated cost at which a plan is still worth simulating: the best result so
+/// far plus a margin. The margin is smaller if the best plan's estimate was close to its simulated
+/// cost.
 double QuestionSearch::highest_promising_estimate() {
   const FoundPlan& best = result_.plans[*best_];
   const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
@@ -351,7 +361,8 @@ bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_
          estimate > highest_promising_estimate();
 }
 
-/// Tightens the bound of a plan, and returns whether it may still fit in memory.
+/// Replaces the candidate's quick lower bounds with tighter, more expensive ones. Returns whether
+/// its plan may still fit in memory.
 bool QuestionSearch::sharpen(Candidate& candidate) {
   const PlanBound bound = placed(candidate.plan).bounds.sharpened(candidate.plan, candidate.bound);
   candidate = candidate_of(candidate.plan, bound, candidate.order);
@@ -402,7 +413,8 @@ void QuestionSearch::try_variant(const Plan& plan) {
     simulate(candidate);
 }
 
-/// Toggles the minor options of the best plan one at a time, and restarts from any better plan.
+/// Tries to improve the best plan by changing one minor option at a time, such as
+/// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
 void QuestionSearch::try_switches() {
   const std::int64_t begin = work();
   for (std::optional<std::size_t> from; best_ != from;) {
@@ -418,7 +430,7 @@ void QuestionSearch::try_switches() {
 }
 
 /// Returns whether `plan` uses ZeRO-2 or ZeRO-3 with a larger shard group than every simulated plan
-/// of the same ZeRO stage. Returns false if no such plan was simulated.
+/// of the same ZeRO stage. Returns false if no plan of that stage has been simulated.
 bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
   const auto gpus = [](const Plan& of) { return of.sharers() * of.tp; };
   std::int64_t largest = 0;
@@ -427,11 +439,14 @@ bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
   return plan.zero_stage > 1 && largest > 0 && gpus(plan) > largest;
 }
 
-/// Simulates one plan for each shard group size that is larger than the sizes tried so far. A plan
-/// with a small shard group can take twice as long as its bound, which inflates the corrected
-/// estimates of all plans with its ZeRO stage. This function therefore picks plans whose
-/// uncorrected estimate (Candidate::likely) is below `to_beat`. If one of them becomes the best
-/// plan, the search resumes.
+/// Simulates one plan for each ZeRO shard group size that is larger than the sizes tried so far. If
+/// one of them becomes the best plan, the search resumes.
+///
+/// The main search can miss these plans, because it raises a plan's estimate by the amount by which
+/// similar plans exceeded their lower bounds. A plan with a small shard group can take twice as
+/// long as its bound, which inflates the estimates of all plans with its ZeRO stage. This function
+/// therefore picks plans whose estimate without that correction (Candidate::likely) is below
+/// `to_beat`.
 void QuestionSearch::try_larger_shard_groups(double to_beat) {
   const auto suits = [&](const Candidate& candidate) {
     return candidate.likely < to_beat && has_untried_shard_group(candidate.plan) &&
@@ -476,8 +491,9 @@ SearchResult QuestionSearch::run() {
   simulate_candidates();
   if (is_open) try_offload();
   if (is_open && best_) {
-    // Queued plans have the default minor options, so take the best plan's estimate for comparison
-    // before try_switches() tunes its options.
+    // Save the best plan's estimate before try_switches() tunes minor options such as
+    // reshard_after_forward. It is compared with queued plans, which still have the defaults for
+    // those options.
     const FoundPlan& best = result_.plans[*best_];
     const double likely = candidate_of(best.plan, best.bound, 0).likely;
     try_switches();

@@ -39,8 +39,9 @@ class QuestionSearch {
   QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
                  const Deadline& deadline);
 
-  /// Runs the plan search; call it only once. The result has every simulated plan, unsorted, the
-  /// plan counts, and whether the search was complete and exact.
+  /// Runs the plan search; call it only once. The result has all simulated plans, unsorted, and the
+  /// plan counts. It also records whether the search finished within its time limit (`complete`),
+  /// and whether every plan was simulated or pruned by a lower bound (`is_exact`).
   SearchResult run();
   /// Returns the smallest memory requirement of any plan that run() examined, as a fraction of GPU
   /// memory.
@@ -66,7 +67,8 @@ class QuestionSearch {
   struct Trial {
     StageMemory fullest;
     std::optional<FoundPlan> found;
-    double occupied_share = 0;  ///< the highest StageMemory::occupied_share()
+    /// The highest fraction of GPU memory that any stage uses, including cached blocks.
+    double occupied_share = 0;
   };
 
   Placed& placed(const Plan& plan);
@@ -109,7 +111,8 @@ class QuestionSearch {
   // The lowest ratio seen so far of the expected step time (corrected with measured runs) to the
   // simulated step time.
   double least_correction_;
-  // Search effort spent so far, in generated ops, excluding PlanBounds::work().
+  // The search effort so far, measured as the number of ops generated. It excludes the effort for
+  // lower bounds (PlanBounds::work()).
   std::int64_t work_ = 0;
 };
 

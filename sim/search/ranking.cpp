@@ -16,8 +16,9 @@ using FoundPlans = std::vector<FoundPlan>;
 
 bool has_room(const FoundPlan& plan) { return plan.memory_share <= kTightFrom; }
 
-/// Returns the user's own plan if it belongs to result.questions[question] and satisfies the
-/// search's constraints, so that it can be recommended. Otherwise returns null.
+/// Returns the user's own plan if it may be recommended for the searched scenario with index
+/// `question`: the plan must belong to that scenario, and satisfy the search's constraints.
+/// Otherwise returns null.
 const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& options,
                                std::size_t question) {
   if (!result.own || !result.own->found) return nullptr;
@@ -31,9 +32,9 @@ const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& 
   return is_allowed ? &own : nullptr;
 }
 
-/// Returns the plan to recommend for one searched scenario, given `fastest`, the best-scoring plan
-/// for that scenario. A simpler plan or the user's own plan is preferred if it is within
-/// kEqualWithin.
+/// Returns the plan to recommend for one searched scenario, whose best-scoring plan is `fastest`.
+/// Plans that score at most the fraction kEqualWithin worse count as ties. Among ties, the user's
+/// own plan or a simpler plan is preferred.
 FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
                       const SearchOptions& options) {
   const double most = fastest.figure * (1 + std::min(kEqualWithin, options.within));
@@ -55,8 +56,9 @@ Strategy strategy_of(const Plan& plan) {
 }
 
 /// Returns up to three plans to show as alternatives although their objective value exceeds the
-/// cutoff `most`. Each is the best plan of a distinct Strategy, on the same number of GPUs as the
-/// winner. `plans` must be sorted, best first.
+/// cutoff `most`. Each is the best plan with a distinct combination of techniques (TP, PP, CP, EP,
+/// ZeRO-2/3, full recomputation), on the same number of GPUs as the winner. `plans` must be sorted,
+/// best first.
 FoundPlans alternatives_among(const FoundPlans& plans, double most) {
   constexpr std::size_t kMaxAlternatives = 3;
   std::set<Strategy> seen;
@@ -68,11 +70,14 @@ FoundPlans alternatives_among(const FoundPlans& plans, double most) {
   return alternatives;
 }
 
-/// Removes each plan that has the same parallel degrees and Strategy as a better plan, and returns
-/// the number removed. Such a plan is kept if it is simpler, or if it saves memory where the better
-/// plan is nearly out of memory. `plans` must be sorted, best first.
+/// Removes near-duplicate plans, and returns the number removed. A plan is a near-duplicate if a
+/// better plan has the same parallel degrees and uses the same techniques (Strategy). It is still
+/// kept if it is simpler, or if it saves memory where the better plan is nearly out of memory.
+/// `plans` must be sorted, best first.
 std::int64_t remove_variants(FoundPlans& plans) {
-  constexpr double kRelief = 0.03;  // the fraction of GPU memory that a variant must save
+  // A plan counts as saving memory if it needs less than the better plan by more than this fraction
+  // of the GPU's memory.
+  constexpr double kRelief = 0.03;
   struct Kept {
     double memory_share;
     int complexity;

@@ -10,10 +10,10 @@ namespace stepcast {
 /// recommended.
 inline constexpr double kEqualWithin = 0.02;
 
-/// Sorts `result.plans`, keeps the plans within the fraction `options.within` of the best, and
-/// removes those that are slower variants of another. Records the best plan for each number of GPUs
-/// (best_of_question). The first `options.top` plans keep their reports, and are compared with the
-/// best.
+/// Sorts `result.plans`, best first. Removes plans that are worse than the best by more than the
+/// fraction `options.within`, and plans that are slower variants of another plan. Stores the best
+/// plan for each GPU count in `result.best_of_question`. Only the first `options.top` plans keep
+/// their reports, and they are compared with the best plan.
 void rank_plans(SearchResult& result, const SearchOptions& options);
 
 /// Returns whether `a` and `b` are the same plan for the same scenario, ignoring fields that have

@@ -23,7 +23,8 @@ inline constexpr std::string_view kBetweenNodes = "bandwidth between nodes";
 /// device types, it is scaled on all of them.
 struct Rate {
   std::string_view name;  ///< the name in JSON output, such as "matrix products"
-  Unknown of;             ///< the error-model category that gives this parameter's uncertainty
+  /// The source of prediction error, such as kKernels, whose uncertainty applies to this parameter.
+  Unknown of;
   void (*scale)(Scenario&, double factor);
   /// An optional callback that returns whether this throughput, bandwidth or latency exists in a
   /// scenario, given the scenario's network (Fabric). If it is null, the rate exists in every

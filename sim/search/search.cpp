@@ -23,9 +23,10 @@ namespace {
 /// Returns the exponent of the largest power of two that divides `number`.
 int twos(std::int64_t number) { return std::countr_zero(static_cast<std::uint64_t>(number)); }
 
-/// Returns the scenario to search, with a default stage_balance if the user has set none. The
-/// embedding and the loss count as one layer each if that allows more pipeline depths, as when 126
-/// layers become 128. A model composed of unequal modules is balanced by their compute cost.
+/// Returns the scenario to search. If the user has not chosen how layers are assigned to pipeline
+/// stages (stage_balance), this picks a default. The embedding and the loss count as one layer each
+/// if that allows more pipeline depths: for example, 126 layers become 128. A model composed of
+/// unequal modules is balanced by their compute cost.
 Scenario searched(const OpenScenario& open, const OptionalSearchAxes& axes) {
   Scenario scenario = open.scenario;
   const std::int64_t layers = scenario.model.num_layers;
@@ -50,9 +51,9 @@ void require_prices(const Scenario& scenario, Goal goal) {
           .code = problem_code::kMissing}});
 }
 
-/// Throws Error(kUnsupported) if the scenario uses a feature that the lower bounds do not cover.
-/// The bounds assume that all steps are identical and that gradients are reduced without
-/// compression.
+/// Throws Error(kUnsupported) if the scenario uses a feature that the plan search cannot handle.
+/// The search prunes plans with lower bounds on the step time, which assume that all steps are
+/// identical and that gradients are reduced without compression.
 void require_plain_sums(const Scenario& scenario) {
   if (const char* const other = unsearchable_field(scenario))
     throw Error(ErrorKind::kUnsupported,
@@ -105,9 +106,9 @@ bool fits_with_headroom(const Scenario& scenario, const Plan& plan, double headr
   return fits_in_memory(scenario, plan, Bytes(std::llround(budget)));
 }
 
-/// Returns whether the fastest single-GPU plan offloads although it would fit without offloading.
-/// Such a plan can win because offloading also enables FSDP's mixed precision, but it should not be
-/// recommended for that reason.
+/// Returns whether the fastest single-GPU plan uses CPU offload although it would fit without it.
+/// Such a plan can be the fastest because offload also enables FSDP's mixed precision, but that
+/// side effect is no reason to recommend offload.
 bool offloads_needlessly(const Scenario& question, const Answer& answer) {
   if (question.num_gpus > 1 || answer.result.plans.empty()) return false;
   Plan plan = fastest_of(answer).plan;
@@ -181,7 +182,9 @@ Burden burden_of(const Answer& answer) {
   return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
 }
 
-/// Returns whether `changed` has more feasibility or export errors than `question`.
+/// Returns whether the modified scenario `changed` violates more rules than the original,
+/// `question`. Both are checked with a plain data-parallel plan, first for validity and then
+/// against the training framework's restrictions.
 bool adds_problems(const Scenario& question, const Scenario& changed,
                    const SearchOptions& options) {
   Plan plan;
@@ -197,8 +200,9 @@ bool adds_problems(const Scenario& question, const Scenario& changed,
   return count(changed) > count(question);
 }
 
-/// Repeats a search, adding one memory-saving setting (Economy) at a time, while its best plan
-/// needs sharding or offload.
+/// Repeats a plan search as long as its best plan needs sharding or offload, or no plan fits. Each
+/// repetition enables one more memory-saving setting (Economy), such as a different loss
+/// implementation.
 class EconomySearch {
  public:
   EconomySearch(const Scenario& question, std::size_t index, const SearchOptions& options,
@@ -238,17 +242,21 @@ class EconomySearch {
     return changed;
   }
 
-  /// Returns whether the fastest plan of `answer` would not fit in memory without the last setting
-  /// in `chosen`. This check rejects a setting that avoids sharding only because it is incompatible
-  /// with sharding, such as 8-bit Adam.
+  /// Returns whether the fastest plan of `answer` needs the last memory-saving setting in `chosen`
+  /// to fit in memory. Without this check, a setting that is incompatible with sharding, such as
+  /// 8-bit Adam, would seem to make sharding unnecessary merely because it rules out all sharded
+  /// plans.
   bool needs_last(const Answer& answer, const std::vector<const Economy*>& chosen) const {
     const Scenario without = with({chosen.begin(), chosen.end() - 1});
     return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);
   }
 
-  /// Searches with the settings in `chosen`. Stores the result in best_ and returns true if all of
-  /// these hold: compares(new Burden, Burden of best_) is true, the plan beats the initial search
-  /// by kSearchMargin, no memory headroom is given up, and the plan needs the last setting to fit.
+  /// Searches with the memory-saving settings in `chosen`. Stores the result in best_ and returns
+  /// true if all of these hold:
+  /// - It needs less sharding or offload (Burden) than best_, as judged by `compares`.
+  /// - It beats the initial search's plan, if there was one, by the fraction kSearchMargin, without
+  /// giving up memory headroom.
+  /// - Its fastest plan needs the last setting in `chosen` to fit in memory.
   template <typename Compare>
   bool adopts(const std::vector<const Economy*>& chosen, Compare compares) {
     if (deadline_.has_passed()) return false;
@@ -274,8 +282,9 @@ class EconomySearch {
   Answer best_;
 };
 
-/// Runs short searches restricted to the parallel layouts of measured runs with a workload similar
-/// to that of `winner`, and returns their plans. These plans may be much slower than `winner`.
+/// Finds measured runs whose workload resembles that of `winner`, and runs a short search
+/// restricted to each run's parallel layout. Returns the plans found, which may be much slower than
+/// `winner`.
 std::vector<FoundPlan> plans_like_measured(const SearchResult& result, const FoundPlan& winner,
                                            SearchOptions options, const Deadline& deadline) {
   const Scenario& question = result.questions[winner.question];
@@ -306,8 +315,9 @@ void rank_with_support(SearchResult& result, const SearchOptions& options,
   const double least = std::ranges::min_element(all, {}, &FoundPlan::figure)->figure;
   std::vector<FoundPlan> further =
       plans_like_measured(result, result.plans.front(), options, deadline);
-  // Add the new plans that beat all earlier plans, and rank again. The main search may have skipped
-  // them because of their estimates.
+  // `further` holds plans that copy the layouts of measured runs. Add those that beat all earlier
+  // plans, and rank again. The main search may have skipped them because it estimated them to be
+  // slow.
   result.plans = all;
   for (const FoundPlan& plan : further) {
     if (plan.figure >= least) continue;

@@ -38,34 +38,40 @@ inline constexpr double kSearchMargin = 0.05;
 
 struct SearchOptions {
   Goal goal = Goal::kTime;
-  Dollars value_per_day{};  ///< for Goal::kRent: value of finishing one day earlier
-  double within = 0.05;     ///< all plans within this fraction of the best are found
-  std::size_t top = 10;     ///< number of plans that are reported in full
+  /// When minimizing rental cost (Goal::kRent): what the user would pay to finish one day earlier.
+  Dollars value_per_day{};
+  /// The search finds every plan whose objective is at most this fraction worse than the best
+  /// plan's.
+  double within = 0.05;
+  std::size_t top = 10;  ///< number of plans that are reported in full
   PlanPattern pattern = {};
   OptionalSearchAxes techniques = {};
   /// If not empty, only these plans are tried, after adapting each to the scenario's GPU count and
   /// batch size.
   std::vector<Plan> shortlist = {};
-  /// The memory-saving settings that a fine-tuning search may enable. Settings with
-  /// Economy::is_harmless are enabled whenever they apply. The others are enabled only to avoid
-  /// sharding or offloading, or to fit in memory at all.
+  /// The memory-saving settings that a fine-tuning search may enable. Those that also save time and
+  /// leave the loss unchanged (Economy::is_harmless) are enabled whenever they apply. The others
+  /// are enabled only to avoid sharding or offloading, or to fit in memory at all.
   std::vector<Economy> economies = {};
   /// The fraction of GPU memory that a plan must leave free as a safety margin. The search gives up
   /// the margin if no plan fits with it.
   double headroom = 0.05;
-  /// A factor on the search's work budget. Beyond the budget, plans are pruned by estimates instead
-  /// of guaranteed lower bounds. Work is counted in ops, so the result does not depend on the
-  /// machine.
+  /// A multiplier for the search's work budget. Once the budget is spent, plans are pruned by
+  /// estimates instead of guaranteed lower bounds. Work is measured in generated or simulated ops,
+  /// not in seconds, so the result does not depend on the machine.
   double effort = 1;
   /// Whether to verify the programs of the best plan. A caller that predicts that plan afterwards
-  /// can turn this off.
+  /// can turn this off, because the prediction verifies them too.
   bool verifies = true;
-  /// Whether to search again without headroom, and then with offloading, if no plan fits in memory.
+  /// If no plan fits in memory: whether to search again without the safety margin (`headroom`), and
+  /// then with offloading.
   bool relaxes = true;
   /// Whether the result includes plans that are only slower variants of another listed plan.
   bool keeps_variants = false;
-  bool exhaustive = false;                ///< simulate every plan that fits in memory
-  bool finds_supported = false;           ///< fill SearchResult::supported and alternatives
+  bool exhaustive = false;  ///< simulate every plan that fits in memory
+  /// Whether to also find the best plan that is backed by similar measured runs
+  /// (SearchResult::supported), and plans that use other techniques (SearchResult::alternatives).
+  bool finds_supported = false;
   std::optional<double> time_limit = {};  ///< wall-clock limit of the search, in seconds
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
   /// they are simulated.
@@ -84,7 +90,9 @@ struct FoundPlan {
   /// The value of the search objective: expected seconds, dollars or joules per step.
   double figure = 0;
   Seconds step_time, expected_step_time;
-  double memory_share = 0;  ///< peak reserved fraction of GPU memory over all stages
+  /// The peak reserved memory as a fraction of GPU capacity, on the pipeline stage where it is
+  /// highest.
+  double memory_share = 0;
   PlanBound bound;
   std::size_t order = 0;  ///< index of the plan in enumeration order; breaks ties
   /// The plan's full prediction. `report`, `chance` and `tied` are set only for the best
@@ -103,10 +111,14 @@ struct OwnPlan {
 };
 
 struct SearchCounts {
-  std::int64_t plans = 0;      ///< feasible plans, ignoring memory; sum of the other counts
-  std::int64_t too_large = 0;  ///< plans that do not fit in memory with the headroom
-  std::int64_t bounded = 0;    ///< plans pruned by their lower bound
-  std::int64_t estimated = 0;  ///< plans skipped because of a poor heuristic estimate
+  /// The number of valid plans, whether or not they fit in memory. It is the sum of the counts
+  /// below.
+  std::int64_t plans = 0;
+  /// Plans that do not fit in GPU memory with the safety margin (SearchOptions::headroom).
+  std::int64_t too_large = 0;
+  std::int64_t bounded = 0;  ///< plans pruned by their lower bound
+  /// Plans skipped because a heuristic estimated them to be too poor to win.
+  std::int64_t estimated = 0;
   std::int64_t simulated = 0;
   std::int64_t failed = 0;  ///< plans that stepcast cannot simulate
   std::int64_t left = 0;    ///< plans not simulated within the time limit
@@ -118,12 +130,14 @@ struct SearchResult {
   /// formatted as --set arguments.
   std::vector<std::vector<std::string>> economies;
   Goal goal{};
-  Dollars value_per_day{};  ///< value of finishing one day earlier; counts in every plan's cost
+  /// What the user would pay to finish one day earlier. A plan's cost includes this amount for each
+  /// day that it runs.
+  Dollars value_per_day{};
   double within = 0;
   OptionalSearchAxes techniques = {};
   SearchCounts counts;
-  /// The recommended plan, followed by the other plans that are at most the fraction `within` worse
-  /// than the best.
+  /// The recommended plan, followed by the near-best plans: those whose objective is worse than the
+  /// best by at most the fraction `within`.
   std::vector<FoundPlan> plans;
   /// The best plan for each searched scenario in `questions` (one per number of GPUs); nullopt if
   /// no plan fits in memory.
@@ -140,8 +154,9 @@ struct SearchResult {
   /// The best plan whose prediction is backed by similar measured runs (see is_supported()). It is
   /// set only if the recommended plan lacks such evidence.
   std::optional<FoundPlan> supported;
-  /// Simulated plans that are more than `within` worse than the best. Each uses a combination of
-  /// parallelisms and memory savings that no better plan uses.
+  /// Simulated plans whose objective is worse than the best plan's by more than the fraction
+  /// `within`. Each is listed because no better plan uses its combination of parallelisms and
+  /// memory-saving settings.
   std::vector<FoundPlan> alternatives;
   bool complete = true;  ///< false if the time limit was reached
   /// If `complete` is false, a lower bound on the objective of the plans that were not simulated,
@@ -163,8 +178,8 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
 /// "plan.sites", or null if there is none.
 const char* unsearchable_field(const Scenario& scenario);
 
-/// Returns `question` with each applicable memory-saving setting of `options` that also saves time
-/// and leaves the loss unchanged (Economy::is_harmless).
+/// Returns the scenario `question` with some memory-saving settings of `options` enabled: those
+/// that apply to it, also save time, and leave the loss unchanged (Economy::is_harmless).
 Scenario with_harmless_economies(Scenario question, const SearchOptions& options);
 
 /// A number of GPUs on which a workload fits in memory, and a plan with which it does.

@@ -17,9 +17,9 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
 /// whether a better plan may exist, and which techniques it did not try.
 std::vector<std::string> certificate_paragraphs(const SearchResult& result);
 
-/// Returns a text that explains why a requested plan is or is not the best. It compares the best
-/// plan of `why`, a search restricted to a partial plan such as "tp 4", with that of the
-/// unrestricted search `result`.
+/// Explains why the plan that the user asked about is or is not the best. `why` is the result of a
+/// search restricted to the user's partial plan, such as "tp 4". Its best plan is compared with the
+/// best plan of the unrestricted search, `result`.
 std::string why_text(const SearchResult& result, const SearchResult& why);
 
 /// Formats a search result as JSON, with the keys in tools/manual/json-output.md.

@@ -19,7 +19,8 @@ namespace {
 
 constexpr double kFairEffort = 0.4;
 
-/// Returns `plan` with ep = 1, with EP across one node, and with EP across all GPUs of a stage.
+/// Returns up to three copies of `plan` that differ in expert parallelism (EP): no EP, EP within
+/// one node, and EP across all GPUs of a pipeline stage.
 std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
   const Experts& experts = question.model.experts;
   if (!experts.are_used()) return {plan};
@@ -35,7 +36,8 @@ std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
 }
 
 /// Returns variants of the plan `usual` that save memory with tensor, pipeline or expert
-/// parallelism, ZeRO-3 or full recomputation. They are grouped by complexity_of().
+/// parallelism, ZeRO-3 or full recomputation. The map's key is the variant's complexity score
+/// (complexity_of()), so the simplest variants come first.
 std::map<int, std::vector<Plan>> simple_variants(const Scenario& question, const Plan& usual) {
   constexpr std::int64_t kMaxTp = 8, kMaxPp = 16;
   std::map<int, std::vector<Plan>> variants;
@@ -103,8 +105,8 @@ SearchOptions hasty_options(const Scenario& question) {
   return options;
 }
 
-/// Repeats the search, with ten times more effort each time, until a plan fits in memory or the
-/// effort reaches 1.
+/// Searches for a plan that fits in memory. If none is found, retries with ten times the search
+/// budget (SearchOptions::effort), up to an effort of 1.
 std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& question,
                                                              SearchOptions options) {
   if (needs_offload(question) && !options.techniques.varies_offload) {
@@ -147,8 +149,8 @@ std::optional<Recommendation> quick_recommendation(const Scenario& question,
   if (!needs_offload(question)) {
     options.within = kEqualWithin;
     options.effort = quick_effort(question);
-    // If the effort allows it, also search the parallel layouts of measured runs. They can beat
-    // every plan that the heuristic estimates selected.
+    // If the search budget allows it, also try parallel layouts that were used in measured training
+    // runs. Such a layout can beat every plan that the search's heuristic estimates selected.
     options.finds_supported = options.effort >= kFairEffort;
   }
   return first_plan_with_growing_effort(question, std::move(options));

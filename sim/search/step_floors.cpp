@@ -37,8 +37,9 @@ Seconds plan_floor(const Scenario& scenario, const SearchOptions& options) {
     return Seconds(0);
   const Scenario usual = with_harmless_economies(scenario, options);
   Seconds least = least_bound(usual, options, options.techniques);
-  // Bound the plans both with and without the memory-saving settings. They let faster plans fit,
-  // but can rule out others: 8-bit Adam excludes sharding.
+  // Compute the lower bound both with and without the memory-saving settings. These settings let
+  // faster plans fit in memory, but can rule out other plans. For example, 8-bit Adam cannot be
+  // combined with sharding.
   Scenario frugal = usual;
   bool differs = false;
   for (const Economy& economy : options.economies)

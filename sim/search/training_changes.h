@@ -1,6 +1,5 @@
-// Builds scenario overrides of two kinds: suggestions that make training cheaper by changing the
-// training itself (such as FP8 or a larger batch), and the override that stores a search's plan in
-// a scenario.
+// Suggests cheaper training settings, such as FP8 or a larger batch, as scenario overrides. Also
+// builds the override that applies the parallelism plan found by a search.
 #pragma once
 
 #include <string>

@@ -11,10 +11,11 @@
 namespace stepcast {
 
 struct Jitter {
-  /// Relative standard deviation of a GPU's kernel times in one step (normal distribution).
+  /// The relative standard deviation of kernel times. In each step, all kernel times of a GPU are
+  /// multiplied by one normally distributed factor.
   double kernels = 0;
-  /// Slowdown of a node's NICs: relative standard deviation of a normal distribution, of which only
-  /// the positive half is used.
+  /// The relative standard deviation of the slowdown of a node's NICs. Only the positive half of
+  /// the normal distribution is used, so the NICs never get faster.
   double links = 0;
   /// Mean delay of a process at the start of a step, uniform between 0 and twice this value.
   Seconds hosts{};
@@ -41,7 +42,8 @@ using DrawProgress = std::function<void(int draw, double share)>;
 std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, const Jitter& jitter,
                                     const DrawProgress& progress = {});
 
-/// Returns the quantile `share` of sorted times: 0.5 for P50.
+/// Returns a quantile of the sorted times `ascending`. `share` is from 0 to 1; for example, 0.5
+/// gives the median.
 Seconds percentile(const std::vector<Seconds>& ascending, double share);
 
 }  // namespace stepcast

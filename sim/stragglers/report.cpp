@@ -23,8 +23,9 @@ std::string slowdown_text(const UnevenSteps& steps) {
          "shared links.";
 }
 
-/// Compares each category of idle time with its value `without` stragglers, and moves the excess to
-/// `steps.straggler_wait`.
+/// Splits off the idle time that stragglers cause. `idle` and `without` are the idle times by
+/// category, with and without stragglers. Each category's increase is moved to
+/// `steps.straggler_wait`, and the new breakdown is stored in `steps.idle`.
 void separate_straggler_wait(std::vector<Share> idle, const std::vector<Share>& without,
                              UnevenSteps& steps) {
   for (Share& share : idle) {

@@ -34,9 +34,9 @@ struct UnevenSteps {
 /// Returns the step times with the stragglers and jitter in `asked`. `even` is the scenario without
 /// stragglers, `slow` is the scenario with stragglers, and `report` is the prediction for `slow`.
 ///
-/// The two scenarios may get different corrections from measured runs. If that difference would
-/// make the step with stragglers appear faster, the expected step time in `report` is raised to
-/// compensate.
+/// An expected step time is the simulated time corrected with measured runs, and this correction
+/// may differ between the two scenarios. If that would make stragglers appear to speed up the step,
+/// the expected step time in `report` is raised to compensate.
 UnevenSteps uneven_steps(const Scenario& even, const SlowCluster& slow, Report& report,
                          const Unevenness& asked, const DrawProgress& progress = {});
 

@@ -1,4 +1,4 @@
-// Determines which shard of a study this process runs.
+// Determines which shard of a study (a sweep of many plan searches) this process runs.
 #include <algorithm>
 #include <charconv>
 #include <cstdlib>
@@ -45,8 +45,8 @@ struct LauncherVariables {
   const char *rank, *size;
 };
 /// The environment variables in which each launcher passes the rank and the number of processes.
-/// MPI launchers are checked first: they start their daemons through srun, so Slurm's variables
-/// then describe the daemons.
+/// MPI launchers are checked first. Under Slurm they start their daemons through srun, so Slurm's
+/// variables count the daemons instead of the MPI ranks.
 constexpr LauncherVariables kLaunchers[] = {
     {"OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"},  // Open MPI
     {"MV2_COMM_WORLD_RANK", "MV2_COMM_WORLD_SIZE"},    // MVAPICH
@@ -59,8 +59,8 @@ Shard shard_of_launcher() {
     if (const auto rank = number_in(launcher.rank), size = number_in(launcher.size);
         rank && size && *rank < *size)
       return {.index = *rank, .count = *size};
-  // Use SLURM_NTASKS only for ranks above 0. Slurm also sets it, with rank 0, for a batch script,
-  // which is a single process and must not be sharded.
+  // Trust SLURM_NTASKS only if the rank is above 0. An sbatch script also sees SLURM_NTASKS and
+  // rank 0, but it is a single process, which must run the whole study.
   if (const auto rank = number_in("SLURM_PROCID"), size = number_in("SLURM_NTASKS");
       rank && size && *rank > 0 && *rank < *size)
     return {.index = *rank, .count = *size};

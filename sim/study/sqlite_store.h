@@ -17,8 +17,8 @@ std::unique_ptr<AnswerStore> open_store(const std::string& path);
 /// Returns the path of the result file for one shard of a parameter sweep: "study.3-of-64.sqlite"
 /// for "study.sqlite".
 std::string store_of_shard(const std::string& path, const Shard& shard);
-/// Returns the paths of the existing per-shard result files of the sweep stored at `path`, in
-/// order.
+/// Returns the sorted paths of the result files that the shards of a parameter sweep have written.
+/// `path` is the sweep's main result file.
 std::vector<std::string> stores_of_shards(const std::string& path);
 
 }  // namespace stepcast

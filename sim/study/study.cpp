@@ -27,7 +27,8 @@ struct Question {
 
 OpenScenario open(const Question& question, const Library& library) {
   OpenScenario open = read_open_scenario(parse_json(question.scenario, "question").root(), library);
-  // Ignore the scenario's own parallelism plan, which suits only one of the configurations.
+  // Ignore the scenario's parallelism plan, because one plan cannot suit all configurations of the
+  // sweep.
   open.has_plan = false;
   return open;
 }

@@ -20,12 +20,14 @@ struct Study {
   std::string name;
   /// The name of a built-in scenario, or a path relative to the working directory.
   std::string scenario;
-  /// The swept scenario fields with their values, as load_changed_scenario() takes them. Every
-  /// combination is one configuration, the last field changing fastest.
+  /// The swept fields, each as a path such as "training.seq_len" and a list of values. Every
+  /// combination of values is one configuration. In their numbering, the last field changes
+  /// fastest.
   std::vector<std::pair<std::string, std::vector<std::string>>> vary;
 
   std::size_t num_questions() const;
-  /// Returns the overrides of configuration `number`: "num_gpus=64", "training.seq_len=8192".
+  /// Returns the scenario overrides of configuration `number`, such as {"num_gpus=64",
+  /// "training.seq_len=8192"}.
   std::vector<std::string> changes(std::size_t number) const;
 };
 
@@ -72,7 +74,8 @@ struct StudyAnswer {
   /// The result of one configuration of the sweep, as a line of JSON. It has the key `plan` with
   /// the predicted numbers, or the key `refused` with the error. It is nullopt if not computed yet.
   std::optional<std::string> answer{};
-  /// The error message if the worker crashed on both attempts. It is not written to the store.
+  /// The error message if the worker process crashed, and crashed again on the retry. Failures are
+  /// not saved in the AnswerStore.
   std::string failure{};
   /// The stepcast version that computed `answer`; empty if it is the current version.
   std::string_view earlier_version{};

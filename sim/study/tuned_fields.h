@@ -19,8 +19,9 @@ struct TunedField {
   bool is_range() const { return values.empty(); }
 };
 
-/// Parses "plan.between_sites.period=10,50,500", or the log-uniform range
-/// "learning_rate=1e-4..1e-1". Throws Error(kUsage).
+/// Parses a field name with a list of values, such as "plan.between_sites.period=10,50,500", or
+/// with a log-uniform range, such as "learning_rate=1e-4..1e-1". Throws Error(kUsage) for invalid
+/// text.
 TunedField read_tuned_field(const std::string& text);
 
 /// One combination to try: a value for each tuned field, in the order of the fields.

@@ -20,7 +20,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the reserved memory, less the blocks that the allocator would release under pressure.
+/// Returns the reserved memory of the most loaded stage, minus the cached blocks that PyTorch's
+/// allocator would release if memory ran short.
 Bytes needed_bytes(const Report& report) {
   const StageMemory& stage = report.memory[report.fullest_stage];
   const bool holds_cache = report.fit != Fit::kDoesNotFit && !stage.releases_cache;
@@ -42,8 +43,8 @@ void check_fields(const std::vector<TunedField>& fields) {
   }
 }
 
-/// Predicts one combination of values. Stores the first error in `first`, for the caller to throw
-/// if no combination can be predicted.
+/// Predicts the scenario with one combination of the tuned settings' values. Stores the first error
+/// in `first`, for the caller to throw if no combination can be predicted.
 void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& library,
                  std::optional<Error>& first, FabricCandidate& network) {
   try {
@@ -132,7 +133,8 @@ std::string remark(const Report& report, bool shows_memory) {
 /// table's percentages are computed from these rounded values.
 constexpr int kTunedDigits = 4;
 
-/// Returns a table with a row for each combination, in the user's order of preference.
+/// Returns a table with a row for each combination of the tuned settings' values, in the user's
+/// order of preference.
 Table tuning_table(const Tuning& tuning) {
   const Report& chosen = *tuning.predictions[*tuning.chosen].report;
   const bool counts_tokens = chosen.facts->counts_tokens();

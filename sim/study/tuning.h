@@ -33,7 +33,8 @@ inline Goal goal_named(const std::string& name) {
 
 struct TuningOptions {
   Goal goal = Goal::kTime;
-  /// The fraction by which the chosen combination may be worse than the best combination.
+  /// The chosen combination of field values may be worse than the best one by at most this
+  /// fraction, in the metric that `goal` selects.
   double within = 0.05;
   std::function<void(std::size_t done, std::size_t total)> progress = {};
   /// Optional hooks: `combinations` replaces the full grid of values, and `load` replaces the
@@ -41,10 +42,11 @@ struct TuningOptions {
   std::vector<TunedValues> combinations = {};
   std::function<Scenario(const TunedValues&)> load = {};
   bool shows_memory = false;  ///< whether the result table shows each combination's peak memory
-  /// The fraction of GPU memory that must stay free. A combination is rejected if its
-  /// needed_share() exceeds 1 - headroom.
+  /// The fraction of GPU memory that must stay free. A combination of field values is rejected if
+  /// the job leaves less than that. The allocator's cached blocks count as free.
   double headroom = 0;
-  std::vector<std::string> sets = {};  ///< the user's fixed overrides; see VariedScenario::sets
+  /// The user's fixed overrides, which the scenario already includes.
+  std::vector<std::string> sets = {};
 };
 
 /// Returns the metric that `goal` minimizes: the seconds, dollars or joules needed to train on
@@ -61,7 +63,8 @@ struct TunedPrediction {
   std::optional<Report> report = {};
   /// The metric that the goal minimizes: seconds, dollars or joules per 10^12 tokens.
   double figure = 0;
-  /// The cost per 10^12 tokens, if the cluster is owned or Tuning::compares_clusters is set.
+  /// The cost of ownership per 10^12 tokens. It is set if the cluster is owned, or if clusters are
+  /// compared for purchase (Tuning::compares_clusters).
   Dollars owned_cost = {};
   /// The scenario overrides that apply `values`; empty if TuningOptions::load builds the scenario.
   std::vector<std::string> changes = {};
@@ -71,7 +74,8 @@ struct Tuning {
   std::string scenario;
   std::vector<TunedField> fields;
   TuningOptions options;
-  std::vector<TunedPrediction> predictions;  ///< in the order of all_combinations()
+  /// One entry per combination of values; by default, the last field varies fastest.
+  std::vector<TunedPrediction> predictions;
   double best = 0;  ///< the lowest time, cost or energy among `predictions`
   /// The index of the chosen combination of values: the first whose prediction is within the
   /// tolerance of the best. It is nullopt if all combinations were rejected.
@@ -89,9 +93,9 @@ struct Tuning {
 };
 
 /// Predicts the scenario with every combination of the fields' values, and chooses the first
-/// combination within `options.within` of the best. Throws Error(kUsage) if a field has a range
-/// instead of a list of values, or does not affect predictions (learning_rate). If every
-/// combination is rejected, throws the error of the first.
+/// combination within the fraction `options.within` of the best. Throws Error(kUsage) if a field
+/// has a range instead of a list of values, or has no effect on predictions, such as learning_rate.
+/// If every combination is rejected, throws the first combination's error.
 Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
             const TuningOptions& options, const Library& library);
 

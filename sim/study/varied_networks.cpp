@@ -161,8 +161,8 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
     network.changes.insert(network.changes.begin(), changes.begin(), changes.end());
     return network;
   } catch (const Error&) {
-    // Before rethrowing, load the whole scenario. If the scenario or a varied value is invalid,
-    // this throws a more helpful error, which names the user's file.
+    // Before rethrowing, try to load the whole scenario. If the scenario or a varied value is
+    // invalid, loading throws a more helpful error, which names the user's file.
     changes.insert(changes.end(), of_network.begin(), of_network.end());
     load_changed_open_scenario(varied.scenario, library, changes, 1);
     throw;

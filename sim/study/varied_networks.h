@@ -26,8 +26,9 @@ struct VariedScenario {
 VariedNetwork varied_network(const VariedScenario& varied, const Library& library,
                              const std::vector<TunedField>& fields, const TunedValues& values);
 
-/// Compares networks as compare_fabrics() does, where `candidates[i]` results from the values
-/// `all[i]`. Names each candidate after its values.
+/// Prices and ranks the candidate networks with compare_fabrics(). `candidates[i]` was built by
+/// setting `fields` to the values `all[i]`, and is named after those values. `margin` is the
+/// fraction by which the chosen network may be slower than the fastest.
 FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
                                   const std::vector<TunedField>& fields,
                                   const std::vector<TunedValues>& all,

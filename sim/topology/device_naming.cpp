@@ -99,8 +99,9 @@ DeviceNaming read_device_naming(Fields& fields, Bytes capacity) {
 }
 
 DeviceNaming parse_device_naming(const std::string& device, std::string text) {
-  // This function can run in the middle of parsing another file that names a GPU. Install a no-op
-  // FieldWatch, so that the observer of that file does not record the fields read here.
+  // This function can run in the middle of parsing another file that names a GPU. A FieldWatch may
+  // be recording which JSON fields that file's parser reads. Install a no-op one, so that the
+  // fields read here are not recorded.
   const FieldWatch unobserved([](const JsonValue&, const FieldRequest&) {});
   Problems problems;
   Fields fields(parse_json(std::move(text), device + ".json").root(), problems);

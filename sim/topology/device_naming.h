@@ -28,7 +28,7 @@ struct DeviceNaming {
   /// If several variants of a GPU match a name, the variant with the lowest value is chosen.
   std::int64_t variant_order = 1;
 
-  /// Returns whether `word` is one of the aliases, written without spaces.
+  /// Returns whether `word` equals one of the aliases after the spaces are removed from that alias.
   bool has_alias(std::string_view word) const;
 };
 
@@ -53,9 +53,9 @@ std::span<const DeviceNaming> shipped_device_namings();
 /// program.
 bool is_shipped_device(std::string_view name);
 
-/// Returns the keys that can be omitted without effect when `device` is inlined into a scenario.
-/// Snapshots and study stores identify a scenario by its inlined text, which therefore must not
-/// change when a shipped device gains an alias.
+/// Returns the keys of `device`, such as "aliases", that can be omitted without effect when the
+/// device is inlined into a scenario. Saved snapshots and study results identify a scenario by its
+/// inlined text. Omitting these keys keeps that text stable when a built-in device gains an alias.
 std::vector<std::string> redundant_device_keys(const JsonValue& device);
 
 }  // namespace stepcast

@@ -37,7 +37,8 @@ using NicSpeeds = std::map<std::pair<std::int64_t, std::int64_t>, double>;
 
 /// The nodes of a job, with the faults of their NICs applied.
 struct FaultyNodes {
-  /// A failed NIC is counted in Node::dead_nics, and the working NICs are renumbered without a gap.
+  /// The job's nodes. Each node counts its failed NICs in Node::dead_nics, and its working NICs are
+  /// renumbered without a gap.
   std::vector<NodeGroup> groups;
   /// The speeds of the degraded NICs, keyed by the node's index in the job and the NIC's index
   /// among the working NICs.

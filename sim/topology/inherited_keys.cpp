@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the topology has rack-scale nodes, sets fabric.rails (so that several NICs share
-/// a rail), and does not set fabric.nodes_per_leaf. Overriding nodes_per_leaf on such a topology
-/// implies one rail per NIC, so the inherited rail count and pod size are dropped.
+/// Returns whether the topology has rack-scale nodes on which several NICs share a rail: it sets
+/// fabric.rails, but not fabric.nodes_per_leaf. If a derived topology sets nodes_per_leaf, it is
+/// taken to have one rail per NIC, so the caller drops the inherited rail count and pod size.
 bool is_rack_with_shared_rails(const JsonValue& topology) {
   const auto node = topology.member("node"), fabric = topology.member("fabric");
   const auto gpus = node ? node->member("gpus") : std::nullopt;

@@ -18,9 +18,12 @@ struct NetworkKind {
   std::string_view names;
   std::string_view label;
   std::string_view profile;
-  /// The queue pairs over which ECMP hashes a connection; 0: adaptive routing.
+  /// The number of RDMA queue pairs per connection, each of which ECMP hashes to a path. It is 0
+  /// for a network with adaptive routing.
   std::int64_t queue_pairs;
-  std::string_view switches;  ///< the NetworkPart::network value of matching catalog switches
+  /// The technology of the catalog switches that this network uses, such as "ethernet". It is
+  /// matched against NetworkPart::network.
+  std::string_view switches;
 };
 
 std::span<const NetworkKind> network_kinds();
@@ -28,8 +31,8 @@ std::span<const NetworkKind> network_kinds();
 /// Returns the network technology named `word` (case-insensitive), or null if there is none.
 const NetworkKind* find_network_kind(const std::string& word);
 
-/// Like find_network_kind(), but throws Error(kUsage) about the command-line flag `flag` if `word`
-/// is unknown.
+/// Returns the network technology named `word`, such as "infiniband". If the name is unknown,
+/// throws an Error(kUsage) that refers to the command-line flag `flag`.
 const NetworkKind& network_kind_named(const std::string& word, const std::string& flag);
 
 /// Infers the network technology of `topology` from its routing and network profile. Returns
@@ -37,8 +40,8 @@ const NetworkKind& network_kind_named(const std::string& word, const std::string
 const NetworkKind& network_kind_of(const Topology& topology);
 const NetworkKind& network_kind_of(const std::string& network_profile, bool is_hashed);
 
-/// Returns whether the topology uses NCCL for collectives. NCCL has a network profile for each
-/// NetworkKind.
+/// Returns whether the topology's network profile is one of the NCCL profiles. Such a profile
+/// exists for every network technology (NetworkKind).
 bool has_nccl_profile(const Topology& topology);
 
 /// Returns whether the parts catalog has switches for the interconnect of `network_profile`. It has

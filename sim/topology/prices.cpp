@@ -67,7 +67,8 @@ void read_price_facts(Fields& fields, Topology& topology) {
     fields.reject("price_valid_on",
                   "= \"" + facts.valid_on + R"(" must be a date such as "2026-06-01")");
   facts.source = read_price_source(fields, "price_source");
-  // In the topology format, a price_source with this prefix marks the rent as an assumption.
+  // The topology format specifies that a price_source with this prefix marks the rental price as an
+  // assumption.
   constexpr std::string_view kAssumedMark = "assumed";
   facts.is_rent_assumed = facts.source.starts_with(kAssumedMark);
   facts.node_purchase = fields.quantity<Dollars>("node_purchase_price", Dollars{});

@@ -8,16 +8,16 @@
 
 namespace stepcast {
 
-/// Reads the date, source and range of a topology's rent, and its purchase price. The rent itself
-/// must have been read already.
+/// Reads a topology's purchase price, and the date, source and range of its rental price. The
+/// caller must already have read `topology.price_per_gpu_hour`.
 void read_price_facts(Fields& fields, Topology& topology);
 
 /// Returns the network cost that node_purchase_price is assumed to include: 3,800 USD per 400 Gb/s
 /// of NIC bandwidth, which is one such NIC's share of a non-blocking two-level network.
 Dollars usual_network_share(const Node& node);
 
-/// Returns the topology's server as a priced item for the parts list. Returns nullopt if the price
-/// is unknown or the cluster has node groups.
+/// Returns the topology's server as a priced item for the bill of materials. Returns nullopt if the
+/// price is unknown or the cluster defines several kinds of nodes (node_groups).
 std::optional<NetworkPart> server_of(const Topology& topology);
 
 /// Returns the rent in one line: "4.39 USD per GPU hour on 2026-11-28, market 2.69 to 6.16".

@@ -15,8 +15,8 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
   std::vector<PhysicalLevel> levels;
   for (const std::int64_t count : parts.switches_by_level())
     levels.push_back({.name = "", .switches = count, .graph = {}});
-  // Name each level after its first tier of switches. Later tiers on the same level may be only the
-  // internal switches of a larger logical switch.
+  // Name each level after the first SwitchTier listed for it, such as "leaf". Later entries for the
+  // level, such as "inside leaf", may describe the internal switches of a larger logical switch.
   for (const SwitchTier& tier : parts.switches) {
     PhysicalLevel& level = levels[static_cast<std::size_t>(tier.level - 1)];
     if (level.number > 0) continue;
@@ -47,8 +47,8 @@ std::vector<PhysicalLevel> listed_levels(const PartsList& parts) {
 std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
                                            const std::vector<SwitchLevel>& simulated) {
   std::vector<PhysicalLevel> levels = listed_levels(parts);
-  // Count the simulated levels that have real switches. This excludes a dragonfly's hubs, which
-  // only model cables.
+  // Count the simulated levels that have physical switches. A dragonfly's hub level has none: it
+  // exists only in the simulated graph, to model cables.
   const auto real = static_cast<std::size_t>(
       std::ranges::find(simulated, 0, &SwitchLevel::switches) - simulated.begin());
   const std::size_t shared = std::min(levels.size(), real);
@@ -56,9 +56,9 @@ std::vector<PhysicalLevel> physical_levels(const PartsList& parts,
     SwitchLevel& level = levels[i].graph;
     const SwitchLevel listed = std::exchange(level, simulated[i]);
     if (i + 1 < shared) continue;
-    // This is the highest level that the simulated graph and the parts list share. Above it the
-    // graph differs from the hardware, so take the uplink bandwidth and oversubscription from the
-    // parts list.
+    // This is the highest switch level that is in both the simulated network and the parts list.
+    // The simulated links above it do not match the hardware, so take the uplink bandwidth and
+    // oversubscription from the parts list.
     level.to_above = listed.to_above;
     level.oversubscription = listed.oversubscription;
     if (real < simulated.size()) level.to_peers = listed.to_peers;

@@ -14,18 +14,18 @@ namespace stepcast {
 struct PhysicalLevel {
   std::string name;  ///< the level's label, such as "leaf", "spine", "core", "router" or "level 4"
   std::int64_t switches = 0;
-  /// The level's bandwidths, from the simulated graph if it has these links, and otherwise from the
-  /// cables of the parts list. `graph.switches` is 0 if the graph merges this level into a
-  /// non-blocking switch of the level below.
+  /// The bandwidths of this switch level. They come from the simulated network graph if it contains
+  /// the level's links, and otherwise from the cables in the bill of materials. `graph.switches` is
+  /// 0 if the simulation merges this level and the one below into a non-blocking switch.
   SwitchLevel graph;
-  int number = 0;  ///< 1 for the switches that NICs are plugged into
+  int number = 0;  ///< the tier number, starting at 1 for the switches that the NICs connect to
   bool is_dragonfly = false;
 };
 
 /// Describes the network that connects the nodes of the first `num_gpus` GPUs of a topology.
 /// Construction takes time and memory linear in the number of links.
 struct NetworkSurvey {
-  /// Throws Error(kInfeasible) if the topology has fewer GPUs.
+  /// Throws Error(kInfeasible) if the topology has fewer than `num_gpus` GPUs.
   NetworkSurvey(Topology surveyed, std::int64_t num_gpus);
 
   /// Returns the edges of the network graph on the route between two GPUs, in order and without the
@@ -35,10 +35,13 @@ struct NetworkSurvey {
   Topology topology;
   Fabric fabric;
   FabricGraph graph;
-  std::vector<int> level_of_vertex;  ///< the network level of each graph vertex; see levels_of()
+  /// The switch tier of each graph vertex: 0 for a NIC, 1 for the switches that NICs connect to,
+  /// and so on (see levels_of()).
+  std::vector<int> level_of_vertex;
   FabricReport report;
   PartsList parts;
-  std::vector<PhysicalLevel> levels;  ///< from the NICs upwards; empty for one node
+  /// The switch tiers, starting with the one that the NICs connect to; empty for a single node.
+  std::vector<PhysicalLevel> levels;
 };
 
 /// Formats the switch count of a level, such as "128 leaves".

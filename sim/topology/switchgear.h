@@ -1,4 +1,5 @@
-// The totals of a network's parts list (parts/parts_list.h).
+// The total switch count, cable count, price and power of a network, summed over its bill of
+// materials (parts/parts_list.h).
 #pragma once
 
 #include <string>
@@ -16,22 +17,25 @@ struct Switchgear {
   std::int64_t ports = 0;         ///< switch ports in use
   std::int64_t cables = 0;        ///< the number of switch-to-switch and switch-to-NIC cables
   std::int64_t transceivers = 0;  ///< the number of optical modules; a twin-port module counts once
-  /// The network's hourly price and power that are charged to jobs, computed from the values in the
-  /// topology's network_hardware. Both are 0 unless NetworkHardware::has_costs().
+  /// The hourly price and the power that the network adds to a job's cost. They are computed from
+  /// the per-item values in the topology's network_hardware, and are 0 if it sets none.
   DollarsPerHour price{};
   Watts power{};
-  /// The power of all parts, stated or from the catalog, without facility overhead.
+  /// The power draw of all network hardware, without facility overhead. Each item's power comes
+  /// from the topology or from the parts catalog.
   Watts parts_power{};
   /// The purchase price of all parts. It is used to compare fabrics, and is never added to a job's
   /// rental cost.
   Dollars purchase{};
   bool is_purchase_assumed = true;  ///< whether any part lacks a user-supplied price
-  std::vector<Note> warnings{};     ///< PartsList::warnings
+  /// The warnings about the network hardware, copied from the parts list.
+  std::vector<Note> warnings{};
 };
 
 Switchgear totals_of(const PartsList& list, const NetworkHardware& hardware);
 
-/// Returns the totals of list_parts().
+/// Returns the total counts, price and power of the network hardware that connects `num_gpus` GPUs
+/// of `topology`.
 Switchgear count_switchgear(const Topology& topology, std::int64_t num_gpus);
 
 /// Returns the purchase price of one node without the network, or 0 if it is unknown. If the

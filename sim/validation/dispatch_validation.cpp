@@ -16,8 +16,8 @@ namespace {
 constexpr double kFp8TokenShare = (1 + 4.0 / 128) / 2;
 constexpr std::int64_t kMaxDispatchNodes = 128;
 
-/// Returns the time of a dispatch or combine whose messages have `share` of their BF16 size. The
-/// all-to-alls within and between nodes run concurrently.
+/// Returns the time in seconds of an MoE dispatch or combine. `share` is the message size relative
+/// to BF16. The intra-node and inter-node all-to-alls run concurrently.
 double dispatch_time(const OperatorGraph& layer, OperatorRole role, double share,
                      const ExpertShape& place, const Fabric& fabric, const CostModel& costs) {
   const auto op = std::ranges::find(layer.operators, role, &Operator::role);

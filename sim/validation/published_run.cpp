@@ -20,7 +20,8 @@ struct PredictedStep {
   double relative_sigma = 0;
   ExpectedTime expected;
   Bytes peak;  ///< the highest peak allocated memory of any pipeline stage
-  /// The predicted values that correspond to the measured peak and reserved memory.
+  /// The predictions to compare with the published peak and reserved memory. The first uses the
+  /// same memory metric as the publication, such as allocated or reserved bytes.
   Bytes like_peak_memory, like_reserved_memory;
   Grade grade = Grade::kAssumed;
   Fit fit = Fit::kFits;

@@ -12,7 +12,9 @@
 namespace stepcast {
 
 struct PublishedRun {
-  RowAnswer answer;  ///< holds the id and labels, or the reason to skip the run
+  /// The run's entry in the validation results, before prediction. It holds the run's ID and
+  /// labels, or the reason to skip the run.
+  RowAnswer answer;
   /// The run's scenario, with the measurements in Scenario::published. It is nullopt if the run is
   /// skipped.
   std::optional<Scenario> scenario{};

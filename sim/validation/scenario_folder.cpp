@@ -26,8 +26,8 @@ void add_labels(const Scenario& scenario, const std::string& subfolder, RowAnswe
       {"model", scenario.model.name},
       {"precision", std::string(precision_name(training.precision, training.formats.recipe))},
       {"n_gpus", std::to_string(scenario.num_gpus)}};
-  // Group the runs of one source that differ only in their parallelism plan. These are the
-  // alternatives that a user would choose among, so they are ranked against each other.
+  // Group the runs that come from the same publication and differ only in their parallelism plan. A
+  // user would choose among such runs, so validation ranks them against each other.
   for (const char* label : {"source", "model", "cluster", "n_gpus", "precision"})
     answer.ranking_group += answer.label(label) + "|";
   answer.ranking_group += std::to_string(training.seq_len);

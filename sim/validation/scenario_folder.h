@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Returns whether `path` is a scenario file or a folder, instead of a table.
+/// Returns whether `path` is a scenario file (.json) or a folder, as opposed to a table of
+/// measurements.
 bool holds_scenarios(const std::string& path);
 
 /// Returns the sorted paths of all .json files in `folder` and its subfolders, or just `folder` if

@@ -16,9 +16,9 @@ RowAnswer answer_frame(const StepRow& row) {
                    {"source", row.source},       {"model", row.model},
                    {"precision", row.precision}, {"n_gpus", std::to_string(row.num_gpus)}};
   answer.ranking_group = choice_of(row);
-  // These published single-node sweeps were computed with a schedule formula from one timing per
-  // combination of sizes (a "cell"). Their rows are not independent measurements, so errors are
-  // also reported by cell.
+  // The publishers of these single-node sweeps timed each combination of sizes (a "cell") only
+  // once, and computed the rows from that timing with a formula for the pipeline schedule. Rows of
+  // one cell are therefore not independent measurements, so errors are also reported per cell.
   if (row.kind.starts_with("singlenode"))
     answer.cell = "hidden " + std::to_string(row.hidden_size.value_or(0)) + ", tp " +
                   std::to_string(row.tp.value_or(1)) + ", micro-batch " +

@@ -25,7 +25,9 @@ struct RecordedStep {
   /// programs' buffers.
   std::vector<AllocationLog> allocations = {};
   RecordOrigin origin = {};
-  double tensor_core_load = 1;  ///< the step's mean FLOP/s divided by that of a large GEMM
+  /// The step's mean tensor core FLOP/s, as a fraction of that of a large GEMM. Below 1, the GPU's
+  /// clock can boost, so GEMMs are predicted to run faster.
+  double tensor_core_load = 1;
 };
 
 /// Returns the FLOPs of GEMMs, attention and convolutions that all ranks execute in one step.

@@ -1,8 +1,8 @@
 // Metadata about a training step that cannot be derived from its per-rank programs, such as the
 // batch size and the model FLOPs. It is filled in either when a model and a plan are lowered to
 // programs, or when a recorded step is read. Reports, comparisons with measured runs and pricing
-// rely on this metadata, so they work for both kinds of step. Searches also need the model and the
-// plan.
+// rely on this metadata, so they work for both kinds of step. A search cannot work from this
+// metadata alone: it also needs the model and the plan.
 #pragma once
 
 #include <cstdint>
@@ -74,7 +74,7 @@ struct WorkloadFacts {
   std::vector<MemoryAssumption> memory_assumptions;
   /// Details that the model's name may omit: "MoE with 3.35 B active parameters, LoRA of rank 16".
   std::string remark = {};
-  /// For each of `memory_assumptions`, its text without the remark in parentheses.
+  /// A short form of each entry of `memory_assumptions`: its text without the parenthesized remark.
   std::vector<std::string> memory_summaries = {};
 
   bool counts_tokens() const { return unit == "tokens"; }
@@ -86,8 +86,8 @@ struct StepFacts : WorkloadFacts {
   std::string description;          ///< one line: the model's size, the plan and the batch
   std::vector<Fact> configuration;  ///< further members of a JSON report, such as "tp"
   std::vector<FeatureFacts> features;
-  /// The properties by which similar measured runs are found. Properties that require a simulation
-  /// are not filled in here.
+  /// The features of this step that are compared with measured runs to find similar ones. Features
+  /// that only a simulation can determine are not filled in yet.
   Regime regime;
   /// The confidence grade and the relative standard deviation of the software stack's cost model
   /// for this workload.
@@ -105,10 +105,12 @@ struct StepFacts : WorkloadFacts {
   bool microbatches_differ = false;
   bool overlaps_expert_dispatch = false;
   /// `profiled_share` is the fraction of a captured step's kernel time that was measured on the
-  /// device. `untimed_operator_share` considers only generic operator kernels, and is the fraction
-  /// of their time that was estimated instead of measured.
+  /// device. `untimed_operator_share` covers only the kernels that are described by plain FLOP and
+  /// byte counts (operator_kernel.h). It is the fraction of their time that was estimated instead
+  /// of measured.
   double profiled_share = 0, untimed_operator_share = 1;
-  std::vector<Note> coded_warnings = {};  ///< `warnings` with their codes
+  /// The entries of `warnings`, each with its machine-readable code.
+  std::vector<Note> coded_warnings = {};
 
   /// Appends to `warnings` and `coded_warnings`.
   void add_warning(const Note& note) {

@@ -10,7 +10,7 @@
 namespace stepcast::cli {
 namespace {
 
-/// The fabric and the benchmark of the GPU group for one ECMP seed.
+/// The network as routed with one ECMP seed, and the collective benchmark that runs on it.
 struct Draw {
   Fabric fabric;
   CollectiveBench bench;

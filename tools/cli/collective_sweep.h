@@ -11,8 +11,8 @@ namespace stepcast::cli {
 
 struct SweptSize {
   std::int64_t size = 0;
-  /// The simulated collective for the ECMP seed with the median time. Its `links` member is
-  /// cleared.
+  /// The simulated collective, without its link loads (`links`). If several ECMP seeds were tried,
+  /// this is the one with the median time.
   FlowPlan plan;
   Seconds low{}, high{};  ///< 90 % interval of the collective's time on this kind of machine
   double algbw_gb_s = 0, busbw_gb_s = 0;
@@ -30,7 +30,8 @@ struct Sweep {
   std::vector<SweptSize> sizes{};
   std::vector<SweptLink> hot_links{};
   int route_draws = 1;
-  bool has_collisions = false;  ///< whether the times include the average effect of ECMP collisions
+  /// Whether the times include the average slowdown from ECMP hash collisions.
+  bool has_collisions = false;
 };
 
 Sweep run_sweep(const CollectiveSetup& setup);

@@ -37,7 +37,8 @@ TracedRun read_run(const DiagnoseArguments& arguments, Activity& activity) {
   return join_traces(std::move(traces), arguments.steps);
 }
 
-/// Returns the kernel timings of a traced run, and prints which operators were omitted.
+/// Returns the kernel timings of a traced run. Prints to stderr how many operator calls were
+/// skipped, and why.
 std::vector<MeasuredKernel> reported_points(const TracedRun& run, bool needs_gpu) {
   std::map<std::string_view, std::int64_t> left_out;
   std::size_t launches = 0;

@@ -30,9 +30,9 @@ Cluster accepted_cluster(const std::string& text, const std::vector<Note>& messa
   return read_cluster(*whole, library);
 }
 
-/// Warns if the bill of materials for `topology` has a different switch count than the imported
-/// file, which has `switches`. The counts can differ because a topology does not specify its core
-/// switches, or the spine switches of a graph fabric, so the bill of materials assumes the minimum.
+/// Warns if the bill of materials for `topology` does not have `switches` switches, the count in
+/// the imported file. The counts can differ because a topology does not specify its core switches,
+/// or the spine switches of a graph fabric. The bill of materials assumes the minimum for those.
 void compare_parts_list(const Topology& topology, std::int64_t switches) {
   const PartsList list = list_parts(topology, topology.num_gpus());
   if (const std::int64_t listed = list.count(PartType::kSwitch); switches > 0 && listed != switches)

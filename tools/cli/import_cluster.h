@@ -18,7 +18,8 @@ std::string_view fabric_format_of_file(const std::string& file);
 // writes to the file `output`. Both print the assumptions and warnings of the import.
 std::string import_node(NodeSketch sketch, ImportOptions options, const std::string& output,
                         const Library& library);
-/// `node` holds the import options that apply to both node and fabric descriptions.
+/// Imports the description of a network fabric. `node` holds the import options that apply to both
+/// node and fabric descriptions.
 std::string import_fabric(FabricSketch sketch, FabricOptions options, const ImportOptions& node,
                           const std::string& output, const Library& library);
 

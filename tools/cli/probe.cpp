@@ -71,8 +71,8 @@ CaptureContext context_of_capture(const Scenario& target) {
   const char* const python_path = std::getenv("PYTHONPATH");
   for (const std::string& word : recipe->command.variables) {
     const std::string name = word.substr(0, word.find('='));
-    // Skip PATH and an unchanged PYTHONPATH, which the capture saved from this machine's
-    // environment.
+    // Do not pass on PATH, or a PYTHONPATH that equals the current one. The capture took them from
+    // this machine's environment, and the probes may run on other machines.
     if (name == "PATH" || (python_path && word == std::string("PYTHONPATH=") + python_path))
       continue;
     if (is_shareable_variable(name, word))

@@ -39,8 +39,8 @@ int run_naming_flags(int argc, char** argv) {
     std::vector<Problem> problems = error.problems();
     for (Problem& problem : problems) {
       if (problem.line != 0) continue;
-      // A captured scenario rejects the whole object "training". Attribute that error to a flag
-      // that sets one of its fields.
+      // The scenario of a captured script allows no "training" object, so its error names that
+      // object and not a field. Attribute the error to a flag that sets one of the object's fields.
       const auto flag = flags.lower_bound(problem.path);
       if (flag != flags.end() &&
           (flag->first == problem.path ||

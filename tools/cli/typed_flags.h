@@ -1,4 +1,4 @@
-// Makes an error about a field of the scenario begin with the flag that set the field.
+// Prefixes an error message about a scenario field with the command-line flag that set the field.
 #pragma once
 
 namespace stepcast::cli {

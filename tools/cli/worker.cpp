@@ -91,7 +91,7 @@ Answer answer(std::string line, const std::filesystem::path& first_folder) {
   }
 }
 
-/// Returns the assumptions among `notes` as a terminal shows them.
+/// Returns the notes of kind kAssumption, formatted as they are printed in a terminal.
 std::string assumptions_text(const std::vector<Note>& notes) {
   std::string text;
   for (const Note& note : notes)

@@ -27,7 +27,7 @@ def visible_gpus() -> int:
 
 
 def lacks_fp8() -> bool:
-    """Returns whether a GPU is older than Ada, the first generation with FP8 tensor cores."""
+    """Returns whether any GPU of this machine is an Ampere. FP8 tensor cores require Ada or newer."""
     return any(capability in ("8.0", "8.6", "8.7") for capability in query_gpus("compute_cap"))
 
 

@@ -38,7 +38,7 @@ class Part:
     # Metadata, such as the number of GPUs, that is saved in parts.json and used to evaluate the part's results.
     facts: dict[str, Any] = dataclasses.field(default_factory=dict)
     one_gpu: bool = True  # If True, only one GPU is visible to the commands, which is required when ranks share a GPU
-    always: bool = False  # runs the part even if an earlier check completed it
+    always: bool = False  # if True, the part runs even if an earlier run of gpu_check completed it
     compiles: bool = False
     # The part starts only if this many seconds of the time budget remain. The first part to run is exempt.
     worth: float = 5
@@ -186,7 +186,7 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
              more=lambda: ["--benchmark_filter=-fp8 into"] if gpu_machine.lacks_fp8() else []),
         Part("profile-1", [[*profile, "--budget", f"{profile_seconds:.0f}", "-o", str(results / "gpu-1.json"),
                             "--json"]], profile_seconds + 600),
-        # Timing rounds start only in the first 40 s, so that the whole command takes about a minute.
+        # --budget 40 lets the profiler start no new round of measurements after 40 s, so it ends in about a minute.
         Part("for-175b", [[*profile, "--for", scenario_file("gpt3-175b-1024xa100"), "--budget", "40",
                            "-o", str(results / "for-175b-profile.json"), "--json"]], 300,
              profile="for-175b-profile.json"),
@@ -214,8 +214,8 @@ BUILT_AT_MOST = 530
 
 
 def built_parts(parts: list[Part]) -> list[Part]:
-    """Adapts the parts to prebuilt programs: removes the build commands, profiles with --quick, and moves the parts in
-    BUILT_FIRST to the front."""
+    """Returns `parts` adapted for prebuilt executables. Removes the build commands, adds --quick to the profiling
+    commands, and moves the parts named in BUILT_FIRST to the front."""
     taken, compiling = [], [part.name for part in parts if part.compiles]
     for part in parts:
         if part.compiles:

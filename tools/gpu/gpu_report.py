@@ -102,7 +102,8 @@ def figure_lines(document: dict[str, Any], indent: str) -> Iterator[str]:
 
 
 def figures_of(name: str, results: pathlib.Path) -> dict[str, Any]:
-    """Returns a part's JSON result without its long lists, and without the host name that Google Benchmark records."""
+    """Returns the JSON result of the check `name`, without its long lists and without the host name that Google
+    Benchmark records."""
     document = read_object(results / f"{name}.json")
     if name == "tests":
         failed = [{"test": f"{suite.get('name')}.{test.get('name')}", "result": test.get("result")}

@@ -56,7 +56,8 @@ def output_of(*command: str | Path) -> str:
 
 
 def build_program() -> Path:
-    """Builds the program without kernels in build-package/, and returns that folder. Installs no packages."""
+    """Builds stepcast in build-package/ with STEPCAST_KERNELS=OFF, and returns that folder. It checks for the required
+    system packages, but does not install them."""
     build = SOURCE / "build-package"
     run(SOURCE / "tools/install-packages", "--check", "predict")
     run("cmake", "-S", SOURCE, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON",

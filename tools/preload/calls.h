@@ -10,8 +10,9 @@
 
 namespace stepcast::preload {
 
-/// Resolves `path` in the command's view of the files (view.h), and returns call(directory
-/// descriptor, real path). Returns null or -1 if the view has no such file.
+/// Runs a call that reads `path`. Resolves `path` in the user's files overlaid with the isolated
+/// command's changes (view.h), and returns call(directory descriptor, real path). Returns null or
+/// -1 if the file does not exist there.
 template <class Call>
 auto reading(int folder, const char* path, bool follows_link, const Call& call) {
   using Result = decltype(call(folder, path));
@@ -25,13 +26,14 @@ auto reading(int folder, const char* path, bool follows_link, const Call& call) 
     return Result{-1};
 }
 
-/// Appends `path` to the list of rejected writes if the error in errno may have been caused by the
-/// isolation: by an overlay mount, or by a read-only folder that has no overlay. stepcast then
-/// restarts the command with this library redirecting its writes.
+/// Records a failed write to `path` if, judging by errno, stepcast's file isolation may have caused
+/// the failure: either an overlay mount, or a read-only folder that has no overlay. stepcast then
+/// restarts the command, and this preload library redirects the command's writes.
 void note_refusal(int folder, const char* path);
 
 /// Runs a call that modifies `path`: `redirected()` if write redirection is enabled, and otherwise
-/// `plain()`, whose failure is passed to note_refusal().
+/// `plain()`. If `plain()` fails, note_refusal() checks whether the file isolation may be the
+/// cause.
 template <class Plain, class Redirected>
 int changing(int folder, const char* path, const Plain& plain, const Redirected& redirected) {
   if (path == nullptr) return plain();
@@ -41,7 +43,8 @@ int changing(int folder, const char* path, const Plain& plain, const Redirected&
   return result;
 }
 
-/// Works like openat().
+/// Works like openat(), but applies the command's file redirection and records which files it
+/// reads.
 int open_at(int folder, const char* path, int flags, mode_t mode);
 
 }  // namespace stepcast::preload

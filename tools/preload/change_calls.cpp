@@ -47,8 +47,9 @@ int updating(int folder, const char* path, int flags, const Change& change) {
       });
 }
 
-/// Changes the attributes of an open file. A read-only descriptor may refer to the user's original,
-/// which calls such as fchmod() would modify. In that case `by_path` changes a copy instead.
+/// Changes the attributes of an open file, normally by calling `by_descriptor`. If writes are
+/// redirected, a read-only descriptor may still refer to the user's original file, which fchmod()
+/// and similar calls must not modify. In that case, calls `by_path`, which changes a private copy.
 template <class ByDescriptor, class ByPath>
 int updating_open_file(int file, const ByDescriptor& by_descriptor, const ByPath& by_path) {
   Path path;
@@ -58,7 +59,7 @@ int updating_open_file(int file, const ByDescriptor& by_descriptor, const ByPath
   return may_be_original ? by_path(link_to(file).text()) : by_descriptor();
 }
 
-/// Converts the times of utimes() for utimensat().
+/// Converts the two timevals that utimes() takes to the timespecs that utimensat() takes.
 const timespec* converted(const timeval* times, timespec (&into)[2]) {
   if (times == nullptr) return nullptr;
   for (int i = 0; i < 2; ++i) into[i] = {times[i].tv_sec, times[i].tv_usec * 1000};
@@ -81,9 +82,10 @@ int call_with_address(long number, int socket, const Path& path) {
   return kernel::call(number, socket, &address, sizeof address);
 }
 
-/// Binds a Unix socket whose redirected path is `entry`. A socket address is limited to 108 bytes,
+/// Binds a Unix socket at the redirected path `entry`. A socket address is limited to 108 bytes,
 /// and programs pass it to other programs. The socket is therefore bound to a short path in the
-/// scratch folder, and `entry` becomes a kMoved link to that path, as for a renamed file (view.h).
+/// scratch folder. `entry` becomes a symbolic link that records the short path, as it would for a
+/// renamed file (kMoved in view.h).
 int bind_entry(int socket, const char* entry) {
   struct stat facts {};
   if (kernel::call(SYS_fstat, socket, &facts) != 0) return -1;
@@ -95,9 +97,10 @@ int bind_entry(int socket, const char* entry) {
 
 }  // namespace
 
-// Overlay mounts can cause these errors: when writing to a folder without an overlay, moving a file
-// between overlays, renaming a folder, changing a file whose owner or group is not mapped in the
-// user namespace, or changing an overlay's mount point.
+// The errno values below can come from the overlay mounts that isolate the command's writes. They
+// occur when the command writes to a folder without an overlay, moves a file between overlays,
+// renames a folder, changes an overlay's mount point, or changes a file whose owner or group is not
+// mapped in the user namespace.
 void note_refusal(int folder, const char* path) {
   const bool may_be_the_overlays = errno == EROFS || errno == EXDEV || errno == EOVERFLOW ||
                                    errno == EACCES || errno == EBUSY || errno == EIO;

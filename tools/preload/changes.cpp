@@ -9,7 +9,8 @@ namespace {
 
 using Entry = Place::Entry;
 
-/// Checks that the name of `place` may be added to its folder or removed from it.
+/// Returns whether the parent folder of `place` is writable, which is required to create or remove
+/// `place`.
 bool may_change_parent(const Place& place) {
   Place parent;
   return locate(AT_FDCWD, Path(place.name).to_parent().append("/").text(), true, parent) &&
@@ -45,8 +46,9 @@ int check_removal(const Place& place, bool as_folder) {
   return as_folder && !is_empty_folder(place) ? failure(ENOTEMPTY) : 0;
 }
 
-/// Moves the file or folder at `built` to the path that mirrors `place` in the folder of changes
-/// (view.h), replacing any entry that is already there.
+/// Installs the file or folder at `built` as the command's version of `place`. It is moved into the
+/// overlay folder that holds the command's changes (view.h), and replaces any earlier entry for
+/// `place` there.
 int replace_entry(const Place& place, const Path& built) {
   const Path entry = entry_of(place.name);
   if (kernel::rename(built.text(), entry.text()) == 0) return 0;
@@ -183,8 +185,8 @@ int link_at(int from_folder, const char* from_path, int to_folder, const char* t
   if (!from.exists()) return failure(ENOENT);
   if (to.exists()) return failure(EEXIST);
   if (from.is_folder()) return failure(EPERM);
-  // Reject a hard link from a folder that is not redirected to a file that is, since the command
-  // could write the user's file through the link.
+  // Reject the hard link if writes to the file are redirected but writes to the link would not be.
+  // The command could otherwise modify the user's original file through the link.
   if (to.is_direct && !from.is_direct) return failure(EXDEV);
   if (!make_own(from, true)) return -1;
   const Path built = begin_creating(to);

@@ -10,8 +10,9 @@
 
 namespace stepcast::preload {
 
-/// Makes `place.real` a file that the command may change, by copying the user's file if necessary.
-/// Needs a ChangeLock.
+/// Points `place.real` at a private copy that the command may modify, copying the user's file if
+/// necessary. If `keeps_data` is false, the file's contents are not copied. Returns false on
+/// failure. The caller must hold a ChangeLock.
 bool make_own(Place& place, bool keeps_data);
 
 /// Checks that `place`, which does not exist yet, may be created. Returns the path at which the
@@ -24,7 +25,8 @@ int finish_creating(const Place& place, const Path& built);
 /// Returns whether the user has permission to write `path`, ignoring read-only mounts.
 bool may_write(const char* path);
 
-/// Creates `path` in the view, by calling `create` with the real path of the new file or folder.
+/// Creates `path` in the command's copy-on-write view of the file system. Calls `create` with the
+/// path at which the new file or folder is actually stored.
 template <class Create>
 int create_at(int folder, const char* path, const Create& create) {
   const ChangeLock lock;

@@ -35,9 +35,9 @@ bool copy_file(const Path& from, const Path& to, bool keeps_data) {
   const kernel::File copy(to.text(), O_WRONLY | O_CREAT | O_EXCL, S_IRUSR | S_IWUSR);
   if (!copy.is_open() || (keeps_data && !copy_data(from, copy.number(), facts.st_size)))
     return false;
-  // If another user owns the original, make the copy readable and writable by its owner. The
-  // current user owns the copy, so any access that they had through the file's group no longer
-  // applies.
+  // If another user owns the original, set the owner's read and write bits on the copy. The current
+  // user may have had access to the original through its group. They own the copy, however, so only
+  // the owner's bits apply to them.
   const mode_t of_owner = facts.st_uid == geteuid() ? 0 : S_IRUSR | S_IWUSR;
   const timespec times[] = {facts.st_atim, facts.st_mtim};
   return kernel::call(SYS_fchmod, copy.number(), (facts.st_mode & 0777) | of_owner) == 0 &&

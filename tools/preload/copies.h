@@ -1,4 +1,5 @@
-// Lists, copies and removes real files and folders. The functions set errno if they return false.
+// Lists, copies and removes files and folders at their actual paths, without the sandbox's
+// redirection. The functions set errno if they return false.
 #pragma once
 
 #include <dirent.h>

@@ -97,15 +97,15 @@ extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
                         &program);
   };
   prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-  // kWaitKillable prevents a signal from restarting a call that is being handled. If the kernel
-  // lacks that flag, retry with TSYNC_ESRCH, which is passed only so that the installation fails on
-  // kernels before Linux 5.7.
+  // kWaitKillable prevents a signal from restarting a system call that is being handled. If Linux
+  // lacks that flag, retry without it. The retry passes TSYNC_ESRCH only as a version check:
+  // kernels before Linux 5.7 reject it.
   const int listener = install(kWaitKillable);
   return listener >= 0 ? listener : install(SECCOMP_FILTER_FLAG_TSYNC_ESRCH);
 }
 
-/// Receives one suspended system call from `listener`, and either performs it on the redirected
-/// files or lets the kernel run it unchanged.
+/// Receives one suspended system call from the seccomp descriptor `listener`. Either performs the
+/// call for the caller, with its paths redirected, or lets Linux run it unchanged.
 extern "C" [[gnu::visibility("default")]] void stepcast_answer_direct_call(int listener) {
   seccomp_notif call{};
   if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) return;

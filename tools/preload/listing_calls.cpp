@@ -1,5 +1,6 @@
-// Wraps the functions that list a folder. For a folder that the command has changed, they return
-// the changed files first, and then the untouched files of the user's original folder.
+// Intercepts the libc functions that list a folder. If the sandboxed command has changed the
+// folder, they return its changed files first, and then the untouched files of the user's original
+// folder.
 #include <dirent.h>
 #include <glob.h>
 
@@ -14,9 +15,9 @@ namespace stepcast::preload {
 namespace {
 
 struct Listing {
-  std::atomic<DIR*> owner;  ///< the program's stream; null if this listing is free
-  /// `entries` lists the command's changes to the folder. `original` lists the user's folder, and
-  /// may be null.
+  std::atomic<DIR*> owner;  ///< the DIR* returned to the caller; null if this Listing is unused
+  /// `entries` reads the folder that stores the sandboxed command's changes. `original` reads the
+  /// user's original folder, and may be null.
   DIR *entries, *original;
   Listing* next;
 };
@@ -42,8 +43,8 @@ Listing* new_listing(DIR* stream) {
   return listing;
 }
 
-/// If the command has changed the folder of `stream`, attaches a Listing that merges the changed
-/// and the original files. Returns `stream`.
+/// If the sandboxed command has changed the folder that `stream` reads, sets up a Listing so that
+/// reading `stream` yields both the changed and the original files. Returns `stream`.
 DIR* begin_listing(DIR* stream) {
   if (stream == nullptr || !redirects()) return stream;
   const KeepErrno kept;

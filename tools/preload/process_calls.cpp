@@ -1,5 +1,6 @@
-// Wraps the functions that start a program or load a library. A new program gets this library and
-// its settings even if a script has replaced LD_PRELOAD or has cleared the environment.
+// Wraps the functions that start a program or load a library. The wrappers make every new program
+// preload this library with the same settings, even if a script has replaced LD_PRELOAD or cleared
+// the environment.
 #include <alloca.h>
 #include <spawn.h>
 
@@ -61,8 +62,9 @@ auto with_settings(Words environment, const Start& start) {
   return start(const_cast<Words>(all));
 }
 
-/// Puts the library's variables back into `environ`, which system() and popen() read directly. They
-/// are not removed afterwards, since other threads may be reading `environ`.
+/// Restores LD_PRELOAD and this library's other environment variables in `environ`, which system()
+/// and popen() read directly. The variables stay set afterwards, since other threads may be reading
+/// `environ`.
 void restore_settings_in_environ() {
   with_settings(environ, [](Words environment) {
     for (; *environment != nullptr; ++environment) {
@@ -92,7 +94,8 @@ Path searched(const char* name) {
   return Path(name);
 }
 
-/// Calls `start` with the program's real path, and an environment that preloads this library.
+/// Calls `start` with the program's path after file redirection, and with an environment that
+/// preloads this library.
 template <class Start>
 int starting(const char* path, bool is_searched, Words environment, const Start& start) {
   const auto start_real = [&](int, const char* real) {
@@ -120,7 +123,8 @@ int with_words(const char* first, va_list others, const Start& start) {
   return start(const_cast<Words>(words), others);
 }
 
-/// Returns the real path of a library to load. The result is valid until this thread's next call.
+/// Returns the path of a shared library after applying file redirection. The result is valid until
+/// this thread calls the function again.
 [[gnu::noinline]] const char* real_library(const char* path) {
   static thread_local char real[PATH_MAX + 1];
   if (path == nullptr || std::strchr(path, '/') == nullptr) return path;

@@ -16,8 +16,9 @@ inline constexpr const char* kCacheVariable = "STEPCAST_CACHE";
 /// is set.
 inline constexpr const char* kChangesVariable = "STEPCAST_CHANGES";
 inline constexpr const char* kSharedMemoryVariable = "STEPCAST_SHM_CHANGES";
-/// Environment variables with the path of the recorder's main script and with the recorder's
-/// settings. Python is restarted under the recorder only if kRecorderVariable is set.
+/// Environment variables that hold the path of the main script of the capture recorder, and the
+/// recorder's settings. If kRecorderVariable is set, a Python process is restarted so that it runs
+/// under the recorder.
 inline constexpr const char* kRecorderVariable = "STEPCAST_RECORDER";
 inline constexpr const char* kSettingsVariable = "STEPCAST_SETTINGS";
 

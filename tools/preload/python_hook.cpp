@@ -32,8 +32,10 @@ void refuse_remote_launcher(const char* program) {
 /// The position in Python's command line at which the interpreter's options end and the program
 /// begins.
 struct ProgramStart {
-  int word = 0;    ///< index in argv; 0 for an interactive session, or if no program runs
-  int letter = 0;  ///< the position of -c or -m among joined options, as in -um; otherwise 0
+  int word = 0;  ///< index in argv; 0 for an interactive session, or if no program runs
+  /// The index of the letter c or m within a group of short options, such as 2 for -um. It is 0 if
+  /// the program is not given with -c or -m.
+  int letter = 0;
   bool is_inline = false;  ///< The program comes from -c or from standard input.
 };
 
@@ -79,13 +81,13 @@ bool is_too_old(const char* name) {
   const ProgramStart start = program_start(count, words);
   g_has_recorder =
       start.word > 0 && start.word < count && std::strcmp(words[start.word], recorder) == 0;
-  // Let inline code on a Python that is too old run without the recorder, since a shell script may
-  // use the system's Python just to compute a value.
+  // Skip the recorder for inline code (-c or stdin) if this Python is too old for the recorder. A
+  // shell script may be using the system's Python just to compute a value.
   if (start.word == 0 || g_has_recorder || (start.is_inline && is_too_old(name))) return;
   auto** const longer = static_cast<char**>(std::calloc(static_cast<std::size_t>(count) + 3, 8));
   char** end = longer;
   for (int i = 0; i < start.word; ++i) *end++ = words[i];
-  if (start.letter > 1) {  // -um becomes -u RECORDER -m.
+  if (start.letter > 1) {  // Split combined flags: -um becomes -u RECORDER -m.
     *end++ = strndup(words[start.word], static_cast<std::size_t>(start.letter));
     words[start.word] += start.letter - 1;
     words[start.word][0] = '-';

@@ -4,9 +4,9 @@
 
 namespace stepcast::preload {
 
-/// Exits with an error if `library` is PyTorch's extension module and this process of a captured
-/// command runs without the recorder, as a program that embeds Python does. Such a process would
-/// otherwise start a real training run.
+/// Exits with an error if `library` is PyTorch's extension module and the recorder is not loaded in
+/// this process during a capture. This can happen in a program that embeds Python. Without the
+/// recorder, the process would start a real training run.
 void stop_unrecorded_pytorch(const char* library);
 
 }  // namespace stepcast::preload

@@ -14,17 +14,17 @@ namespace {
 
 bool follows(int flags) { return (flags & AT_SYMLINK_NOFOLLOW) == 0; }
 
-/// Resolves `path` to its real location, and calls the C library's original `function` with that
-/// path followed by `others`.
+/// Applies file redirection to `path`, and calls the C library's original `function` with the
+/// resulting path followed by the arguments `others`.
 template <class Function, class... Others>
 auto ask(Function function, bool follows_link, const char* path, Others... others) {
   return reading(AT_FDCWD, path, follows_link,
                  [&](int, const char* real) { return function(real, others...); });
 }
 
-/// Runs `stat` on the real path, like reading(). A folder that the command has changed keeps the
-/// inode number of the original folder, because rm and shutil.rmtree() compare inode numbers. Its
-/// modification time is set to the time of the change, through `set_time`, so that Python's
+/// Calls `stat` on `path` after applying file redirection. A folder that the user's command has
+/// changed keeps its original inode number, because rm and shutil.rmtree() compare inode numbers.
+/// `set_time` sets such a folder's modification time to the time of the change, so that Python's
 /// importer notices new files.
 template <class Stat, class SetTime>
 int stat_at(int folder, const char* path, int flags, const Stat& stat, const SetTime& set_time) {
@@ -39,7 +39,8 @@ int stat_at(int folder, const char* path, int flags, const Stat& stat, const Set
   return 0;
 }
 
-/// Copies `path` as getcwd() and realpath() do, to `buffer` or to allocated memory.
+/// Returns a copy of `path` in `buffer`, or in newly allocated memory if `buffer` is null. getcwd()
+/// and realpath() return their results in this way.
 char* returned(const Path& path, char* buffer, std::size_t size) {
   if (buffer == nullptr) return strdup(path.text());
   if (path.size() < size)
@@ -112,7 +113,9 @@ STEPCAST_WRAP(ssize_t, readlinkat, (int folder, const char* path, char* buffer, 
     if (!redirects()) return STEPCAST_NEXT(readlinkat)(in, real, buffer, size);
     Path target;
     if (!kernel::read_link(real, target, in)) return -1;
-    to_view(target);  // a link in /proc may point into the folder of changes
+    // A link in /proc may point into the folder that receives redirected writes. Translate such a
+    // target back to the path that the program sees.
+    to_view(target);
     const std::size_t copied = target.size() < size ? target.size() : size;
     std::memcpy(buffer, target.text(), copied);
     return static_cast<ssize_t>(copied);

@@ -18,7 +18,9 @@ const char* copy_of_environment() {
   constexpr std::size_t kMaxBytes = std::size_t{8} << 20;  // execve() allows at most 6 MiB.
   const long address = syscall(SYS_mmap, nullptr, kMaxBytes, PROT_READ | PROT_WRITE,
                                MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0L);
-  if (address == -1) _exit(126);  // Without its settings, the library would protect nothing.
+  // Exit if the allocation fails, because without its settings the library cannot redirect the
+  // program's file writes.
+  if (address == -1) _exit(126);
   char* const copy = reinterpret_cast<char*>(address);  // NOLINT(performance-no-int-to-ptr)
   char* end = copy;
   if (environ != nullptr) {

@@ -15,10 +15,12 @@ struct Settings {
 
 const Settings& settings();
 
-/// Returns whether this library redirects writes. If not, overlay mounts protect the user's files.
+/// Returns whether this library must redirect the program's file writes to protect the user's
+/// files. If false, overlay mounts provide that protection.
 inline bool redirects() { return settings().changes[0] != 0; }
 
-/// Appends the absolute form of `path` to the file `list` of the scratch folder. Keeps errno.
+/// Appends `path`, made absolute, to the file named `list` in the scratch folder. A relative path
+/// is resolved against the directory descriptor `folder`. Preserves errno.
 void add_to_list(const char* list, int folder, const char* path);
 
 }  // namespace stepcast::preload

@@ -75,8 +75,9 @@ class Walk {
     place_.is_direct = place_.hides_original = false;
   }
 
-  /// Restarts the walk at `target`, followed by the unresolved components. A relative `target`
-  /// starts at the current component's parent.
+  /// Restarts path resolution on a new path: `target`, followed by the components that are not
+  /// resolved yet. A relative `target` is relative to the folder that contains the current
+  /// component.
   void restart(const char* target) {
     Path& path = place_.name.to_parent();
     (target[0] == '/' ? path.assign("") : path.append("/")).append(target).append(rest_);

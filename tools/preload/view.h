@@ -20,20 +20,23 @@ inline constexpr const char* kOriginal = ".stepcast-original";
 inline constexpr const char* kDeleted = ".stepcast-deleted";
 inline constexpr const char* kMoved = ".stepcast-moved:";
 
-/// The result of resolving a path in the command's view of the files.
+/// The result of resolving a path in the file tree that the isolated command sees: the user's
+/// files, overlaid with the command's changes.
 struct Place {
   enum class Entry { kNone, kOwn, kDeleted, kMoved };
 
   /// The absolute path as the command sees it, with symbolic links resolved; empty for the root.
   Path name;
-  /// The user's file or folder that provides the contents, or empty. It is "/" for the root.
+  /// The path of the user's original file or folder that backs `name`, or empty if there is none.
+  /// It is "/" for the root.
   Path original;
   /// The path on disk to read from. For a user's folder that has not been renamed, this is the
   /// original folder.
   Path real;
   mode_t type = 0;  ///< the file type, such as S_IFREG; 0 if the file does not exist
   Entry entry = Entry::kNone;
-  /// True for devices and for stepcast's own folders, which are not redirected.
+  /// True for device files and stepcast's own folders. The isolated command accesses these
+  /// directly, without redirection to the overlay.
   bool is_direct = false;
   bool is_as_given = true;  ///< true if the path that the program passed already leads to `real`
   /// True if the user's original parent folder may contain a file of this name. Deleting the file
@@ -48,31 +51,36 @@ struct Place {
 /// component need not exist. On failure, returns false and sets errno.
 bool locate(int folder, const char* path, bool follows_link, Place& place);
 
-/// Gives every folder above `name` an entry in the folder of changes. Needs a ChangeLock.
+/// Creates all parent folders of `name` in the overlay that stores the isolated command's changes.
+/// The caller must hold a ChangeLock.
 bool prepare_parents(const Path& name);
 
-/// Creates the entry of an existing file or folder in the folder of changes, without copying its
-/// data. Needs a ChangeLock.
+/// Adds an existing file or folder to the overlay that stores the isolated command's changes. The
+/// new entry links to the original, so no data is copied. The caller must hold a ChangeLock.
 bool prepare_entry(const Place& place);
 
-/// Works like locate(), but fails with ENOENT if the file does not exist. A folder inside a renamed
-/// folder gets an entry in the folder of changes, since a descriptor of the user's original folder
-/// would resolve to the old path.
+/// Resolves `path` like locate(), but fails with ENOENT if the file does not exist. If `path` is a
+/// folder inside a folder that the command has renamed, this also creates it in the overlay that
+/// stores the command's changes. Opening the user's original folder instead would give a descriptor
+/// that resolves to the path before the rename.
 bool locate_to_read(int folder, const char* path, bool follows_link, Place& place);
 
-/// Returns the path that mirrors `name` in the folder of changes, whether or not it exists.
+/// Returns the path at which the overlay stores the isolated command's version of the file `name`,
+/// whether or not such a version exists.
 Path entry_of(const Path& name);
 
-/// Returns an unused temporary path in the same folder as entry_of(name). A new entry is built
-/// there and then renamed into place.
+/// Returns an unused temporary path next to the place where the command's version of the file
+/// `name` is stored (entry_of()). A new file or folder is built at this path, and then renamed into
+/// place.
 Path unfinished_entry_of(const Path& name);
 
-/// If `path` is inside the folder of changes, rewrites it to the path that the command sees, and
-/// returns true.
+/// If `path` is inside the overlay folder that stores the isolated command's changes, rewrites it
+/// to the path that the command sees, and returns true.
 bool to_view(Path& path);
 
-/// Keeps other threads and processes from changing the view, and delays signals, whose handlers
-/// may change it too. Readers need no lock, since entries are replaced by renaming.
+/// A lock for changing the isolated command's file tree. It excludes other threads and processes,
+/// and delays signals, whose handlers may change files too. Readers need no lock, since files are
+/// replaced atomically by renaming.
 class ChangeLock {
  public:
   ChangeLock();

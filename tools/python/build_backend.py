@@ -61,13 +61,14 @@ def write_wheel(folder: str, tag: str, files: dict[str, Path | bytes]) -> str:
 
 
 def files_below(folder: Path, place: str) -> dict[str, Path | bytes]:
-    """Maps the wheel path `place`/RELATIVE_PATH of each file under `folder` to that file, skipping __pycache__."""
+    """Returns the files under `folder`, except those in __pycache__. Each key is the file's path in the wheel: `place`,
+    followed by the path relative to `folder`."""
     return {f"{place}/{file.relative_to(folder)}": file for file in sorted(folder.rglob("*"))
             if file.is_file() and "__pycache__" not in file.relative_to(folder).parts}
 
 
 def stage_program(build: str | None, prefix: Path) -> str:
-    """Stages the program in `prefix`, and returns the wheel tag of the machines that can run it."""
+    """Installs the stepcast executable under `prefix`, and returns the wheel's compatibility tag."""
     relocatable.stage(relocatable.SOURCE / build if build else None, prefix)
     try:
         relocatable.bundle_libraries(prefix)
@@ -108,7 +109,7 @@ def prepare_metadata_for_build_wheel(metadata_directory: str, config_settings: S
 
 
 def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
-    """Packs the sources of the module and of the program."""
+    """Builds the source distribution, with the sources of the Python module and of the stepcast executable."""
     project = (HERE / "pyproject.toml").read_text().replace('["."]', '["tools/python"]').encode()
     with tarfile.open(Path(sdist_directory, f"{NAME}.tar.gz"), "w:gz") as sdist:
         for name in SDIST_CONTENTS:

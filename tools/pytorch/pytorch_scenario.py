@@ -15,7 +15,7 @@ Json = Dict[str, Any]
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 STEP_SCHEMA = "stepcast.training_step/1"
-USAGE, BAD_INPUT, UNSUPPORTED, WRONG_MODEL = 2, 3, 6, 7  # exit codes, as stepcast's
+USAGE, BAD_INPUT, UNSUPPORTED, WRONG_MODEL = 2, 3, 6, 7  # the same exit codes as stepcast uses
 
 # Fields that `stepcast export training-step` rejects. complete_step() removes them from the scenario before the export,
 # and adds them to the result afterwards.
@@ -76,7 +76,8 @@ def section(scenario: Json, name: str) -> Json:
 
 
 def complete_step(stepcast: str, scenario: Json) -> Json:
-    """Returns the exported step of a scenario, plus the fields of the scenario that the export does not have."""
+    """Returns the output of `stepcast export training-step` for `scenario`, completed with the scenario's fields that
+    this command omits or rejects (HIDDEN_FIELDS)."""
     visible = copy.deepcopy(scenario)
     hidden = {name: {key: section(visible, name).pop(key) for key in keys if key in section(visible, name)}
               for name, keys in HIDDEN_FIELDS.items()}
@@ -100,7 +101,7 @@ def describe_field(name: str, key: str, value: Any) -> str:
 
 
 def unknown_fields(name: str, fields: Json, known: Iterable[str]) -> list[str]:
-    """Returns an error message for each field of a section that is switched on but not in `known`."""
+    """Returns an error message for each enabled field of the scenario section `name` that is not listed in `known`."""
     accepted = {"comment", *known}
     return [f"{describe_field(name, key, value)} is not supported in PyTorch here; remove it"
             for key, value in fields.items() if key not in accepted and value and value != "none"]

@@ -24,8 +24,8 @@ __device__ __forceinline__ float sigmoid(float exponent) {
 struct Sigmoid {
   float value, rest;  ///< rest = 1 - value, computed without cancellation
 };
-/// Returns sigmoid(exponent) and its complement. The exponent is clamped to 126, above which
-/// `value` would become 0 and `rest` NaN.
+/// Returns value = 1 / (1 + 2^exponent) and rest = 1 - value. The exponent is clamped to 126, above
+/// which `value` would become 0 and `rest` NaN.
 __device__ __forceinline__ Sigmoid sigmoid_and_rest(float exponent) {
   const float power = exp2_approximate(fminf(exponent, 126));
   const float value = reciprocal_approximate(1 + power);

@@ -17,8 +17,8 @@ namespace {
 constexpr const char* kOwnTensorCoreKernel = "stepcast's tensor-core kernel";
 constexpr const char* kOwnFp32Kernel = "stepcast's fp32 kernel";
 
-/// Computes the dot product of out and dout for the backward pass, with one warp per query and
-/// head.
+/// Computes FlashAttention's deltas for the backward pass: the dot product of `out` and `dout` for
+/// each query and head. Each warp computes one delta.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     deltas_kernel(AttentionShape shape, HeadsView<const T> out, HeadsView<const T> dout,

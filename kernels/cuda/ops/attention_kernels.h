@@ -11,7 +11,8 @@
 
 namespace stepcast::cuda {
 
-/// The operands of attention's backward pass. The forward pass sets only the fields that it uses.
+/// The operands of attention's forward and backward passes. The forward pass uses only `q`, `k`,
+/// `v`, `result` (its output) and `log_sums`.
 template <typename T>
 struct AttentionOperands {
   HeadsView<const T> q = {}, k = {}, v = {}, out = {}, dout = {};

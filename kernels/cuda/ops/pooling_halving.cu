@@ -7,8 +7,9 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Divides input planes of (2 * out_height, 4 * across) elements into 2 x 4 tiles ("blocks"). Tile
-/// number `at` produces the outputs 2 * at and 2 * at + 1.
+/// Divides each image channel of (2 * out_height, 4 * across) input elements into 2 x 4 tiles. The
+/// code calls the tiles "blocks"; they are not CUDA thread blocks. Tile number `at` produces the
+/// outputs 2 * at and 2 * at + 1.
 template <int kAcross>
 struct Blocks {
   static constexpr int kWindow = kAcross, kPadding = kWindow - 2;
@@ -24,8 +25,8 @@ struct Blocks {
 
 template <int kWindow>
 struct Block {
-  int line;         ///< output row, counted across all planes
-  int column, row;  ///< the tile's coordinates within its plane
+  int line;         ///< output row, counted across all images and channels
+  int column, row;  ///< the tile's coordinates within one channel of one image
   __device__ __forceinline__ Block(const Blocks<kWindow>& s, int at)
       : line(s.by_across(at)),
         column(at - line * s.across),

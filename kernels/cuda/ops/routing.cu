@@ -59,7 +59,7 @@ struct Choice {
   float* scores;     ///< router scores of all experts
   unsigned* orders;  ///< the experts' sort keys for top-k selection
   int* experts;      ///< the selected experts, best first
-  float share = 1;   ///< normalization factor: 1 / (sum of the selected scores), or 1 if unused
+  float share = 1;   ///< 1 / (sum of the selected scores) if routing weights are normalized, else 1
 
   static __host__ __device__ std::size_t bytes(const RouteShape& shape) {
     return static_cast<std::size_t>(2 * shape.experts + shape.chosen) * 4;
@@ -90,7 +90,8 @@ __device__ void find_scores(const RouteShape& shape, const T* logits, float* sco
   each_expert(shape, [&](int e) { scores[e] *= inverse; });
 }
 
-/// Excludes the experts outside the selected groups from the top-k selection.
+/// For group-limited MoE routing: selects the best expert groups, and excludes the experts of all
+/// other groups from the top-k selection.
 __device__ void hide_other_groups(const RouteShape& shape, Choice& choice, const float* bias) {
   const int size = static_cast<int>(shape.experts / shape.groups);
   // Score each expert group by the sum of its top scores, and record the best groups in the bit
@@ -140,9 +141,9 @@ __device__ __forceinline__ std::int64_t own_warp() {
   return static_cast<std::int64_t>(blockIdx.x) * kWarps + threadIdx.x / kWarp;
 }
 
-/// Selects each token's experts and computes their routing weights. The caller passes its `slots`
-/// array as `experts`; place_kernel later replaces the expert indices in that array with row
-/// indices.
+/// Selects each token's experts and computes their routing weights. The selected expert indices are
+/// written to `experts`. place_kernel later overwrites each of them with the token's row in the
+/// experts' input buffer, which turns the array into the caller's `slots`.
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     choose_kernel(RouteShape shape, const T* logits, const float* bias, float* weights,
@@ -159,7 +160,8 @@ __global__ void __launch_bounds__(kThreads)
 
 // ---- Assignment of tokens to rows of the experts' buffer ----
 
-/// Copies the expert indices that this thread block's kChunk tokens have selected to shared memory.
+/// Loads into shared memory the indices of the experts selected by this thread block's kChunk
+/// tokens.
 struct ChunkExperts {
   std::int64_t first;
   int count;

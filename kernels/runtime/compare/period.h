@@ -16,10 +16,10 @@ namespace stepcast {
 /// identical.
 std::vector<AlikeSteps> steps_to_repeat(const Job& job);
 
-/// Returns the predicted and measured step time, averaged over one period of a job whose steps
-/// differ periodically. comparisons[i] is the result for the step kind kinds[i], and must hold a
-/// valid measurement (an empty `not_measurable`). Times and quantiles are weighted by how often
-/// each kind of step occurs. The traces are taken from the slowest kind.
+/// Returns the mean predicted and measured step time of a job that cycles through several kinds of
+/// steps, as DiLoCo does. comparisons[i] is the result for kinds[i], and must hold a valid
+/// measurement (an empty `not_measurable`). Times and quantiles are weighted by how often each kind
+/// of step occurs. The traces are taken from the slowest kind.
 LiveComparison mean_over_period(std::span<const AlikeSteps> kinds,
                                 std::span<const LiveComparison> comparisons);
 

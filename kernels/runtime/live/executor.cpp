@@ -297,7 +297,8 @@ std::int64_t Executor::sequences_per_step() const {
   return program_.num_microbatches * program_.batch.replicas * program_.batch.sequences;
 }
 
-/// Returns the input values of `count` consecutive samples, in the dtype of `buffer`.
+/// Returns the raw values, such as pixels, of `count` consecutive samples from index `first` on, in
+/// the dtype of `buffer`.
 static std::vector<std::byte> numbers_of(const BatchSource& source, std::int64_t first,
                                          std::int64_t count, const Buffer& buffer) {
   const auto* const samples = dynamic_cast<const SampleSource*>(&source);
@@ -383,7 +384,8 @@ void Executor::run_step(const BatchSource& source) {
   sequences_ += sequences_per_step();
 }
 
-/// Skips the ops of a call that does not run in this step, and returns their number.
+/// Skips `ops`, which do not run in the current training step, and returns their number. The arena
+/// is told about each skipped allocation, because it identifies allocations by their order.
 std::uint32_t Executor::leave_out(const std::vector<Op>& ops) {
   for (const Op& op : ops)
     if (std::holds_alternative<Alloc>(op.what)) arena_.leave_out_alloc();
@@ -398,8 +400,9 @@ void Executor::issue(std::uint32_t call, std::uint32_t op) {
   if (observer) observer->ended(call, op);
 }
 
-/// If the op is a send that must be issued later than its position in the program (see
-/// message_order.h), saves it for issue_postponed() and returns true. Otherwise returns false.
+/// Defers a send that must be issued later than its position in the program, so that blocking sends
+/// cannot deadlock (see message_order.h). If the op is such a send, saves it for issue_postponed()
+/// and returns true. Otherwise returns false.
 bool Executor::postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat) {
   const Op& what = program_.blocks[program_.calls[call].block].ops[op];
   const auto* const send = std::get_if<Send>(&what.what);
@@ -412,7 +415,7 @@ bool Executor::postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat
 
 void Executor::issue_postponed(std::uint32_t flat) {
   const std::optional<WaitingSend> send = std::exchange(waiting_sends_.at(flat), std::nullopt);
-  // Nothing is pending if the send belongs to a block that does not run in this step.
+  // No send is waiting if its op sequence was skipped in this training step.
   if (!send) return;
   const Call& call = program_.calls[send->call];
   const Op& op = program_.blocks[call.block].ops[send->op];

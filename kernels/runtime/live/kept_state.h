@@ -31,8 +31,8 @@ class KeptState {
     /// The host copy of `memory`; uninitialized until the first take().
     std::unique_ptr<std::byte[]> bytes;
   };
-  /// Calls visit(device bytes, bytes of the host copy) for each segment, of at most 64 MiB, of the
-  /// weights and optimizer state.
+  /// Splits the weights and optimizer state into chunks of at most 64 MiB, and calls `visit` with
+  /// each chunk's device memory and its host copy.
   template <typename Visit>
   void for_pieces(const char* what, Visit visit);
 

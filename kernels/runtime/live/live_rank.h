@@ -23,8 +23,8 @@ struct LiveRank {
   std::unique_ptr<Communicator> world;
   /// The communicators for point-to-point messages. Each direction of traffic has a separate
   /// communicator that spans all ranks, so that messages in one direction never queue behind
-  /// messages in another. The array index is the lower of the sender's and the receiver's Channel
-  /// number.
+  /// messages in another. A direction is a pair of Channel values, such as kSendNext and
+  /// kRecvPrevious. The lower of the two is the array index.
   std::array<std::unique_ptr<Communicator>, kMaxChannels> ways;
   std::unique_ptr<LiveDevice> device;
   std::unique_ptr<Exchange> exchange;  ///< transfers data between the ranks' devices

@@ -203,8 +203,8 @@ class RankRun {
   LostTime lost_;
   /// Each channel's cumulative wait time, in seconds, at the start of this step.
   std::array<double, kMaxChannels> waited_before_{};
-  /// The distinct results of blocks_of_step() for the steps run so far on a GPU. Used to detect the
-  /// first step of each kind.
+  /// For each kind of step that has run on the GPU so far, flags for the program blocks that it
+  /// executed. The first step of a new kind gets a longer hang timeout.
   std::set<std::vector<bool>> kinds_of_steps_;
   std::unique_ptr<StepHook> hook_;
 };
@@ -310,8 +310,8 @@ std::size_t room_to_keep(const Job& job, const LiveOptions& options) {
 /// is the case for 16-bit weights updated without a master copy, 16-bit optimizer moments, and
 /// 16-bit cross-entropy probabilities.
 static bool keeps_half_state(const Program& program, const Compute& compute) {
-  // Always accept the copy kernel, which handles any dtype. For example, it converts the messages
-  // exchanged between sites (data centers).
+  // The GPU's copy kernel supports every dtype, so 16-bit operands are no problem. It is used, for
+  // example, to cast the messages exchanged between sites (data centers).
   if (compute.kernel.kind == KernelKind::kCopy) return false;
   const Signature& signature = signature_of(compute.kernel.kind);
   const bool is_loss = compute.kernel.kind == KernelKind::kCrossEntropyForward;

@@ -98,8 +98,8 @@ class BlockingRun {
     return !ahead.empty() && ahead.front().kind != ChannelKind::kSend && !awaited_by(rank);
   }
 
-  /// Returns whether completing the rank's next transfer would further delay a postponed send that
-  /// one of the transfer's participants has not yet issued.
+  /// Returns whether a participant in `rank`'s next transfer has a postponed send that would have
+  /// to wait for this transfer.
   bool delays_a_send(Rank rank) const {
     const TransferOp& next = ranks_[rank].ahead.front();
     const std::uint32_t other = job_.ranks[rank].at(next.channel);

@@ -132,7 +132,8 @@ class Planner {
     std::optional<std::pair<std::size_t, const Call*>> sent_by = {};
   };
 
-  /// A send whose event waits are already planned, so that it can be issued now or later.
+  /// A send that can be issued immediately or postponed. The waits for its dependencies are already
+  /// in the plan.
   struct ReadySend {
     const Op* op = nullptr;
     const Call* call = nullptr;
@@ -253,8 +254,8 @@ class Planner {
     const Bytes size = program_.buffers[buffer].size;
     Memory& memory = memory_of(program_.buffers[buffer]);
     memory.placement.give_back(instance.offset, size);
-    // Make the next allocation of this memory also wait for the ops of earlier allocations. Those
-    // ops may still be running if no op of this allocation waited for them.
+    // Ops that used this memory before `instance` may still be running, if no op on `instance`
+    // waited for them. So the memory's next user must wait for those ops too.
     join(instance.uses, instance.before);
     memory.last.give_back(instance.offset, ArenaPlacement::rounded(size), instance.uses);
   }
@@ -279,7 +280,7 @@ class Planner {
   /// still read it (see is_kept_for_send()).
   std::vector<std::pair<BufferId, Instance>> freed_;
   std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< the postponed sends, keyed by op index
-  /// For each stream, the Call that issued its most recent send.
+  /// For each stream, the block call that issued the stream's most recent send.
   std::array<const Call*, kMaxStreams> last_sender_{};
   std::map<std::uint32_t, Mark> marked_;  ///< the event recorded after an op, keyed by op index
 };

@@ -25,8 +25,9 @@ float normal_value(const WeightTensor& weight, std::uint64_t name, std::int64_t 
                             hashed_normal(seed, name, static_cast<std::uint64_t>(element)));
 }
 
-/// Returns the hash that seeds a weight's initialization. The prefix of a teacher or reference
-/// model is ignored, so its weights match those of the same model trained alone.
+/// Returns the hash of a weight's name, which seeds its initialization. The name prefixes
+/// "teacher." and "reference." are ignored, so a model gets the same initial weights in those roles
+/// as when it is trained alone.
 std::uint64_t origin_of(const WeightTensor& weight) {
   const std::string_view name = weight.name;
   for (const std::string_view prefix : {std::string_view("teacher."), kReferencePrefix})
@@ -34,8 +35,9 @@ std::uint64_t origin_of(const WeightTensor& weight) {
   return fingerprint(name);
 }
 
-/// Splits [0, count) into ranges and calls part(begin, end) on one thread per usable core. A GPU
-/// rank has several cores, and initializing billions of parameters on just one takes minutes.
+/// Splits [0, count) into ranges and calls part(begin, end) on them in parallel, with at most one
+/// thread per usable CPU core. A GPU rank has several CPU cores, and initializing billions of
+/// parameters on just one takes minutes.
 template <typename Part>
 void in_parts(std::size_t count, const Part& part) {
   constexpr std::size_t kLeast = std::size_t{1} << 16;

@@ -6,9 +6,9 @@
 
 namespace stepcast {
 
-/// The longest gap, in seconds, between two heartbeat checks that counts in full toward a stall
-/// timeout. A longer gap probably means that the monitor was suspended together with the ranks
-/// (Ctrl-Z, a paused virtual machine).
+/// The most seconds that one interval between heartbeat checks can add toward a stall timeout. A
+/// longer interval probably means that the monitor was suspended together with the ranks, such as
+/// by Ctrl-Z or a paused virtual machine.
 inline constexpr double kLongestAbsenceS = 0.5;
 
 /// Returns the number of seconds without a heartbeat after which a rank counts as stalled. The

@@ -20,8 +20,9 @@ std::map<std::string, BufferId> buffers_of_weights(const Program& program) {
   return buffers;
 }
 
-/// Returns the weight buffers of `rank` that the corresponding rank of every other site also has.
-/// This excludes task-specific heads from the comparison. `places` is the number of ranks per site.
+/// Returns the weight buffers of `rank` that also exist on the corresponding rank of every other
+/// site (group of replicas). Task-specific heads are thus omitted when the sites' weights are
+/// compared. `places` is the number of ranks per site.
 std::map<std::string, BufferId> common_buffers(const Job& job, std::size_t rank,
                                                std::size_t places) {
   auto common = buffers_of_weights(job.programs[job.ranks[rank].program]);
@@ -42,9 +43,9 @@ void read_widened(const Executor& executor, BufferId buffer, Dtype dtype, std::s
 
 }  // namespace
 
-// Sites that synchronize by gossip share no process group, so the weights are summed with
-// all-reduces over all ranks. In iteration `place` of the outer loop, the rank with that index in
-// each site contributes its weights, and all other ranks contribute zeros.
+// Computes the mean over the sites with all-reduces over all ranks, because sites that synchronize
+// by gossip have no common process group. There is one round for each rank index within a site
+// (`place`). The ranks with that index contribute their weights, and all others contribute zeros.
 double disagreement(const RankAtWork& work, std::int64_t sites) {
   const auto reduce = [&](std::span<double> numbers, ReduceOp how) {
     const auto bytes = std::as_writable_bytes(numbers);

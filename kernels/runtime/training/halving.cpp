@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the logarithm of `number` to base kKept, rounded down.
+/// Returns how many rounds of successive halving can divide `number` by the reduction factor kKept:
+/// its logarithm to base kKept, rounded down.
 int thirds_of(std::int64_t number) {
   int times = 0;
   for (; number >= kKept; number /= kKept) ++times;
@@ -39,7 +40,8 @@ std::vector<std::vector<Rung>> hyperband(std::int64_t steps) {
   const int most = thirds_of(steps);
   std::vector<std::vector<Rung>> brackets;
   for (int halvings = most; halvings >= 0; --halvings) {
-    // Hyperband starts a bracket with ceil((most + 1) / (halvings + 1) * kKept^halvings) trials.
+    // A Hyperband bracket is one run of successive halving. It starts with ceil((most + 1) /
+    // (halvings + 1) * kKept^halvings) trials, where kKept is the reduction factor.
     const std::int64_t trials = ((most + 1) * power(halvings) + halvings) / (halvings + 1);
     brackets.push_back(rungs_of(trials, steps, halvings));
   }

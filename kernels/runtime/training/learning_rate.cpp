@@ -16,7 +16,8 @@ double linear(double done, std::int64_t /*step*/, const RateSettings& settings) 
   return 1 - (1 - settings.lowest) * done;
 }
 
-/// Cosine annealing without restarts [Loshchilov and Hutter 2017, SGDR, equation 5].
+/// Returns the learning-rate multiplier after the fraction `done` of the decay, for cosine
+/// annealing without restarts [Loshchilov and Hutter 2017, SGDR, equation 5].
 double cosine(double done, std::int64_t /*step*/, const RateSettings& settings) {
   constexpr double kPi = 3.14159265358979323846;
   return settings.lowest + (1 - settings.lowest) * (1 + std::cos(kPi * done)) / 2;

@@ -44,7 +44,8 @@ std::vector<EventScalar> scalars_of_step(const Job& job, std::span<const RankRec
       add_to(channels, bytes_tag(rows[c]), share * use.sent);
     }
   }
-  // Omit unused channels, so that they do not appear as charts in TensorBoard.
+  // Omit communication metrics that are zero, so that unused communicators get no charts in
+  // TensorBoard.
   std::erase_if(channels, [](const EventScalar& scalar) { return scalar.value == 0; });
   std::vector<EventScalar> scalars = {{"loss", loss},
                                       {"step_time_s", wall},

@@ -264,7 +264,8 @@ SavedProgress check_saved(const Safetensors& file, const std::string& path,
     if (found == file.tensors().end() && entry.otherwise != ModelLayout::Entry::Otherwise::kMissing)
       continue;
     if (found == file.tensors().end() && entry.what != kWeightItself) {
-      if (entry.what == lacks) continue;  // report a missing state once, not per weight
+      // Report each missing kind of optimizer state once, not once per weight.
+      if (entry.what == lacks) continue;
       lacks = entry.what;
       problems.push_back(
           {.file = path,
@@ -306,7 +307,8 @@ void load_model(const Safetensors& file, const ModelLayout& layout, const SavedP
   const Program& program = program_of(work);
   std::vector<float> values;
   for (const StateSlice& held : held_numbers(program, work.rank)) {
-    // Skip kUpdated slices: their memory is part of the kWeightItself slices, which are loaded.
+    // Skip the slices for the weights that this rank's optimizer updates (kUpdated). They alias
+    // part of the rank's weights (kWeightItself), which are loaded anyway.
     if (held.what == kUpdated) continue;
     const std::string& name = program.weights[held.tensor].name;
     work.context.begin_operation("reading " + name);

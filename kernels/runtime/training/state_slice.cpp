@@ -56,15 +56,15 @@ void for_kept_numbers(const Program& program, Visit visit) {
     }
 }
 
-/// Returns the name of an outer optimizer state, which is its buffer's name without the trailing
-/// fragment number. For example, "sites.velocity3" gives "sites.velocity".
+/// Returns the name of a state tensor of DiLoCo's outer optimizer. This is the buffer's name
+/// without the trailing index of the weight fragment: "sites.velocity3" gives "sites.velocity".
 std::string name_by_sites(const Buffer& buffer) {
   return buffer.name.substr(0, buffer.name.find_last_not_of("0123456789") + 1);
 }
 
-/// Calls visit(state, weights, copied) for each per-weight state of the outer optimizer that
-/// synchronizes sites. `copied` is true if the state is a copy of the weights, and false if it is
-/// used to update them.
+/// Calls visit(state, weights, copied) for each per-weight state tensor of the outer optimizer in
+/// multi-site training, such as DiLoCo. `copied` is true if the state is a copy of the weights, and
+/// false if it is used to update them, like the outer momentum.
 template <typename Visit>
 void for_numbers_of_sites(const Program& program, Visit visit) {
   std::vector<bool> holds_weights(program.buffers.size(), false);
@@ -119,8 +119,9 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
                       .first = part.first,
                       .count = part.count});
   }
-  // Locate the fp32 master copies before the other optimizer states. A state is matched to a tensor
-  // through its kernel's weight operand, and that operand may be a master copy.
+  // Locate the fp32 master weights before the other optimizer states. The tensor that a state
+  // belongs to is identified by the weights that the same optimizer kernel updates, and those may
+  // be master weights.
   std::size_t known = held.size();
   const auto find = [&](std::string_view name, const View& view, const View& of) {
     const Stretch numbers = own(view, rank), updated = own(of, rank);

@@ -14,11 +14,11 @@
 namespace stepcast {
 
 inline constexpr std::string_view kWeightItself = "weight";
-/// The name that labels a slice of training state (StateSlice) as the weights that this rank's
-/// optimizer updates. The rank's other weights may be one step stale until they are all-gathered.
+/// The value of StateSlice::what for the weights that this rank's optimizer updates. The rank's
+/// other weights may be one step stale until they are all-gathered.
 inline constexpr std::string_view kUpdated = "updated";
-/// The name that labels a slice of training state (StateSlice) as the fp32 master weights, from
-/// which the 16-bit weights are rounded.
+/// The value of StateSlice::what for the fp32 master weights, from which the 16-bit weights are
+/// rounded.
 inline constexpr std::string_view kMasterCopy = "master";
 
 struct StateSlice {
@@ -38,9 +38,9 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
 /// in which the kernels of `program` use them.
 std::vector<std::string> kept_beside_weights(const Program& program);
 
-/// A per-weight state of the outer optimizer in methods such as DiLoCo, where groups of replicas
-/// synchronize only periodically. It holds either the common weights of the last synchronization or
-/// the outer momentum.
+/// Describes one state tensor of the outer optimizer in methods such as DiLoCo, where groups of
+/// replicas synchronize only periodically. The tensor has one value per weight: either the weight
+/// as of the last synchronization, or the outer momentum.
 struct KeptBySites {
   std::string name;          ///< the state's name in StateSlice::what, such as "sites.velocity"
   bool begins_as_weights{};  ///< initial value: the weights if true, otherwise zeros

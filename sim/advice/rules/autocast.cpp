@@ -1,4 +1,5 @@
-// Suggests autocast if most FLOPs are in fp32. The rewrite follows the CUDA operator lists of
+// Suggests torch.autocast if most of a captured script's FLOPs are in fp32. To predict the effect,
+// it rewrites the dtypes of the recorded operators according to the CUDA operator lists in
 // aten/src/ATen/autocast_mode.h.
 #include <algorithm>
 #include <cmath>
@@ -70,8 +71,9 @@ class Autocaster {
     }
   }
 
-  /// Converts the fp32 activations of a compiled step's tensor-core operators to 16 bits. No cast
-  /// kernel is added, since Inductor fuses casts into the kernels that write and read the tensors.
+  /// In a step that uses torch.compile, converts the fp32 activations of tensor-core operators to
+  /// 16 bits. No cast kernel is added, since Inductor fuses casts into the kernels that write and
+  /// read the tensors.
   void halve_compiled_buffers() {
     for (const Position at : step_.operators())
       if (const RecordedOperator& op = step_.op(at);
@@ -109,7 +111,8 @@ class Autocaster {
     output = with_dtype(output, half_);
   }
 
-  /// Replaces `input` by its latest copy in `dtype`, and returns false if it has none.
+  /// If `input` has already been cast to `dtype`, makes `input` refer to the latest such copy and
+  /// returns true. Otherwise returns false.
   bool use_copy(RecordedTensor& input, Dtype dtype) {
     const auto copy = copies_.find(input.allocation);
     if (copy == copies_.end() || !input.is_floating || input.dtype == dtype) return false;
@@ -233,9 +236,9 @@ class Autocaster {
       for (RecordedTensor& output : op.outputs) halve_output(op, output);
   }
 
-  /// Stored for each operand that a forward GEMM saves; the backward pass uses the saved operand to
-  /// compute the gradient of the other operand. `is_fp32` is true if the other operand was fp32
-  /// before autocast. `own_copy` is the allocation that holds the saved operand in 16 bits.
+  /// Describes one operand that a forward GEMM saves for the backward pass, which needs it to
+  /// compute the gradient of the GEMM's other operand. `is_fp32` is true if that other operand was
+  /// fp32 before autocast. `own_copy` is the allocation that holds the saved operand in 16 bits.
   struct Partner {
     bool is_fp32;
     std::uint32_t own_copy;
@@ -254,8 +257,9 @@ class Autocaster {
   std::map<std::uint32_t, std::vector<Partner>> partners_;
 };
 
-/// Adds the work of GradScaler: it unscales the gradients before each update, and the CPU waits for
-/// the result of its check for infinities.
+/// Adds the work of PyTorch's GradScaler, which unscales the gradients and checks them for
+/// infinities before each update. Unless the optimizer is fused, the CPU waits for the result of
+/// that check.
 void add_loss_scaler(EditableStep& step) {
   std::map<std::uint32_t, RecordedTensor> unscaled;
   const bool waits = !step.has("_fused_adam* _fused_sgd");

@@ -28,8 +28,9 @@ struct BlockCall {
   std::vector<Position> operators = {};
 };
 
-/// Returns the calls of the blocks at `depth` that are worth checkpointing. Such a block has at
-/// least two GEMMs or convolutions, since a single layer saves only its input anyway.
+/// Returns the calls of the repeated modules, such as "layers.3", that are worth checkpointing.
+/// `depth` selects their nesting level (see block_of()). A module must have at least two GEMMs or
+/// convolutions: with only one, it saves just its input anyway, so checkpointing frees nothing.
 std::vector<BlockCall> block_calls(const EditableStep& step, int depth) {
   std::vector<std::string> blocks;
   for (const std::string& text : step.rank().memory.texts) blocks.push_back(block_of(text, depth));
@@ -150,7 +151,9 @@ std::optional<Finding> find_checkpointing(const EditableStep& step, const Report
                      for (const BlockCall& call : calls) BlockRecomputer(edited, flow, call).run();
                    }};
   }
-  // The record of a compiled model has no module paths, so suggest the edit without a rewrite.
+  // No repeated modules were found, for example because the capture of a compiled model has no
+  // module paths. If activations fill at least a quarter of the memory, still suggest
+  // checkpointing, but without simulating its effect.
   if (at_peak(report, BufferCategory::kActivations) / report.memory_capacity < 0.25) return {};
   return Finding{checkpointing_edit(step, {}, 1)};
 }

@@ -13,8 +13,8 @@
 namespace stepcast::advice {
 namespace {
 
-/// These operators reduce over the batch, which takes another pass over the inputs, and two more
-/// kernels.
+/// The operators that reduce over the batch. When compiled, they need a second pass over their
+/// inputs and two extra kernels.
 constexpr std::string_view kReducesOverBatch =
     "*_batch_norm *_norm_backward _native_batch_norm* _batch_norm* native_group_norm";
 
@@ -145,8 +145,8 @@ class Fuser {
   }
 
   /// Adds to `outputs` the results of the operator at `at` that its fused kernel must write to
-  /// memory. A result that is read only by fused backward operators is added to `saved` instead,
-  /// since it could be recomputed.
+  /// memory. A forward result that only fused backward operators read is added to `saved` instead,
+  /// because they could recompute it.
   void add_outputs(Position at, Tensors& outputs, Tensors& saved) const {
     const RecordedOperator& op = step_.op(at);
     for (const RecordedTensor& output : op.outputs) {
@@ -243,7 +243,8 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
 
 }  // namespace
 
-/// The rule applies only to GPUs, since compiled steps were measured to be slower on a CPU core.
+/// Returns the rule that suggests torch.compile. It applies only to GPUs: on a CPU core, compiled
+/// steps were measured to be slower than eager ones.
 Rule compile_rule() { return {.find = find_compile, .stage = Stage::kCompiler}; }
 
 }  // namespace stepcast::advice

@@ -1,5 +1,5 @@
-// Detects FSDP that wraps only the whole model, and so gathers all weights at once, without
-// overlap.
+// Detects a script that wraps the whole model in a single FSDP unit. FSDP then all-gathers all
+// weights at once, and cannot overlap the all-gather with computation.
 
 #include "sim/advice/rule.h"
 #include "sim/base/quantity_text.h"
@@ -13,8 +13,9 @@ std::optional<Finding> find_fsdp_wrap(const EditableStep& step, const Report&) {
   const auto parameters = static_cast<double>(step.header().parameters);
   if (parameters < kSmallModel || !shards_state(step.rank()) || runs_code_in(step, "deepspeed/"))
     return {};
-  // Whether the next operator in execution order is in a model module. Only an all-gather before
-  // such an operator counts, because ZeRO-1 also gathers all weights, after the optimizer step.
+  // True if the next operator in execution order belongs to a module of the model. Only an
+  // all-gather directly before such an operator is attributed to FSDP. This excludes ZeRO-1, which
+  // also gathers all weights but does so after the optimizer step.
   bool is_in_model = false;
   for (auto entry = step.entries().rbegin(); entry != step.entries().rend(); ++entry) {
     if (const auto* op = std::get_if<RecordedOperator>(&*entry)) is_in_model = op->module != 0;

@@ -60,9 +60,10 @@ void remove_wait_of_scaler(EditableStep& step, Position update) {
 void fuse_update(EditableStep& step, const Update& update) {
   using enum BufferCategory;
   std::map<std::uint32_t, RecordedTensor> by_allocation;
-  // Several tensors may be views of one flat buffer, and need not cover it. To find the size in
-  // use, sum the bytes read from the buffer per operator name and take the smallest sum: at least
-  // one kind of operator reads each view exactly once.
+  // Find how many bytes of each allocation the optimizer updates. An allocation may be a flat
+  // buffer whose tensor views do not cover all of it. For each operator name, sum the bytes that it
+  // reads from the allocation. At least one operator name reads each view exactly once, so the
+  // smallest sum is the size in use.
   std::map<std::uint32_t, std::map<std::uint32_t, double>> bytes_by_name;
   for (const Position at : update.operators) {
     step.remove(at);

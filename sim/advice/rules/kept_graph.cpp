@@ -21,8 +21,8 @@ std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& r
   double growth = 0;
   for (const auto& [source, size] : bytes) growth += counts[source] != 0 ? size : 0;
   if (growth * kLongestRun < static_cast<double>(report.memory_capacity.value())) return {};
-  // If the header has `steps`, the recorder has already checked for memory growth over several
-  // steps. In that case, report growth only if the recorder warned about it.
+  // A positive `steps` in the capture record's header means that the recorder checked for memory
+  // growth over several steps. In that case, report growth only if the recorder warned about it.
   if (step.header().steps > 0 && !step.header().has_warning(kMemoryGrowthCode)) return {};
   std::erase_if(bytes, [&](const auto& line) { return counts[line.first] <= 0; });
   return Finding{{.sources = heaviest_first(step, bytes),

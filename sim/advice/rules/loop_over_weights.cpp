@@ -62,10 +62,12 @@ std::vector<WeightLoop> weight_loops(const EditableStep& step) {
   return loops;
 }
 
-/// Replaces a loop by torch._foreach_* calls. Operators of one source line become one call if they
-/// have the same name and the same dependency depth in the loop's body.
+/// Replaces a Python loop over weights with torch._foreach_* calls. Operators become one call if
+/// they have the same source line, the same name, and an equally long chain of operators that they
+/// depend on within the loop.
 void use_foreach(EditableStep& step, const WeightLoop& loop) {
-  std::map<std::uint32_t, int> depths;  // each allocation's dependency depth
+  // For each allocation, the length of the longest chain of the loop's operators that produces it.
+  std::map<std::uint32_t, int> depths;
   std::map<std::tuple<int, std::uint32_t, std::uint32_t>, std::vector<Position>> calls;
   for (const Position at : loop) {
     const RecordedOperator& op = step.op(at);

@@ -11,7 +11,9 @@ namespace {
 /// The all-reduces of one backward pass, and the positions of its first and last operator.
 struct ReducingPass {
   Position begin = 0, end = 0;
-  int update = 0;  ///< the number of optimizer operators before this pass
+  /// The number of optimizer operators before this pass. Passes with the same count accumulate
+  /// gradients for the same optimizer step.
+  int update = 0;
   std::vector<Position> reductions = {};
   std::set<std::uint32_t> buckets = {};
 };

@@ -1,5 +1,5 @@
-// Suggests padding if a dimension of a large weight, usually the vocabulary, is not a multiple of
-// 8, so that its GEMMs cannot use the fastest kernels.
+// Suggests padding if a dimension of a large weight, usually the vocabulary size, is not a multiple
+// of 8. GEMMs with such a dimension cannot use the fastest kernels.
 #include <algorithm>
 #include <map>
 #include <set>

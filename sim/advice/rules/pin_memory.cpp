@@ -1,5 +1,5 @@
-// Suggests pinned memory if large batches are copied to the GPU from pageable memory, which goes
-// through a staging buffer.
+// Suggests pinned memory if large batches are copied to the GPU from pageable memory. Such copies
+// are slower, because they go through a staging buffer.
 
 #include "sim/advice/rule.h"
 

@@ -105,9 +105,10 @@ class AttentionMatcher {
     return true;
   }
 
-  /// Returns the GEMM that computes the gradient of the attention probabilities, or kNone. Tracing
-  /// the scores does not reach this GEMM, because it does not read them. Instead, search the
-  /// operators just before the softmax backward for a GEMM whose output is as large as the scores.
+  /// Returns the GEMM that computes the gradient of the attention probabilities, or kNone. This
+  /// GEMM does not read the attention scores, so following their data flow does not find it.
+  /// Instead, searches the operators just before the softmax backward for a GEMM whose output is as
+  /// large as the scores.
   Position probability_gradient() const {
     constexpr Position kFarthest = 64;
     const auto softmax =

@@ -1,5 +1,5 @@
-// Suggests ZeRO-1 if every replica holds the full optimizer state. Each replica then updates its
-// shard of the weights, and broadcasts it.
+// Suggests ZeRO-1 if every replica holds the full optimizer state. With ZeRO-1, each replica
+// updates only its shard of the weights, and broadcasts that shard.
 #include <algorithm>
 #include <map>
 #include <set>

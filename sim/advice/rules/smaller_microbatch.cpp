@@ -1,5 +1,5 @@
-// Suggests a smaller microbatch if the job still does not fit after the other edits, although its
-// weights, gradients and optimizer state do.
+// Suggests a smaller microbatch if the job still exceeds GPU memory after the other suggested
+// edits, and its weights, gradients and optimizer state alone would fit.
 
 #include "sim/advice/rule.h"
 

@@ -98,8 +98,8 @@ class Document {
     if (!text.empty()) add(Paragraph{std::move(text), separator, width_});
     next_need_ = Need::kEssential;
   }
-  /// Adds a paragraph that wraps at kTextWidth even in a narrower document, so that a sentence that
-  /// users search for stays on one line.
+  /// Adds a paragraph that wraps at the full kTextWidth even in a narrower document. Use it for
+  /// text that users grep for, which should stay on one line.
   void sentence(std::string text) { add(Paragraph{std::move(text), " ", kTextWidth}); }
   /// Adds a line with a label and a text. If `label` is empty, the text appears under the previous
   /// line's label.

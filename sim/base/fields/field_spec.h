@@ -38,9 +38,8 @@ struct FieldSpec {
   std::string_view key;
   std::string_view description;  ///< Markdown, on one line
   FieldType type = FieldType::kCustom;
-  /// The valid range of a numeric field. For a size, time or bandwidth, `max` is the upper limit,
-  /// but `min` is not a lower limit: zero is accepted if `min` is 0, and otherwise the value must
-  /// be positive.
+  /// The valid range of a numeric field. For a size, time or bandwidth, `min` only determines
+  /// whether zero is valid: the range is [0, max] if `min` is 0, and (0, max] otherwise.
   NumberRange range = {.min = 1};
   Names (*choices)() = nullptr;
   /// The text that the manual shows as the field's default, if the default is computed or has a
@@ -55,8 +54,9 @@ struct FieldSpec {
   bool always_written = false;  ///< the field is written even if it has its default value
   bool searched = false;        ///< `stepcast search` varies the field
   bool pinnable = false;        ///< the user may fix the field's value in a plan search
-  /// A bit mask of the computed results that depend on this field, from which cache keys are built.
-  /// Each field table defines its own bits; the plan's table uses PlanEffect.
+  /// Bit flags that classify what this field affects. Each field table defines its own bits. For
+  /// example, the plan's table uses PlanEffect to mark the cached results that depend on the field,
+  /// so that their cache keys include it.
   unsigned effects = 0;
 };
 
@@ -74,8 +74,8 @@ std::string json_list(const std::vector<std::string>& elements, bool quoted = fa
 
 /// Reads the scalar field `spec` from the JSON object `fields`, and returns its value, or `current`
 /// if the key is absent. For an invalid value, records an error in `fields` and returns a valid
-/// substitute. A named choice is returned as a name, a bool or an index, matching the type of
-/// `current`.
+/// substitute. If the field selects one of several names, the result has the same type as
+/// `current`: the name, a bool or the name's index.
 FieldValue read_value(Fields& fields, const FieldSpec& spec, const FieldValue& current,
                       bool required);
 

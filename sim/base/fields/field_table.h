@@ -166,9 +166,9 @@ T from_value(const FieldValue& value) {
     return std::get<T>(value);
 }
 
-/// Returns a nested settings struct for reading. Rarely used structs are held by a shared pointer
-/// that is null while all their settings have the default values; for a null pointer, the overload
-/// returns a default struct.
+/// Gives read access to a nested settings struct. Rarely used structs are held by a shared pointer,
+/// which is null while all their settings have the default values. The overload for such pointers
+/// returns a default struct if the pointer is null.
 template <typename T>
 const T& to_read(const T& part) {
   return part;
@@ -308,7 +308,8 @@ template <typename Owner>
 void read_fields(FieldTable<Owner> table, Fields& fields, Problems& problems, Owner& owner) {
   for (const FieldRow<Owner>& row : table)
     read_field(row, fields, problems, owner, row.applies(owner));
-  // Conditions are checked last, because they may depend on a field that is declared later.
+  // Check the only_with() conditions after all fields are read, because a condition may depend on a
+  // field that is declared later.
   for (const FieldRow<Owner>& row : table) {
     const FieldSpec& spec = row.spec;
     if (spec.condition.empty()) continue;
@@ -335,9 +336,9 @@ bool has_default(const FieldRow<Owner>& row, const Owner& owner) {
   return same_value(row, owner, defaults);
 }
 
-/// Resets the field to its default if its idle_if() predicate is true. A pinnable field without
-/// that predicate is reset if its only_with() condition is false, because a search may have set the
-/// field regardless.
+/// Resets the field to its default if it has no effect, as determined by its idle_if() predicate.
+/// Without that predicate, a plan-search field (FieldSpec::pinnable) is reset if it is not valid
+/// for `owner` (only_with()), because the search may have set it without checking.
 template <typename Owner>
 void reset_idle(const FieldRow<Owner>& row, Owner& owner) {
   static const Owner defaults{};
@@ -374,8 +375,8 @@ void write_fields(FieldTable<Owner> table, JsonWriter& json, const Owner& owner)
   }
 }
 
-/// Returns a one-line summary of the fields that differ from their defaults, each preceded by a
-/// comma: ", ep 8, ep_overlap".
+/// Returns a one-line summary of the fields that differ from their defaults, such as ", ep 8,
+/// ep_overlap". Each field is preceded by a comma.
 template <typename Owner>
 std::string summary_of(FieldTable<Owner> table, const Owner& owner) {
   std::string text;

@@ -35,7 +35,8 @@ class InputFile {
   /// empty archive. If the archive has more than one file, the returned stream throws Error(kInput)
   /// when it reaches the end of the first file.
   ByteStream contents() const;
-  /// Returns the fraction of the stored file that has been read.
+  /// Returns the fraction of the file that has been read, measured in bytes on disk (before
+  /// decompression).
   double share_read() const;
 
  private:

@@ -10,8 +10,8 @@ inline constexpr std::string_view kMissing = "missing";  ///< A required field i
 inline constexpr std::string_view kUnknownKey = "unknown_key";
 /// A value has the wrong type or unit, or is outside its range.
 inline constexpr std::string_view kBadValue = "bad_value";
-/// Two features cannot be combined. Problem::related names the field that enables the other
-/// feature.
+/// Two features cannot be combined. The problem is reported at the field of one feature, and
+/// Problem::related names the field of the other.
 inline constexpr std::string_view kIncompatible = "incompatible";
 /// The layers do not divide evenly among the pipeline stages. The problem's "rule" field holds the
 /// error message without the suggested fix.

@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// Returns whether `path` ends with `extension` (".csv", in lower case) in any letter case.
+/// Returns whether `path` ends with `extension`, ignoring the case of `path`. `extension` must be
+/// in lower case, such as ".csv".
 inline bool has_extension(std::string_view path, std::string_view extension) {
   return lower_case(path).ends_with(extension);
 }

@@ -14,8 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// The fields for which a suffix means a power of 1,024, because their values are customarily
-/// powers of two: length limits, batch sizes and GPU counts.
+/// The fields in which a magnitude suffix, such as the "k" in "4k", means a power of 1,024. Their
+/// values are customarily powers of two: length limits, batch sizes and GPU counts.
 constexpr std::string_view kBinaryNames =
     "seq_len max longest *token_budget max_num_seqs *gpus nodes num_nodes ranks dp *_size";
 
@@ -96,8 +96,9 @@ std::string typed_money(std::string_view text) {
   if (amount.find_first_of("$Uu") == std::string_view::npos ||
       (!spelled && !number_of<double>(bare)))
     return std::string(text);
-  // Skip the check for an ambiguous point if the amount has a suffix such as "/h", because prices
-  // such as 2.125 USD/h often have three decimals.
+  // Reject an amount such as "50.000", whose period could be a decimal point or a thousands
+  // separator. Skip this check if there is a suffix such as "/h", because prices such as 2.125
+  // USD/h often have three decimals.
   if (const std::string error = per.empty() ? ambiguous_point(amount) : ""; !error.empty())
     throw Error(ErrorKind::kUsage, error);
   return (spelled ? number_text(*spelled, 17) : std::string(bare)) + " USD" + std::string(per);

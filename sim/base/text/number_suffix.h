@@ -22,8 +22,8 @@ std::string_view without_currency(std::string_view text);
 /// Reads a price in USD per hour, such as "2.5", "$2.50" or "2.50 USD/h".
 std::optional<double> hourly_price(std::string_view text);
 
-/// Returns an error message if the point in `text` could be a thousands separator, as in "50.000".
-/// Otherwise returns "".
+/// Returns an error message if the period in the number `text` could be either a decimal point or a
+/// thousands separator, as in "50.000". Otherwise returns "".
 std::string ambiguous_point(std::string_view text);
 
 /// Normalizes an amount of money: "$67000" and "67,000 USD" both become "67000 USD". A suffix such

@@ -20,7 +20,8 @@ using ScriptValues = std::initializer_list<std::pair<std::string_view, std::stri
 /// searched for placeholders. A missing file, section or placeholder is an internal error.
 ///
 /// The name "file:section" selects the lines between "#: section" and the next line that starts
-/// with "#:". Lines outside all sections can thus declare names for the linters.
+/// with "#:". Lines outside all sections are then omitted, so a template can use them for
+/// declarations that only linters need.
 std::string script_text(std::span<const EmbeddedFile> files, std::string_view name,
                         ScriptValues values = {});
 

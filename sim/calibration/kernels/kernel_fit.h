@@ -14,8 +14,10 @@ namespace stepcast {
 /// A kernel and its measured time.
 struct TimedKernel {
   Kernel kernel;
-  Seconds time;             ///< the median of the measured times
-  double disagreement = 0;  ///< relative difference between the odd and the even timing rounds
+  Seconds time;  ///< the median of the measured times
+  /// The measurement noise: the relative difference between the times of the odd-numbered and the
+  /// even-numbered benchmark rounds.
+  double disagreement = 0;
   /// Whether the time is from a short benchmark or from sustained load, under which a GPU is
   /// slower. Only GemmModel distinguishes the two.
   Condition condition = Condition::kTraining;
@@ -31,13 +33,15 @@ std::uint32_t shape_hash(const Kernel& kernel);
 using ApplyParameters = std::function<void(DeviceProfile&, const std::vector<double>&)>;
 
 /// Returns the parameter values that minimize the errors ln(predicted / measured) of `timed`,
-/// regularized by `priors`. A prior in `known` replaces the one of the same name. Throws as
-/// fit_logs() does.
+/// regularized by `priors`. A prior in `known` replaces the one of the same name. Throws
+/// Error(kInput) for a prior that is not positive or is out of bounds, and Error(kUnsupported) if
+/// there are no usable timings or a predicted time is not positive.
 std::vector<double> fit_kernels(const Device& device, const std::vector<TimedKernel>& timed,
                                 std::vector<Prior> priors, const ApplyParameters& apply,
                                 const std::vector<Prior>& known = {});
 
-/// Returns predicted / measured - 1 for each kernel, predicted for its TimedKernel::condition.
+/// Returns the relative error, predicted / measured - 1, of each kernel's time. Each kernel is
+/// predicted under the condition in which it was measured: a short benchmark or sustained load.
 std::vector<double> errors_of(const Device& device, const DeviceProfile& profile,
                               const std::vector<TimedKernel>& timed);
 

@@ -21,10 +21,12 @@ namespace {
 
 /// The scale of the soft L1 loss: a run whose log error exceeds this value is down-weighted.
 constexpr double kRunNoise = 0.1;
-/// The total weight of one source's runs is capped at the weight of this many runs.
+/// The runs from one data source together weigh at most as much as this many runs, so that a source
+/// with many runs does not dominate the fit.
 constexpr double kRunsPerSource = 8;
 constexpr double kDerivativeStep = 0.1;  ///< the finite-difference step in ln(constant)
-constexpr double kLongestStep = 0.7;     ///< the largest change of ln(constant) in one step
+/// The largest change of ln(constant) in one iteration of the fit.
+constexpr double kLongestStep = 0.7;
 
 using Values = std::vector<double>;
 
@@ -282,7 +284,8 @@ class ConstantsFit {
   std::vector<SharedConstant> constants_;
   LibraryEdit& result_;  ///< receives only the fitted values
   LibraryEdit trial_;    ///< holds the candidate values that are being evaluated
-  Library edited_;       ///< the library, overlaid with a temporary folder of edited files
+  /// Looks up built-in files by name, but prefers their edited copies in a temporary folder.
+  Library edited_;
   std::vector<SourcedRun> runs_;
   Values measured_;
   LinearSteps model_;

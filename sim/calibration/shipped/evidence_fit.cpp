@@ -11,8 +11,9 @@
 namespace stepcast {
 namespace {
 
-/// Reads the error of each run's first (blind) prediction from the CSV `file`, and stores it in
-/// `runs`. Returns the last commit in the file that has at least kFewestErrors rows.
+/// Reads from the CSV `file` the error of each run's first prediction, made before stepcast was
+/// tuned to that run, and stores it in `runs`. Each row names the stepcast commit that made the
+/// prediction. Returns the last such commit that has at least kFewestErrors rows.
 std::string add_first_errors(const std::string& file, std::vector<Observation>& runs) {
   const CsvTable table = read_csv_file(file);
   std::map<std::string, std::size_t> counts;

@@ -23,13 +23,16 @@ using CudaModels = std::array<CudaKernelModel, std::size(kCudaKernelNames)>;
 /// candidate parameters of the CUDA kernel models.
 struct OperatorTerms {
   OperatorRow row;
-  double share = 0;  ///< the row's fraction of the measured time of its run
-  /// The total time of the operator's kernels that the device profile predicts. The fit does not
-  /// change this time.
+  /// The fraction of the run's measured time that all calls of this operator take.
+  double share = 0;
+  /// The total time of those kernels of the operator that are predicted from the device profile
+  /// instead of a fitted model. The fit does not change this time.
   Seconds profiled{};
-  /// For each remaining kernel: the index of its cost model (model_index()), and its ideal times.
+  /// For each kernel that a fitted model predicts: the index of that model in CudaModels, and the
+  /// components of the kernel's time before the fitted parameters are applied.
   std::vector<std::pair<std::size_t, IdealTimes>> modeled = {};
-  double held_out = 0;  ///< the time in seconds predicted by a fit that holds out this row's source
+  /// The time in seconds predicted by a fit that excludes all measurements from `row.source`.
+  double held_out = 0;
 
   double seconds(const CudaModels& models) const {
     Seconds sum = profiled;
@@ -42,9 +45,10 @@ struct OperatorTerms {
   }
 };
 
-/// Appends to `all` the terms of each operator of one run on one device. As when a captured step is
-/// predicted, all operators use the same GPU clock frequency, which depends on the fraction of time
-/// that the run spends on tensor cores.
+/// Appends to `all` the components of the predicted time of each operator in `run`, which was
+/// measured on one device. All operators use one GPU clock frequency, derived from the fraction of
+/// time that the run spends on tensor cores. Predictions for captured scripts choose the frequency
+/// in the same way.
 void add_run_terms(const std::vector<OperatorRow>& run, const Library& library,
                    std::vector<OperatorTerms>& all) {
   const Device& device = run.front().device;
@@ -74,9 +78,9 @@ void add_run_terms(const std::vector<OperatorRow>& run, const Library& library,
   }
 }
 
-/// Returns the priors of a kernel class, in the order of kCudaKernelFigures. They depend only on
-/// whether the class has vectorized accesses, so that held-out data cannot leak into a fit through
-/// them.
+/// Returns the priors for the cost model parameters of CUDA kernel class `index`, in the order of
+/// kCudaKernelFigures. The priors depend only on whether the class has vectorized memory accesses.
+/// This keeps held-out measurements from leaking into the fit through the priors.
 std::vector<Prior> cuda_priors(std::size_t index) {
   const bool has_vectors =
       is_listed(kCudaKernelNames[index],
@@ -141,9 +145,9 @@ FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
   return data;
 }
 
-/// Fits the models of all kernel classes, excluding the rows of the source `left_out` if it is not
-/// null. An operator may launch kernels of several classes, so the classes are fitted one at a
-/// time, for several rounds.
+/// Fits the cost models of all CUDA kernel classes. If `left_out` is not null, the measurements
+/// from that data source are held out. An operator may launch kernels of several classes, so the
+/// classes are fitted one at a time, for several rounds.
 CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::string* left_out) {
   constexpr int kRounds = 3;
   CudaModels models;
@@ -166,8 +170,9 @@ CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::
   return models;
 }
 
-/// Returns notes with the held-out error of each trace and of each major operator family. All
-/// traces weigh the same, and a call counts in proportion to its measured time.
+/// Returns report lines with the held-out prediction error of each trace and of each major operator
+/// family. All traces have equal weight. Within a trace, each operator call is weighted by its
+/// measured time.
 std::vector<std::string> trace_notes(const std::vector<OperatorTerms>& all) {
   constexpr double kLeastShownShare = 0.03;
   std::map<std::string, double> run_errors, family_errors, family_shares;

@@ -1,4 +1,5 @@
-// Fits the models of sim/cost/cuda_kernel_costs.h to the measured times of single operators.
+// Fits the CUDA kernel cost models (sim/cost/cuda_kernel_costs.h) to the measured times of
+// individual operators.
 #pragma once
 
 #include <string>

@@ -41,8 +41,9 @@ std::string text_at(const JsonValue& object, std::string_view key) {
   return value ? value->as_string().value_or("") : "";
 }
 
-/// Returns whether a row passes `filter`, apart from the column `ignored`. A number in the filter
-/// is the minimum for its column, and a string lists shell patterns separated by |.
+/// Returns whether a CSV row passes `filter`, which maps column names to conditions. A number is
+/// the column's minimum value, and a string lists glob patterns separated by |. The condition on
+/// the column `ignored` is skipped.
 bool passes(const CsvCells& cells, const JsonValue& filter, std::string_view ignored = "") {
   return std::ranges::all_of(filter.keys(), [&](const std::string& column) {
     if (column == ignored) return true;
@@ -73,8 +74,9 @@ class ProfilesFit {
           tables_.emplace(name, read_csv_file(folder + "/" + name));
   }
 
-  /// Adds to `pending_` every kernel model within `value` that has a "fit" member. `place` is the
-  /// location of `value` (see library_edit.h), and must end in a space or a dot.
+  /// Adds to `pending_` every kernel cost model within `value` that has a "fit" member. `place`
+  /// locates `value` by file path and dotted JSON keys (library_edit.h). It must end in a space or
+  /// a dot, so that a key can be appended.
   void add_models(const std::string& place, const JsonValue& value) {
     if (value.member("fit")) pending_.insert(place);
     for (const std::string& key : value.keys()) add_models(place + key + ".", *value.member(key));
@@ -107,9 +109,10 @@ class ProfilesFit {
     copy_figures(edit_.at(origin), place, fit.member("times"));
   }
 
-  /// Copies the parameters of the model `from` to the model at `place`, multiplying each by its
-  /// entry in `factors`, if any. Only keys that both models have are copied. "relative_sigma" is
-  /// copied only if there are no `factors` and both models have the same "grade".
+  /// Copies the parameters of the kernel cost model `from` to the model at the JSON location
+  /// `place`, multiplying each by its entry in `factors`, if any. Only keys that both models have
+  /// are copied. "relative_sigma" is copied only if there are no `factors` and both models have the
+  /// same "grade".
   void copy_figures(const JsonValue& from, const std::string& place,
                     const std::optional<JsonValue>& factors) {
     const JsonValue to = edit_.at(place);

@@ -27,9 +27,9 @@ KernelWork pass_work(const RecordedConvolution& c) {
           .report_class = "convolution"};
 }
 
-/// Adds one pass of a depthwise convolution. Each thread sums one filter window, and its index
-/// arithmetic costs as much as eight more elements. In 16 bits with channels_last, a thread is
-/// assumed to sum two channels at once.
+/// Adds the kernel for one pass of a depthwise convolution. Each thread sums one filter window. Its
+/// index arithmetic is counted as eight extra elements per window. With a 16-bit dtype and the
+/// channels_last layout, a thread is assumed to process two channels at once.
 void add_depthwise_pass(const RecordedConvolution& c, Launches& l) {
   KernelWork work = pass_work(c);
   const bool sums_pairs = size_of(c.dtype) == 2 && is_channels_last(c);
@@ -48,10 +48,9 @@ void add_implicit_gemm(const RecordedConvolution& c, KernelKind pass, Launches& 
   const bool is_wgrad = pass == KernelKind::kConvolutionWgrad;
   const double read = real((is_dgrad ? d.out_channels : d.in_channels) / d.groups);
   const double written = real((is_dgrad ? d.in_channels : d.out_channels) / d.groups);
-  // The input channels are padded to a multiple of `unit`, normally kChannelVector. For large
-  // non-overlapping filters (patch embeddings), `unit` is the depth of a GEMM tile, because only
-  // kernels for small filters pack several pixels into one tile. The three channels of RGB images
-  // are padded to four.
+  // The input channels are padded to a multiple of `unit`. It is normally kChannelVector, and 4 for
+  // RGB images. For large non-overlapping filters (patch embeddings), it is the K dimension of a
+  // GEMM tile, because only the kernels for small filters pack several pixels into one tile.
   const bool is_patch = window_of(d) > kLongestPackedWindow && d.stride == d.window_width;
   const double unit = is_patch ? kTileDepth : read <= 4 ? 4 : kChannelVector;
   const double positions = real(d.results() / d.out_channels);

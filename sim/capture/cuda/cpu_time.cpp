@@ -8,11 +8,13 @@
 namespace stepcast {
 namespace {
 
-/// The relative CPU time of each operator; the first matching row applies. The times are medians
-/// over the traces of TraceLens, Holistic Trace Analysis, PARAM, TrioSim and modded-nanogpt, each
-/// relative to the elementwise operators of the same trace. Those traces have only the first calls
-/// of convolutions and no batch norm, so each pass of a cuDNN convolution is assumed to cost as
-/// much as the same pass of attention.
+/// The CPU time of each operator, relative to an elementwise operator; the first matching row
+/// applies. The values are medians over the traces of TraceLens, Holistic Trace Analysis, PARAM,
+/// TrioSim and modded-nanogpt, each normalized by its own elementwise operators.
+///
+/// Those traces contain no batch norm, and no steady-state convolutions, only their first calls.
+/// Each pass of a cuDNN convolution is therefore assumed to cost as much as the same pass of
+/// attention.
 constexpr CpuRule kCpuRules[] = {
     {"inductor.*", 1.2},
     {"*_attention_backward flash_attn*_backward *.bwd convolution_backward", 8.5},
@@ -27,8 +29,8 @@ constexpr CpuRule kCpuRules[] = {
     {"*"},
 };
 
-/// The CPU time of calling an nn.Module, which makes about 20 Python calls with its attribute
-/// lookups and functional wrappers.
+/// The CPU time of one nn.Module call, relative to that of an elementwise operator. With its
+/// attribute lookups and functional wrappers, a module call involves about 20 Python calls.
 constexpr double kModuleCallTime = 1.2;
 
 }  // namespace

@@ -51,10 +51,10 @@ void add_unaligned_gemm(Launches& l, std::int64_t alignment) {
 }
 
 void launch_gemm(Launches& l, std::size_t first) {
-  // If the GEMM has a matrix addend, as in addmm, add a kernel that first copies the addend into
-  // the result. A bias vector needs no copy, because cuBLASLt adds it in the GEMM. An addend from
-  // aten.empty needs none either: it is uninitialized, which implies beta=0.0, an argument that
-  // records omit.
+  // For beta * C + A @ B, as in addmm, a separate kernel first copies the matrix C into the result.
+  // A bias vector needs no copy, because cuBLASLt adds it in the GEMM. beta=0.0 needs no copy
+  // either, but capture records omit that argument. Infer it if C is uninitialized (from
+  // aten.empty).
   if (first == 1 && l.input().shape.size() > 1 && l.op.argument("beta", 1) != 0 &&
       !l.name().ends_with('_') && !is_allocated_by("aten.empty", l.input(), l.rank))
     l.add(CudaKernel::kVectorized,
@@ -76,9 +76,9 @@ void launch_gemm(Launches& l, std::size_t first) {
   l.add(l.portable);
 }
 
-/// Adds an attention kernel. SDPA's memory-efficient kernel, and cuDNN's kernel with an explicit
-/// mask, are limited by the instructions that they execute per attention score. That cost has a
-/// fixed term and a term proportional to the head size, which are equal at a head size of 64.
+/// Adds an attention kernel. Two kernels are bound by instruction throughput: SDPA's
+/// memory-efficient kernel, and cuDNN's kernel with an explicit mask. Their cost per attention
+/// score is proportional to 1 + head_dim / 64.
 void launch_attention(Launches& l, std::size_t first) {
   const bool is_efficient = l.name().find("efficient") != std::string_view::npos;
   const bool is_masked = has_attention_mask(l.op, first);

@@ -11,15 +11,18 @@
 
 namespace stepcast {
 
-/// The work of one CUDA kernel. OperatorWork documents the members.
+/// The memory traffic, FLOPs and launch size of one CUDA kernel. The members have the same meanings
+/// as in OperatorWork.
 struct KernelWork {
   double bytes = 0, accesses = 0, blocks = 0, launches = 1, flops = 0;
   Dtype dtype = Dtype::kBf16;
-  /// The kernel's category in reports; empty to use the operator's.
+  /// The category under which reports list the kernel's time, such as "copy". If empty, the
+  /// category of the launching operator is used.
   std::string_view report_class = {};
 };
 
-/// Returns the work of `times` passes that each read or write all of `tensor`.
+/// Returns the memory traffic (bytes and element accesses) of reading or writing all of `tensor`
+/// `times` times.
 inline KernelWork passes_over(const RecordedTensor& tensor, double times) {
   return {.bytes = times * tensor.bytes, .accesses = times * tensor.elements()};
 }
@@ -27,9 +30,10 @@ inline KernelWork passes_over(const RecordedTensor& tensor, double times) {
 /// Collects the kernels of one operator.
 class Launches {
  public:
-  /// `first` is the first device-independent kernel that RecordedKernels::of() returns for the
-  /// operator. All memory traffic is multiplied by `share`. `launched` and `of_rank` must outlive
-  /// this object.
+  /// `first` is the operator's first kernel in device-independent form, from RecordedKernels::of().
+  /// All memory traffic is multiplied by `share`, which rescales optimizer work if the prediction
+  /// shards the optimizer state over a different number of ranks than the capture did. `launched`
+  /// and `of_rank` must outlive this object.
   Launches(const RecordedOperator& launched, const RankRecord& of_rank, const Kernel& first,
            double share)
       : op(launched), rank(of_rank), portable(first), share_(share) {}
@@ -39,12 +43,12 @@ class Launches {
   const Kernel portable;
 
   std::string_view name() const { return rank.text(op.name); }
-  /// input() returns the operator's input at `index`, and result() its first output. Both throw
-  /// Error(kInput) if that tensor does not exist.
+  /// input() returns the operator's input tensor at `index`, and result() returns its first output
+  /// tensor. Both throw Error(kInput) if that tensor does not exist.
   const RecordedTensor& input(std::size_t index = 0) const;
   const RecordedTensor& result() const;
-  /// Returns the operator's memory traffic in bytes according to its TrafficRule, before scaling by
-  /// `share`.
+  /// Returns the bytes that the operator reads and writes, according to its device-independent
+  /// traffic model (TrafficRule). The constructor's factor `share` is not applied.
   double bytes() const { return real(bytes_of(portable).value()) / share_; }
 
   void add(CudaKernel kernel, const KernelWork& work);
@@ -61,7 +65,8 @@ class Launches {
 };
 
 struct CudaRule {
-  /// space-separated wildcard patterns, matched against bare_operator_name().
+  /// The operators that this rule applies to, as space-separated wildcard patterns. Names are
+  /// matched without the prefix "aten." and a trailing "_" (bare_operator_name()).
   std::string_view names;
   void (*launch)(Launches&);
 };

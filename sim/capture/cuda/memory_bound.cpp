@@ -76,7 +76,8 @@ void launch_cat(Launches& l) {
   l.add(is_dense ? CudaKernel::kCat : CudaKernel::kStridedCat, own_traffic(l));
 }
 
-/// torch.roll launches one kernel for each dimension that it shifts.
+/// Adds the kernels of torch.roll, which launches one for each dimension that it shifts. At most
+/// two are modeled.
 void launch_roll(Launches& l) {
   launch_as<CudaKernel::kStrided>(l);
   if (l.op.argument("dims", 0, 0) != l.op.argument("dims", 0, 1))
@@ -111,7 +112,7 @@ void launch_foreach(Launches& l) {
   const std::vector<RecordedTensor>& inputs = l.op.inputs;
   const std::size_t count = l.op.outputs.size();
   if (l.name().starts_with("aten._foreach_addcmul") && inputs.size() == 3 * count)
-    // Adam passes each gradient twice; count it once.
+    // Adam squares the gradient with addcmul(v, g, g), which lists g twice. Count its bytes once.
     for (std::size_t i = count; i < 2 * count; ++i)
       if (inputs[i].allocation == inputs[i + count].allocation) work.bytes -= inputs[i].bytes;
   double elements = 0;
@@ -157,7 +158,8 @@ void launch_softmax(Launches& l) {
   if (row < kSharedMemory && std::fmod(row, 16) == 0)
     return l.add(CudaKernel::kBlockSoftmax, passes_by_row(x, 2, length));
   KernelWork work = passes_by_row(x, 4, length);
-  // The rereads hit the cache, so count only one read and one write.
+  // The kernel reads each row several times. A short row stays in the cache, so count only one read
+  // and one write.
   if (row < kSharedMemory) work.bytes = 2 * x.bytes;
   l.add(CudaKernel::kRereadSoftmax, work);
 }

@@ -20,8 +20,10 @@ struct Population {
 
 std::vector<Population> find_populations(const Job& job, const JobChannels& channels,
                                          const Fabric& fabric) {
-  // Maps (port, program name, report key) to a population's index. The program name identifies the
-  // pipeline stage and, where jobs share a cluster, the report key identifies the job.
+  // Maps (port, program name, report key) to an index into `populations`, the sets of channels that
+  // send at the same time. The port is the channel's index in its program. The program name
+  // identifies the pipeline stage and, where jobs share a cluster, the report key identifies the
+  // job.
   std::map<std::tuple<std::uint32_t, std::string_view, std::string_view>, std::size_t> known;
   std::vector<Population> populations;
   for (std::uint32_t id = 0; id < channels.channels.size(); ++id) {

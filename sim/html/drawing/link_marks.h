@@ -1,4 +1,4 @@
-// Marks the connections of a drawing with their load and their faults.
+// Computes the load and fault status with which a drawing of the network marks each link.
 #pragma once
 
 #include <map>
@@ -24,7 +24,8 @@ struct LinkMarks {
   Vertex featured;
 };
 
-/// Marks the links between nodes. `fabric` was built from `topology`.
+/// Returns the peak load and the fault status of each inter-node link, for display in a drawing of
+/// the network. `fabric` must have been built from `topology`.
 LinkMarks mark_links(const Topology& topology, const Fabric& fabric,
                      std::span<const double> peak_of_link);
 

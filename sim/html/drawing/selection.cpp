@@ -8,8 +8,8 @@ namespace stepcast {
 namespace {
 
 // Limits on how many nodes, GPUs and switches are drawn. If there are more, only a few are drawn
-// and the others are counted in a label. The last node is always drawn, because it shows how far
-// the switches reach.
+// and the others are counted in a label. The last node is always drawn, to show which switches
+// connect the two ends of the cluster.
 constexpr std::int64_t kAllNodes = 4;
 constexpr std::int64_t kGridSide = 8;
 constexpr std::size_t kAllInNode = 16, kSomeInNode = 8;

@@ -21,8 +21,8 @@ namespace {
 constexpr int kLegendStep = 22;
 constexpr int kSideBulge = 18;  ///< how far the wraparound link of a grid's column curves out
 
-/// Returns the line width for a link's bandwidth, in tenths of a pixel. It grows by one step for
-/// every factor of about three.
+/// Returns the line width for a link's bandwidth, in tenths of a pixel. The width grows by a fixed
+/// amount each time the bandwidth roughly triples.
 int thickness(double bytes_per_s) {
   constexpr std::array kSteps = {3e9, 10e9, 30e9, 100e9, 300e9, 1e12, 3e12, 10e12};
   int tenths = 10;
@@ -43,8 +43,8 @@ constexpr EmbeddedFile kLoadStyle[] = {
 
 /// All links between two drawn vertices, in both directions.
 struct Connection {
-  double capacity = 0;     ///< the bandwidth of the faster direction; 0 without a link
-  std::string_view place;  ///< the level of its links; empty if it has none
+  double capacity = 0;     ///< the links' bandwidth per direction; 0 without a link
+  std::string_view place;  ///< the network tier of the links; empty if there is no link
 };
 
 class TopologyDrawing {
@@ -72,7 +72,7 @@ class TopologyDrawing {
   }
 
  private:
-  /// Draws one line for all links between two vertices. Its width shows the bandwidth of the faster
+  /// Draws one line for all links between two vertices. The line's width shows their bandwidth per
   /// direction.
   void draw_links() {
     std::map<std::pair<std::uint32_t, std::uint32_t>, Connection> connections;
@@ -107,8 +107,9 @@ class TopologyDrawing {
       hint += printed(", peak demand %.0f %%%s", 100 * mark.peak, mark.is_faulty ? ", faulty" : "");
     }
     const Point middle = draw_line(a, b, capacity > 0 ? thickness(capacity) : 10, css, hint);
-    // Record the link's midpoint, for placing its level's label. Intra-node links are recorded only
-    // for the first drawn node, so that their label appears on that node.
+    // Record the link's midpoint, which is used to position the label of its network tier.
+    // Intra-node links are recorded only for the first drawn node, so that their label appears on
+    // that node.
     const Vertex& first_gpu = graph_.vertices[layout_.places.begin()->first];
     if (graph_.vertices[b].kind >= VertexKind::kNic || graph_.vertices[b].group == first_gpu.group)
       middles_[connection.place].push_back(middle);
@@ -146,8 +147,9 @@ class TopologyDrawing {
     return "idle";
   }
 
-  /// Draws each network level's lost-time label at the mean position of its links. A label that
-  /// would overlap an earlier one is moved down.
+  /// Labels each network tier with the time that the step loses there, such as "NICs: 12.3 ms lost
+  /// (3.4 %)". A label is drawn at the mean position of the tier's links, and is moved down if it
+  /// would overlap an earlier label.
   void draw_losses() {
     constexpr int kLetter = 7, kPadding = 24, kHeight = 24;
     std::vector<int> taken;
@@ -223,8 +225,8 @@ class TopologyDrawing {
            rate + " per direction";
   }
 
-  /// Draws the legend of the link kinds, and returns the y coordinate of its end. The "down" kinds
-  /// are omitted, since both directions of a cable are equal.
+  /// Draws the legend of the link kinds, and returns the y coordinate at which it ends. Downlinks
+  /// (kinds named "*_down") are omitted, since they are the same cables as the uplinks.
   int draw_legend() {
     int y = layout_.bottom + 34;
     const auto entry = [&](int tenths_wide, const std::string& css, const std::string& text) {

@@ -17,8 +17,8 @@ namespace stepcast {
 /// count the omitted parts. Equal topologies give identical bytes.
 std::string topology_svg(const NetworkSurvey& survey);
 
-/// A color category for network levels. A level gets the first category whose `below` exceeds the
-/// fraction of the step time that is lost at that level.
+/// A color category for network tiers. It depends on the fraction of the step time that a tier's
+/// limited bandwidth costs: the tier gets the first category whose `below` exceeds that fraction.
 struct LossClass {
   double below = 0;
   const char *css = "", *legend = "";
@@ -30,9 +30,9 @@ inline constexpr std::array kLossClasses = {
     LossClass{std::numeric_limits<double>::infinity(), "hot", "5 % or more", 7}};
 const LossClass& loss_class_of(double lost_fraction);
 
-/// A level of links that carries a step's traffic.
+/// A network tier that carries traffic during a training step, as shown in the drawing.
 struct DrawnLevel {
-  std::string place;  ///< the level's name, from place_of()
+  std::string place;  ///< the network tier, such as "nic" or "leaf" (see place_of())
   std::string label;  ///< the text to draw, such as "NICs: 12.3 ms lost (3.4 %)"
   double lost_fraction = 0;
 };

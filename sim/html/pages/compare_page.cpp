@@ -27,7 +27,8 @@ void add_parts(Page& page, const char* title, const std::vector<TracedPart>& par
   page.table({"", "A", "B", "A - B", "A / B - 1"}, rows);
 }
 
-/// Draws a stacked bar for trace A above one for trace B. The time `whole` is a bar's full length.
+/// Draws two stacked bars, the one for trace A above the one for trace B. `whole` is the time that
+/// corresponds to the full width of the chart.
 void add_bars(Page& page, const std::vector<TracedPart>& parts, Seconds whole) {
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars{{"A", {}}, {"B", {}}};
   std::vector<std::pair<std::string, std::size_t>> colours;

@@ -13,7 +13,7 @@ namespace stepcast {
 /// Maps the name of each Document::Figure to the function that draws it.
 using Figures = std::map<std::string, std::function<void(Page&)>>;
 
-/// Adds the blocks of `document` to a page that has its own title.
+/// Appends the contents of `document` to `page`. The caller has already given the page its title.
 void add_document(Page& page, const Document& document, const Figures& figures);
 
 /// Closes the last section, appends a footer with stepcast's version, and returns the page's HTML.

@@ -64,8 +64,8 @@ class Page {
   /// chart.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
-  /// Adds a table whose columns are text where `is_text` is set. The row with the index `chosen` is
-  /// highlighted.
+  /// Adds a table. Column i holds text if is_text[i] is true, and numbers otherwise. The row with
+  /// the index `chosen` is highlighted.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              const std::vector<bool>& is_text, const std::vector<std::size_t>& colours,
              std::optional<std::size_t> chosen = {});

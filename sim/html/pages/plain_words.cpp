@@ -50,7 +50,7 @@ constexpr Wording kPlainPhrases[] = {
     {", +-", ", ±"},
 };
 
-/// Returns the value at the start of `text`, without the punctuation that follows it.
+/// Returns the first space-delimited word of `text`, without trailing punctuation.
 std::string_view leading_value(std::string_view text) {
   const std::string_view word = text.substr(0, text.find(' '));
   return word.substr(0, word.find_last_not_of(".,;:)") + 1);

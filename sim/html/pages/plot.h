@@ -24,8 +24,8 @@ class Plot {
   Plot(Range seconds, Range figures, const std::function<std::string(double)>& label,
        const Titles& titles);
 
-  /// Draws a dot at (`seconds`, `figure`) with the tooltip `name`. `mark` is a short label next to
-  /// the dot, which is moved to the right if it would overlap an earlier label.
+  /// Draws a dot at x = `seconds` and y = `figure`, with the tooltip `name`. `mark` is a short
+  /// label next to the dot. The label is moved to the right if it would overlap an earlier one.
   void dot(double seconds, double figure, std::size_t colour, const std::string& name,
            const std::string& mark = "");
   /// Draws a curve through (seconds, y value) points.
@@ -46,8 +46,8 @@ class Plot {
   std::vector<Mark> marks_;
 };
 
-/// Returns the range of `values` with a margin, so that dots are spread out and none lies on an
-/// edge. `values` must not be empty or negative.
+/// Returns an axis range that covers `values` with a margin, so that dots are spread out and none
+/// lies on an edge. There must be at least one value, and none may be negative.
 Plot::Range range_around(const std::vector<double>& values);
 
 /// Formats a fraction as an axis label: "25 %".

@@ -73,7 +73,7 @@ void add_memory(Page& page, const Report& report) {
   const double scale = std::max(most, 1.0) * 1.02;
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
   std::vector<TableRow> rows;
-  // One unit for all cells, so that a row can be added up by eye.
+  // Use the same unit in all cells, so that the reader can easily sum a row.
   const bool is_tiny = report.memory[report.fullest_stage].peak.total < kGibibyte / 2;
   const Bytes unit = is_tiny ? kGibibyte / 1024 : kGibibyte;
   const auto cell = [&](Bytes size) { return printed("%.2f", size / unit); };

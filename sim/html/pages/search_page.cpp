@@ -33,8 +33,8 @@ void add_scatter(Page& page, const std::vector<PlanRow>& rows, const std::string
     times.push_back(row.plan->expected_step_time.value());
     figures.push_back(figure(*row.plan));
   }
-  // Extend the time axis to at least kSearchMargin above the first plan. A narrower axis would
-  // exaggerate differences that are within the search's margin.
+  // Extend the time axis to at least (1 + kSearchMargin) times the first plan's step time. A
+  // narrower axis would exaggerate differences that are smaller than the search's error margin.
   times.push_back(times.front() * (1 + kSearchMargin));
   Plot plot(range_around(times), range_around(figures), label, {"step time", title});
   for (std::size_t i = 0; i < rows.size(); ++i) {

@@ -16,8 +16,9 @@ constexpr EmbeddedFile kFilterScript[] = {
 #include "table_filter_js.inc"
 };
 
-/// Encodes a column for the filter script. The first line has the cells, separated by ";", as lists
-/// of base-36 word indices. Each further line has one word.
+/// Dictionary-encodes a table column for the filter script. Each cell is split into items at ", ".
+/// The first output line lists the cells, separated by ";", each as comma-separated base-36 item
+/// indices. The following lines are the dictionary, one item per line.
 std::string packed_column(const std::vector<TableRow>& rows, std::size_t column) {
   std::map<std::string, std::size_t> numbers;
   std::string cells, words;

@@ -1,5 +1,6 @@
-// Filter for tables that are too long to show in full. The rows are stored in the page as indices
-// into a word list, and a script shows the rows that contain the words the reader types.
+// A search field for HTML tables that are too long to show in full. A script shows only the rows
+// that contain the typed words. The page stores a list of distinct words, and each row as indices
+// into that list.
 #pragma once
 
 #include <string>

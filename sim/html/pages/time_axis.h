@@ -16,7 +16,8 @@ TimeUnit time_unit_for(double seconds);
 
 class TimeAxis {
  public:
-  /// Maps `low` to `high` seconds onto the range from `left` to the right edge of a drawing.
+  /// Maps the time interval [low, high], in seconds, onto the x coordinates from `left` to the
+  /// right edge of the drawing.
   TimeAxis(double low, double high, int left);
 
   double x_of(double seconds) const;

@@ -53,8 +53,9 @@ class RankTracer {
       node.name = short_name(program_, op);
       for (const auto& before : latest) node.after.push_back(before.second);
       nodes_.push_back(std::move(node));
-      // The nodes of one op (a send and a receive) run concurrently, so track each under a
-      // different stream ID.
+      // An op may become two concurrent trace nodes, a send and a receive. `made` holds only one
+      // node per stream ID, so give the next node an unused ID. Later ops then depend on both
+      // nodes.
       stream += kMaxStreams;
     }
     if (!made.empty()) latest = std::move(made);

@@ -39,7 +39,8 @@ struct ChakraNode {
   /// same ID share a connection, and their sends wait for the receives, as in NCCL.
   std::int64_t comm_way = 0;
   std::string pg_name = {};
-  /// True if the node's involved_dim attribute excludes any network dimension.
+  /// True if the node's involved_dim attribute restricts a collective to some dimensions of an
+  /// ASTRA-sim network. Importing such a node requires a pg_name.
   bool skips_dimensions = false;
   /// The list of process groups, as text. Set only for PyTorch's "## process_group:init ##" node,
   /// from the node's inputs.

@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-// The latency and bandwidth assumed for transfers while ordering the nodes. They lie between those
-// of NVLink and InfiniBand, and affect nothing but that order.
+// The latency and bandwidth assumed for transfers while choosing the execution order of a Chakra
+// trace's nodes. The values lie between those of NVLink and InfiniBand, and affect only that order.
 constexpr std::uint64_t kNominalLatencyNs = 10'000, kNominalBytesPerNs = 100;
 constexpr std::size_t kShownWaits = 8;
 
@@ -72,11 +72,13 @@ class ListScheduler {
 
  private:
   struct State {
-    std::uint32_t missing = 0;    ///< the number of this node's unfinished dependencies
-    std::uint32_t round = kNone;  ///< the value of round_ when the node started
+    std::uint32_t missing = 0;  ///< the number of this node's unfinished dependencies
+    /// The scheduling round (`round_`) in which the node started, or kNone if it has not started.
+    std::uint32_t round = kNone;
   };
-  /// A GPU or a communicator, which runs one trace node at a time. A collective or message has a
-  /// node on each participating rank, but only one of these nodes is queued in `ready`.
+  /// A GPU or a communicator. Each runs one node of the trace graph at a time. A collective or
+  /// message appears as a graph node on every participating rank, but only one of these nodes is
+  /// queued in `ready`.
   struct Resource {
     MinHeap<NodeRef> ready;
     bool is_busy = false;

@@ -74,7 +74,8 @@ std::optional<TracedOp> traced_kernel(const ChakraNode& node,
   return op;
 }
 
-/// Builds a TracedGraph with Kahn's algorithm.
+/// Builds one rank's dependency graph from its Chakra nodes, sorting them topologically with Kahn's
+/// algorithm.
 class GraphBuilder {
  public:
   GraphBuilder(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,

@@ -17,9 +17,9 @@ struct TracedJob {
 };
 
 /// Builds a job from the per-rank Chakra traces PREFIX.0.et, PREFIX.1.et and so on. `groups_file`
-/// defaults to PREFIX.groups.json, if it exists. Without a `roofline`, kernels need a duration.
-/// Throws Error: kIo, kInput for traces that are inconsistent or never finish, kUnsupported for
-/// trace nodes that the simulator cannot model.
+/// defaults to PREFIX.groups.json, if it exists. `roofline` is required to estimate the times of
+/// kernels that have no traced duration. Throws Error: kIo, kInput for traces that are inconsistent
+/// or never finish, kUnsupported for trace nodes that the simulator cannot model.
 TracedJob read_chakra(const std::string& prefix, std::string groups_file = {},
                       const std::function<void(std::size_t done, std::size_t ranks)>& progress = {},
                       const std::optional<Roofline>& roofline = {});

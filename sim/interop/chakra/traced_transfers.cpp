@@ -57,7 +57,8 @@ void require_all_members(const MatchedGraphs& matched, const Job& job,
 MatchedGraphs match_transfers(std::vector<const TracedGraph*> graphs, const Job& job,
                               const std::vector<ChannelRow>& channels) {
   MatchedGraphs matched{.graphs = std::move(graphs)};
-  // Nodes with the same (communicator, tag) are matched in order.
+  // For each (communicator, tag), the i-th communication node in every rank's trace belongs to the
+  // same transfer.
   using Sequence = std::pair<std::uint32_t, std::int64_t>;
   std::map<CommunicatorKey, std::uint32_t> communicators;
   std::map<Sequence, std::vector<std::uint32_t>> transfers;

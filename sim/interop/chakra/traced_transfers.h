@@ -19,8 +19,8 @@ struct NodeRef {
 struct TracedTransfer {
   std::vector<NodeRef> members = {};
   std::int64_t bytes = 0;
-  /// The index of the process group or point-to-point connection that this transfer uses. Each runs
-  /// one transfer at a time.
+  /// The index of the communicator (a process group or a point-to-point connection) that this
+  /// transfer uses. A communicator runs one transfer at a time.
   std::uint32_t communicator = 0;
 };
 
@@ -44,7 +44,8 @@ struct MatchedGraphs {
 MatchedGraphs match_transfers(std::vector<const TracedGraph*> graphs, const Job& job,
                               const std::vector<ChannelRow>& channels);
 
-/// Describes a collective, send or receive: "node 7 of rank 0 (send of 64 B to rank 1, tag 0)".
+/// Describes a collective, send or receive, such as "node 7 of rank 0 (send of 64 B to rank 1, tag
+/// 0)".
 std::string describe_transfer(const MatchedGraphs& matched, const Job& job, NodeRef ref);
 
 }  // namespace stepcast

@@ -228,8 +228,8 @@ std::string trainer_config(const Scenario& scenario, const LaunchOptions& option
   return vision_language_config(scenario, transformers_config(text, ""));
 }
 
-/// Checks the export by a round trip. Only the DeepSpeed config is imported again; the other fields
-/// are copied from the scenario.
+/// Checks that importing the exported DeepSpeed config reproduces `scenario`. Fields that are not
+/// read from that config are copied from `scenario`, and so are not checked.
 void check_trainer_read_back(const Scenario& scenario) {
   FrameworkRun imported;
   imported.plan = scenario.plan;

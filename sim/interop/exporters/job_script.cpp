@@ -19,8 +19,9 @@ constexpr std::int64_t kGpusOfTray = 4;
 
 /// The machines on which torchrun is started.
 struct JobHosts {
-  std::vector<std::int64_t> gpus;   ///< GPUs per host, indexed by node rank
-  std::int64_t trays_per_rack = 0;  ///< 0 if each topology node is a single host, not a rack
+  std::vector<std::int64_t> gpus;  ///< GPUs per host, indexed by node rank
+  /// The hosts (compute trays) per NVLink rack; 0 if each topology node is a single host.
+  std::int64_t trays_per_rack = 0;
 
   std::int64_t max_gpus() const { return std::ranges::max(gpus); }
   bool are_equal() const { return std::ranges::min(gpus) == max_gpus(); }

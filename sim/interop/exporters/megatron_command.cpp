@@ -63,8 +63,9 @@ void add_model(Flags& flags, const Model& model, std::int64_t seq_len) {
   flags.add("--null-tokenizer-eod-id", model.vocab_size - 1);
 }
 
-/// Returns whether the stages need --pipeline-model-parallel-layout. Megatron-LM's other flags
-/// cannot express a stage without layers, or the uneven splits of kBalanced and kByComputeCost.
+/// Returns whether the pipeline stages need --pipeline-model-parallel-layout. Megatron-LM's other
+/// flags cannot describe a stage without layers, or the uneven layer counts that
+/// StageBalance::kBalanced and StageBalance::kByComputeCost produce.
 bool needs_layout(const Scenario& scenario, const std::vector<PartLayers>& stages) {
   const Plan& plan = scenario.plan;
   if (std::ranges::any_of(stages, [](const PartLayers& s) { return s.layers == 0; })) return true;
@@ -205,9 +206,9 @@ void check_megatron_read_back(const Scenario& scenario) {
   for (const std::string& line : megatron_step_flags(scenario, /*with_stages=*/true))
     command += line + " ";
   FrameworkRun imported = read_megatron_run(command, "the command");
-  // Skip the model comparison if the model needs per-layer flags or a custom layer spec
-  // (megatron_layers.h), because the importer cannot read those settings. check_megatron() has
-  // already validated such models.
+  // The importer cannot read per-layer flags or a custom layer spec (megatron_layers.h). If the
+  // model needs either, substitute the original model so that the comparison below passes.
+  // check_megatron() has already validated such models.
   const Model& model = scenario.model;
   if (!megatron_layer_flags(scenario).empty() || !model.layer_runs.empty() || model.post_norms ||
       model.logit_softcapping)

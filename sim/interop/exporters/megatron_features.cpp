@@ -31,8 +31,8 @@ std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
   if (experts.shared_ffn_hidden_size > 0)
     add("--moe-shared-expert-intermediate-size", experts.shared_ffn_hidden_size);
   if (experts.shared_gate) flags.emplace_back("--moe-shared-expert-gate");
-  // If individual layers are marked as dense, megatron_layer_flags() writes the MoE pattern
-  // instead.
+  // Write --moe-layer-freq here only for a regular pattern of dense and MoE layers. If the model
+  // marks individual layers as dense, megatron_layer_flags() writes the pattern instead.
   if ((experts.dense_layers > 0 || experts.every > 1) &&
       std::ranges::all_of(model.layer_runs, &LayerRun::experts)) {
     std::string period;

@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Returns Megatron-LM's command-line arguments for MoE and MLA, in order.
+/// Returns Megatron-LM's arguments for MoE and multi-head latent attention (MLA), in command-line
+/// order.
 std::vector<std::string> megatron_expert_flags(const Scenario& scenario);
 
 /// Returns Megatron-LM's memory-saving flags (precision-aware optimizer, fused loss, CPU offload)

@@ -94,11 +94,12 @@ void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, Tr
   if (std::string origin = rope_origin_text(constants);
       !origin.empty() && !options.checkpoint.empty())
     job.comments.push_back(std::move(origin));
-  // With random weights and mock data, the user need not set any model constants.
+  // With random weights and mock data, constants such as the RoPE base do not matter, so do not ask
+  // the user to set them.
   if (is_mock && options.checkpoint.empty()) job.to_set.clear();
   if (model.experts.are_used() && !is_mock) add_megatron_balancing(model.experts, constants, job);
-  // Force balanced routing, since an untrained router is far less balanced than the prediction
-  // assumes.
+  // With mock data, force balanced MoE routing. The prediction assumes balanced routing, and an
+  // untrained router is far from balanced.
   if (model.experts.are_used() && is_mock && !scenario.training.expert_load)
     job.arguments.emplace_back("--moe-router-force-load-balancing");
   if (!options.checkpoint.empty())

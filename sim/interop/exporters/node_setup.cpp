@@ -52,7 +52,8 @@ std::string container_command(const Scenario& scenario, Framework framework) {
 
 /// Returns the commands that get the version of the framework that `job` is written for.
 std::vector<std::string> checkout_commands(const Scenario& scenario, const TrainingJob& job) {
-  // Pin the last commit made on the date shown in name_of(TitanVersion::kMain).
+  // Pin torchtitan's main branch to its last commit on the date that stepcast displays for this
+  // version (name_of(TitanVersion::kMain)).
   if (job.framework == Framework::kTorchtitan && job.uses_main_branch)
     return {"git clone https://github.com/pytorch/torchtitan && cd torchtitan",
             "git checkout 87eca1ac050e88143bbd61e0f123ed976c4e67c9"};

@@ -29,7 +29,8 @@ void check_read_back(const Scenario& scenario, FrameworkRun imported, std::strin
 /// Returns the number of gradient elements in a bucket of the scenario's plan.
 std::int64_t gradient_bucket_elements(const Scenario& scenario);
 
-/// Returns the contents of every virtual stage of the scenario's pipeline, in order.
+/// Returns, for each virtual pipeline stage in order, its number of layers and whether it holds the
+/// embedding and the head.
 std::vector<PartLayers> virtual_stages_of(const Scenario& scenario);
 
 }  // namespace stepcast

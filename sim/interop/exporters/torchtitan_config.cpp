@@ -29,8 +29,8 @@ std::vector<std::string> titan_settings_to_set(const Scenario& scenario, TitanVe
   return entries;
 }
 
-/// Returns the job's environment as shell assignments: the allocator setting and, for a run on a
-/// data set, the variables that the user may override.
+/// Returns the job's environment as shell assignments. It always sets PYTORCH_ALLOC_CONF. A run on
+/// a real dataset also gets variables that the user may override, such as OUTPUT_DIR and LR.
 std::vector<std::string> titan_environment(const Scenario& scenario, const LaunchOptions& options) {
   std::vector<std::string> environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
   if (options.dataset.empty()) return environment;

@@ -11,7 +11,7 @@
 namespace stepcast {
 
 struct TitanConstants {
-  std::string code;  ///< Python statements to run after the flavor is registered
+  std::string code;  ///< Python statements to run after the model size preset is registered
   /// Notes on the settings that `code` cannot apply, which the user must check.
   std::vector<std::string> to_set;
 };

@@ -67,9 +67,9 @@ std::string release_moe_arguments(const Experts& experts) {
       .text();
 }
 
-/// Returns Python code that defines a custom flavor for the released torchtitan version. In that
-/// version a flavor is a dataclass instance, so the code copies an existing flavor and replaces its
-/// dimensions.
+/// Returns Python code that adds `model` to the torchtitan release as a custom model size
+/// ("flavor"). In the release, a flavor is a dataclass instance, so the code copies an existing
+/// flavor and replaces its dimensions.
 std::string release_flavor(const Model& model, const std::string& family) {
   Keywords sizes(4);
   add_attention_sizes(sizes, model, family);
@@ -97,7 +97,8 @@ std::string release_flavor(const Model& model, const std::string& family) {
          "\"]," + sizes.text() + "\n)\n";
 }
 
-/// Returns the call that builds the configurations of the layers on torchtitan's main branch.
+/// Returns the Python call that builds the per-layer configurations of `model`, for torchtitan's
+/// main branch.
 std::string main_layers(const Model& model, const std::string& family) {
   Keywords sizes(8);
   add_attention_sizes(sizes, model, family);

@@ -204,7 +204,8 @@ class TitanSettingsWriter {
 void check_titan_read_back(const Scenario& scenario, const std::vector<TitanSetting>& settings,
                            TitanVersion version) {
   FlagList flags = read_settings(torchtitan_toml(settings), "config.toml", {});
-  // The model needs no round-trip check, because find_titan_model() has already matched it.
+  // Import the exported config again to compare it with the scenario. The model is copied instead
+  // of compared, because find_titan_model() has already matched it to a torchtitan model.
   FrameworkRun imported = read_torchtitan_run(flags, {.model = "the scenario's"});
   imported.model = scenario.model;
   const Plan& plan = scenario.plan;

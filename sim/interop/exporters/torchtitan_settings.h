@@ -17,9 +17,9 @@ struct TitanSetting {
   std::string value;  ///< a TOML literal; also valid Python, except for true and false
 };
 
-/// Returns torchtitan's config settings, grouped by TOML table. The scenario must pass
-/// check_torchtitan(). The settings use the names of torchtitan `version`, except that a setting
-/// which the main branch replaces with a Python object keeps its name from the release. Throws
+/// Returns torchtitan's config settings, grouped by TOML table and named as in torchtitan
+/// `version`. torchtitan's main branch has replaced some settings with Python objects; these
+/// settings keep their names from the release. The scenario must pass check_torchtitan(). Throws
 /// Error(kUnsupported) if parsing the settings back does not reproduce the scenario.
 std::vector<TitanSetting> torchtitan_settings(const Scenario& scenario, TitanVersion version,
                                               const LaunchOptions& options);

@@ -64,7 +64,8 @@ std::string tokenized_examples(const Training& training, const std::string& data
                            : python_part("trainer_data:tokenized_samples"));
 }
 
-/// Returns the statements that cut `examples` to SEQ_LEN tokens and group them into `sequences`.
+/// Returns Python statements for the exported script, which cut its `examples` to SEQ_LEN tokens
+/// and group them into `sequences`.
 std::string batched_sequences(const Training& training) {
   const Batching batching = batching_of(training);
   if (batching == Batching::kConcatenated && !is_dpo(training))

@@ -24,8 +24,8 @@ class TowerSizes {
       return value->elements().back().as_integer().value_or(otherwise);
     return value ? value->as_integer().value_or(otherwise) : otherwise;
   }
-  /// Returns the field `key` of the vision encoder's first "layers" entry, which describes the
-  /// windowed layers in Qwen2.5-VL.
+  /// Returns the integer `key` from the description of Qwen2.5-VL's window-attention layers, which
+  /// is the first "layers" entry of the vision encoder. Returns 1 if the key is absent.
   std::int64_t of_windows(const char* key) const {
     const auto runs = find("vision", "layers");
     const auto value =
@@ -46,8 +46,8 @@ std::int64_t side_of_square(std::int64_t area) {
   return std::max<std::int64_t>(std::llround(std::sqrt(area)), 1);
 }
 
-/// Writes the JSON array `key` with the zero-based index of every `period`-th layer: period - 1, 2
-/// * period - 1, and so on, `count` indices in all.
+/// Writes the JSON array `key` with `count` zero-based layer indices, one for every `period`-th
+/// layer. For example, a period of 8 gives [7, 15, 23, ...].
 void write_every_nth_layer(JsonWriter& json, const char* key, std::int64_t period,
                            std::int64_t count) {
   json.key(key);

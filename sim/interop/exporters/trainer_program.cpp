@@ -182,7 +182,8 @@ bool has_frozen_copy(const Training& training) {
   return is_dpo(training) && dpo_reference(training) == DpoReference::kCopy;
 }
 
-/// Returns the statements that define reference_margins() for DPO.
+/// Returns Python code that defines reference_margins() for DPO. That function gives the reference
+/// model's log-probability of each chosen answer minus that of the rejected answer.
 std::string program_reference(const Scenario& scenario) {
   constexpr const char* kHead =
       "\n\ndef reference_margins(policy: torch.nn.Module, inputs: dict[str, torch.Tensor]):\n";
@@ -207,7 +208,7 @@ std::string program_dpo(const Scenario& scenario) {
                      {{"__BETA__", number_text(scenario.training.objective->beta, 9)}});
 }
 
-/// Returns the statements that complete the configuration of FSDP.
+/// Returns the Python statements that finish setting up FSDP in the exported training script.
 std::string program_fsdp(const Scenario& scenario) {
   const Training& training = scenario.training;
   if (runs_on_cpus(scenario))

@@ -18,9 +18,9 @@ namespace {
 /// then parsed again to check that it fully describes the model.
 struct ConfigClass {
   std::string_view model_type;
-  /// The config.json keys specific to this class, separated by spaces. An entry "name" writes the
-  /// value `name` of config_values() under the same key. An entry "key=name" writes that value
-  /// under `key`.
+  /// The config.json keys specific to this class, separated by spaces. Each key's value is looked
+  /// up under the same name in the map from config_values(). An entry "key=name" looks up `name`
+  /// instead, as in "n_layer=num_hidden_layers".
   std::string_view keys;
   /// The space-separated names of the model's linear modules, or empty if the model uses Llama's
   /// names.
@@ -172,7 +172,8 @@ void add_layer_values(ConfigValues& values, const Scenario& scenario) {
     window = std::max(window, layer.window);
     chunk = std::max(chunk, layer.chunk);
   }
-  // Make the context longer than the sliding window, or the window would be read as disabled.
+  // Make the maximum context length exceed the sliding window. Otherwise the exported config would
+  // be read as having no sliding window.
   const std::int64_t positions = std::max(scenario.training.seq_len, 2 * window);
   values.insert({{"layer_types", json_list(types, true)},
                  {"layers_block_type", json_list(blocks, true)},

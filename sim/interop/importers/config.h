@@ -18,7 +18,8 @@ namespace stepcast {
 /// A row of a lookup table that translates a setting's textual values into a `Meaning`.
 template <typename Meaning>
 struct ValueRow {
-  std::string_view values;  ///< space-separated lowercase patterns; see is_listed()
+  /// space-separated lowercase values, each with at most one `*` wildcard.
+  std::string_view values;
   Meaning meaning;
 };
 
@@ -47,14 +48,15 @@ class Config : public FlagList {
   /// `origin`.
   void add_derived(const std::string& name, const std::string& origin,
                    std::vector<std::string> values);
-  /// Translates old key names: if one of a row's keys is present, copies its value to the current
-  /// name, KeyRow::what.
+  /// Handles keys that the framework has renamed. If one of the old names in a row of `renamed` is
+  /// present, copies its value to the current name (KeyRow::what).
   void add_current_names(std::span<const KeyRow> renamed);
 
   /// Returns whether `key` is present with a single value. A list is recorded as a problem.
   bool has_scalar(std::string_view key);
-  // Like FlagList::whole() and FlagList::size(), but these also record a problem if the value is a
-  // list.
+  // whole() returns the value of `key` as an integer from 0 to 10^9, or `otherwise` if the key is
+  // absent. size() returns the value of a required key as a positive integer. Both record a problem
+  // for any other value, including a list.
   std::int64_t whole(std::string_view key, std::int64_t otherwise);
   std::int64_t size(std::string_view key);
   /// Returns the value of `key` as a boolean (true/false, yes/no, on/off or 1/0), or `otherwise` if

@@ -25,8 +25,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     if (problem.file != scenario || problem.path == "topology") continue;
     problem.file = file;
     problem.line = problem.column = 0;
-    // Replace the suggested fix, because the user cannot set plan.stage_balance when importing a
-    // config.
+    // The original message suggests setting plan.stage_balance, which the user cannot do when
+    // importing a config. Suggest a different fix.
     if (problem.code == problem_code::kUnevenStages) {
       problem.message = field_value(problem.fields, "rule") +
                         "; change the number of stages or layers, in the file or with --set";
@@ -35,8 +35,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
                                           &FieldSource::field);
     if (source == sources.end()) continue;
-    // Show both names, as "setting: field", because the message text still refers to the scenario
-    // field and its value.
+    // Show the framework's setting and the scenario field that it maps to, as "setting: field",
+    // because the message text still refers to the scenario field and its value.
     problem.path = source->setting + ": " + problem.path.substr(problem.path.rfind('.') + 1);
     problem.line = source->line;
   }

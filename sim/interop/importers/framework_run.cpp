@@ -51,7 +51,8 @@ std::string degree_settings(const FrameworkRun& run) {
 }  // namespace
 
 void choose_attention_for_precision(FrameworkRun& run) {
-  // Keep fused attention if cp > 1, because context parallelism requires it.
+  // FP32 runs default to unfused attention, except with context parallelism, which requires the
+  // fused kernel.
   if (size_of(run.training.precision) < 4 || run.plan.cp > 1 ||
       std::ranges::any_of(run.choices, [](const auto& pair) { return pair.first == "attention"; }))
     return;

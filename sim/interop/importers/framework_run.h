@@ -37,7 +37,9 @@ struct FrameworkRun {
   std::vector<std::pair<std::string, std::int64_t>> integer_traits;
   double samples = 0;  ///< samples per epoch; 0 if the length of the run is unknown
   double epochs = 1;
-  bool has_only_mean_length = false;  ///< the maximum sample length (for peak memory) is unknown
+  /// Whether only the mean sample length is known. The maximum, which determines peak memory, is
+  /// then unknown.
+  bool has_only_mean_length = false;
   /// For each guessed value that affects the step time, the command-line option that supplies the
   /// real value, such as "--gpus N".
   std::vector<std::string> guessed;

@@ -14,7 +14,8 @@ constexpr EmbeddedFile kKeyFiles[] = {
 #include "importer_keys.inc"
 };
 
-/// Reads the array `list` of a file in keys/. A row's "keys" are a string or a list of strings.
+/// Reads the JSON array named `list` from one of the files keys/*.json. In each element, the member
+/// "keys" is a string or a list of strings.
 std::vector<KeyRow> read_key_rows(Fields& file, std::string_view list, Problems& problems) {
   std::vector<KeyRow> rows;
   const auto given = file.child(list);

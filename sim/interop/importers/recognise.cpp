@@ -89,9 +89,9 @@ bool looks_like_settings(const std::string& text) {
       kParts, [&](std::string_view part) { return text.find(part) != std::string::npos; });
 }
 
-/// Detects the format of a shell script by evaluating it. This finds a training command that is in
-/// another script or reads its arguments from a file. Returns "" if the evaluation reaches no
-/// training command.
+/// Detects the format of a shell script by evaluating it. Unlike a text search, this works even if
+/// the training command is in another script or reads its arguments from a file. Returns "" if the
+/// evaluation reaches no training command.
 std::string_view format_by_evaluation(const std::string& text, const std::string& file) {
   if (!text.starts_with("#!") && !is_listed(file, "*.sh *.bash *.slurm *.sbatch")) return "";
   try {
@@ -123,8 +123,8 @@ void refuse_foreign_format(const FlagList& settings) {
 std::string_view format_of(const std::string& text, const std::string& file) {
   const bool is_named = is_listed(lower_case(file), "*.yaml *.yml *.toml *.json");
   refuse_python_program(text, file);
-  // For YAML, TOML and JSON files, use a keyword match only as a fallback, because the keyword may
-  // be in a comment.
+  // YAML, TOML and JSON files are identified by their parsed keys. For them, the text search
+  // (`by_words`) is only a fallback, because it also matches inside comments.
   const std::string_view by_words = format_by_words(text);
   if (!is_named && !by_words.empty()) return by_words;
   if (!is_named) {

@@ -77,8 +77,9 @@ FrameworkRun read_settings_input(RunInput& input) {
   return read(settings, input.options);
 }
 
-/// Collects the configuration files of a fine-tuning run. If the input is a launch script, the
-/// entries of `settings` (--set) that are shell variables of the script are applied and removed.
+/// Collects the configuration files of a fine-tuning run. `settings` holds the user's --set
+/// overrides. If the input is a launch script, overrides of its shell variables are applied here
+/// and removed from `settings`.
 DescribedRun described_run(const RunInput& input, std::map<std::string, std::string>& settings) {
   std::vector<RunFile> further;
   for (const std::string& file : input.further_files) {
@@ -122,8 +123,8 @@ std::int64_t assumed_machine_gpus(RunInput& input) {
   return input.machine_gpus;
 }
 
-/// Returns the suggested option, such as "--gpus N", for each guessed setting of `described` that
-/// the user has not specified.
+/// Returns the command-line options, such as "--gpus N", with which the user can replace the
+/// importer's guesses. Skips the settings that the user has already specified.
 std::vector<std::string> open_guesses(const DescribedRun& described, const RunInput& input) {
   std::vector<std::string> guessed;
   for (const GuessedSetting& guess : described.guessed) {
@@ -162,8 +163,8 @@ void complete_gpus(DescribedRun& described, RunInput& input) {
   throw Error(ErrorKind::kUsage, std::move(described.gpu_problems));
 }
 
-/// Returns whether an assumption is about the number of GPUs, or about a variable of the script
-/// such as GPUS_PER_NODE.
+/// Returns whether `note` reports an assumed GPU count, or an assumed value for a script variable
+/// whose name starts with "GPU", such as GPUS_PER_NODE.
 bool concerns_gpu_count(const Note& note) {
   return note.code == kGpuCountCode ||
          std::ranges::any_of(split_at(field_value(note.fields, "variables"), ", "),
@@ -195,7 +196,8 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     problems.back().related.emplace_back("--set");
     throw Error(error.kind(), std::move(problems));
   }
-  // Even if the FLOP count reveals ZeRO-3, offloading is unknown, so the sharding remains a guess.
+  // The logged FLOP count can reveal ZeRO-3, but not whether the run offloads to the CPU. So the
+  // sharding is reported as a guess even then.
   const bool guesses_sharding = is_sharding_guessed(described, input, settings, run);
   if (guesses_sharding && shows_zero_3(options.logged_work, run.model)) {
     settings["deepspeed"] = "zero3";
@@ -263,9 +265,9 @@ std::string adopt_own_log(RunInput& input, TrainingLog log) {
   return std::string(format_of_configuration(*input.own_log, has_model));
 }
 
-/// Returns the measurements in the run's log. There are none if the user's `options` change the
-/// logged configuration into a different run. Any other mismatch between log and scenario is an
-/// error.
+/// Returns the measurements in the run's log. Returns none if the user's `options` override the
+/// logged configuration, because the log then measures a different run. Throws Error(kInput) for
+/// any other mismatch between the log and `scenario`.
 LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions& options,
                                   const Scenario& scenario) {
   const TrainingLog& log = *input.log();
@@ -334,7 +336,8 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
 
 std::vector<Note> import_notes(const FrameworkRun& run, const LogMeasurement& measurement) {
   std::vector<Note> notes = setting_notes(run.assumed, run.left_out);
-  // Report the config.json's warnings now, because the scenario stores only the model's sizes.
+  // Report the warnings about the model's config.json now. Later commands cannot, because the
+  // written scenario stores only the model's sizes.
   for (const Problem& problem : run.model.warnings) {
     const Note warning = warning_note(problem);
     notes.push_back(omission_note(warning.code, warning.text, warning.fields));

@@ -32,7 +32,8 @@ struct RunInput {
   std::int64_t machine_gpus = 0;
   std::vector<Note> assumed = {};  ///< the assumptions made by recognize_input()
 
-  /// Stores `log` as `given_log`, keeping any facts that only the previous log had.
+  /// Stores `log` as `given_log`. Values that `log` lacks are filled in from the previous
+  /// `given_log`, if there is one.
   void add_log(TrainingLog log);
   /// Returns the log that supplies the scenario's measurements, or null if there is no log.
   const TrainingLog* log() const { return given_log ? &*given_log : own_log ? &*own_log : nullptr; }

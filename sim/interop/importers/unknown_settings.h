@@ -12,7 +12,7 @@
 namespace stepcast {
 
 struct UnknownSetting {
-  std::string name = {};  ///< as the file spells it
+  std::string name = {};  ///< the setting's name, as spelled in the file
   std::string file = {};
   int line = 0;  ///< 0: not known
 };

@@ -15,9 +15,9 @@ constexpr Micros kClockTolerance = 2;
 /// The number of most recently used streams that are searched for dependencies. A limit is needed
 /// because CUDA graphs use hundreds of streams.
 constexpr std::size_t kStreamsSearched = 16;
-/// The minimum length of a gap in CPU activity from which an unrecorded wait for the device is
-/// inferred. The higher threshold applies to traces with cudaStreamWaitEvent calls. Their events
-/// have not been filtered, so they rarely omit a wait.
+/// The shortest gap in CPU activity that may be interpreted as a wait for the GPU that the trace
+/// omits. The higher threshold applies if the trace has cudaStreamWaitEvent calls. Such a trace has
+/// not been filtered, so it rarely omits a wait.
 constexpr Micros kShortestInferredWait = 20, kShortestWaitIfUnfiltered = 1000;
 /// The maximum delay between the end of a device op and the wake-up of a CPU thread that waits for
 /// it.
@@ -79,11 +79,11 @@ class DependencyFinder {
     return span != calls_.data_loading.end() && span->begin < to;
   }
 
-  /// Returns the op of `stream` that the CPU was probably waiting for during the gap from `host_`
-  /// to `resumed`, or kNoIndex. If the trace has launch events, the op must be the last on its
-  /// stream, run for more than half the gap's length, and end near `resumed`. In traces without
-  /// launch events, and for Gloo, whose waits are not recorded, any op that ends in the gap
-  /// qualifies.
+  /// The CPU paused from the time `host_` until `resumed`. Returns the op of `stream` that it was
+  /// probably waiting for, or kNoIndex. If the trace has launch events, the op must be the last on
+  /// its stream, run for more than half the pause's length, and end near `resumed`. In traces
+  /// without launch events, and for Gloo, whose waits are not recorded, any op that ends in the
+  /// pause qualifies.
   std::uint32_t awaited_in_pause(const Stream& stream, Micros resumed) const {
     const std::uint32_t index =
         timeline_.has_launches ? stream.back() : last_ended(stream, resumed);
@@ -108,9 +108,10 @@ class DependencyFinder {
     host_ = end;
   }
 
-  /// Returns the time of the latest cudaStreamWaitEvent call before the launch of `op` that no
-  /// earlier op has consumed, if any. A compute kernel consumes all pending calls. A collective
-  /// consumes only the latest call, which is the one for its own stream.
+  /// Returns the time of the latest cudaStreamWaitEvent call that precedes the launch of `op` and
+  /// is not yet attributed to an op, or nullopt. If `op` is a compute kernel, all such calls are
+  /// attributed to it. If it is a collective, only the latest is, since that call is the one for
+  /// its stream.
   std::optional<Micros> last_stream_wait(const DeviceOp& op) {
     const std::vector<Micros>& times = calls_.stream_waits;
     for (; stream_wait_ < times.size() && times[stream_wait_] <= op.launch; ++stream_wait_)
@@ -121,7 +122,8 @@ class DependencyFinder {
     return last;
   }
 
-  /// Returns the last op of `stream` that was launched before `told` and has ended at `time`.
+  /// Returns the last op of `stream` that was launched by `told`, the time of a cudaStreamWaitEvent
+  /// call, and that ended by `time`.
   std::uint32_t last_awaited(const Stream& stream, Micros told, Micros time) const {
     const auto later = std::ranges::partition_point(
         stream, [&](std::uint32_t op) { return ops_[op].launch <= told; });
@@ -138,13 +140,16 @@ class DependencyFinder {
     if (recent_.size() > kStreamsSearched) recent_.erase(recent_.begin());
   }
 
-  /// Infers the cross-stream dependencies of `op`. The candidates are the ops on other streams that
-  /// were launched before `op` and ended before it began. `op` depends on a candidate if:
+  /// Infers the cross-stream dependencies of `op`, whose stream is `own`. The candidates are the
+  /// ops on other streams that were launched before `op` and ended before it began. `op` depends on
+  /// a candidate if:
   ///   - the candidate ended after `op` was otherwise ready to start;
-  ///   - `op` is a collective and the candidate is not, so it may have produced the input;
-  ///   - `op` is not a collective, and the candidate was launched before its stream wait; or
-  ///   - `op` is not a collective, the trace has no stream waits, and the candidate is a
-  ///     collective launched after the previous op of the stream `own`.
+  ///   - `op` is a collective and the candidate is not, so the candidate may have produced the
+  ///     collective's input;
+  ///   - `op` is not a collective, and the candidate was launched before the cudaStreamWaitEvent
+  ///     call that precedes `op`; or
+  ///   - `op` is not a collective, the trace has no such calls, and the candidate is a collective
+  ///     launched after the previous op of `own`.
   void find_other_streams(DeviceOp& op, const Stream& own) {
     const std::optional<Micros> told = last_stream_wait(op);
     const Micros ready = own.empty() ? op.launch : std::max(op.launch, ops_[own.back()].end);

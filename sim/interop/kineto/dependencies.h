@@ -8,9 +8,9 @@
 
 namespace stepcast {
 
-/// Fills in DeviceOp::after for every op of `timeline`, and `timeline.waits`. On entry, each op's
-/// `after[0]` must hold the ID of its stream. `blocked` lists the recorded calls in which the CPU
-/// waited for the device.
+/// Infers the ops for which each GPU op of `timeline` waited (DeviceOp::after), and the intervals
+/// in which the CPU waited for the GPU (`timeline.waits`). On entry, each op's `after[0]` must hold
+/// the ID of its stream. `blocked` lists the blocking CPU calls that the trace recorded.
 void infer_dependencies(RankTimeline& timeline, const HostCalls& calls,
                         const std::vector<DeviceWait>& blocked);
 

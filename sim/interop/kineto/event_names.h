@@ -29,7 +29,7 @@ enum class KernelClass : std::uint8_t {
   kOptimizer,
   kOther,
   kCommunication,
-  kMemoryCopy,  ///< a transfer of a copy engine, which is not a kernel
+  kMemoryCopy,  ///< a memory copy that runs on a GPU copy engine, not as a kernel
 };
 /// The names of the compute kernel classes, indexed by KernelClass. All but the last are also
 /// values of KernelInfo::report_class.
@@ -39,7 +39,8 @@ inline constexpr std::size_t kNumComputeClasses = std::size(kComputeClassNames);
 
 /// Returns the class of a GPU kernel, or of an operator that runs on the CPU.
 KernelClass class_of_kernel(std::string_view name);
-/// Returns the class that is called `report_class`, or kOther.
+/// Returns the kernel class whose name is `report_class`, such as "gemm", or kOther if there is
+/// none.
 KernelClass class_named(std::string_view report_class);
 
 /// Returns the nccl-tests name, such as "all_reduce" or "sendrecv", of the collective that `name`

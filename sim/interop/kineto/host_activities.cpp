@@ -5,13 +5,14 @@
 namespace stepcast {
 namespace {
 
-/// A pause between launches is a stall if it exceeds both this and kStallFactor times the typical
-/// pause.
+/// A pause between kernel launches counts as a CPU stall if it is longer than kShortestStall, and
+/// also longer than kStallFactor times the typical pause.
 constexpr Micros kShortestStall = 1000;
 constexpr double kStallFactor = 10;
-/// After a synchronization the GPU's queue is empty, so in any program the GPU waits for the next
-/// few launches, which need not count as launch-bound. If it waits for at least this many launches
-/// in a row, they always count as launch-bound.
+/// A threshold for classifying GPU idle time as launch-bound. A synchronization empties the GPU's
+/// queue, so even an efficient program makes the GPU wait for the next few launches. Those waits
+/// may be blamed on the synchronization. If the GPU waits for this many launches in a row, the
+/// waits always count as launch-bound.
 constexpr std::uint32_t kLaunchesToRefill = 16;
 /// In a CPU-only trace, this many consecutive tiny operators count as launch-bound, because their
 /// time goes to Python and the dispatcher. An operator is tiny if it is shorter than kTinyOperator
@@ -125,8 +126,8 @@ class HostClassifier {
     busy_until_ = now_ = op.end;
   }
 
-  /// Returns whether a sequence of `length` ops, for each of whose launches the device had to wait,
-  /// counts as launch-bound. A short sequence after a synchronization is attributed to the
+  /// Returns whether `length` consecutive ops count as launch-bound, given that the device waited
+  /// for the launch of each. A short sequence after a synchronization is blamed on that
   /// synchronization instead, if the CPU was blocked long enough to have launched those ops.
   bool is_launch_bound(std::uint32_t length) {
     if (timeline_.on_cpu) return length >= kTinyOperatorsInRun;
@@ -146,8 +147,8 @@ class HostClassifier {
       spans.push_back(span);
   }
 
-  /// Ends the current sequence of ops for whose launches the device had to wait, which is
-  /// [run_begin_, index). Sets their `launch_bound` flags if is_launch_bound() holds. The next
+  /// Ends the current sequence of ops, [run_begin_, index), in which the device waited for every
+  /// launch. Marks these ops as launch-bound if is_launch_bound() accepts the sequence. The next
   /// sequence begins at the op `next`.
   void end_run(std::uint32_t index, std::uint32_t next) {
     const bool is_bound = is_launch_bound(index - run_begin_);
@@ -168,14 +169,18 @@ class HostClassifier {
   const HostCalls& calls_;
   const Micros stall_;
   Micros now_;
-  Micros busy_until_;  ///< the end of the kernels launched so far
-  /// The total time that the CPU was blocked in synchronizations, minus the launch time that
-  /// is_launch_bound() has already attributed to them.
+  Micros busy_until_;  ///< the time at which all compute kernels launched so far have finished
+  /// The time that the CPU spent blocked in synchronizations, during which it could have launched
+  /// kernels. When is_launch_bound() blames a launch delay on a synchronization, it deducts that
+  /// delay from this total.
   Micros blocked_ = 0;
   bool follows_wait_ = false;
   std::uint32_t run_begin_ = 0;
-  std::deque<HostSpan> pending_;       ///< CPU time spans that end_run() has yet to classify
-  std::size_t pending_before_op_ = 0;  ///< entries of `pending_` before the last op's launch
+  /// The CPU time spans of the current sequence of ops. They are classified, as launch-bound or
+  /// not, when the sequence ends.
+  std::deque<HostSpan> pending_;
+  /// The number of entries of `pending_` that precede the latest op's launch.
+  std::size_t pending_before_op_ = 0;
   std::size_t loading_ = 0, event_ = 0;
   std::vector<HostSpan> open_;
 };

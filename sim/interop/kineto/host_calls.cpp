@@ -16,7 +16,8 @@ namespace {
 struct OpenEvent {
   Micros end = 0;
   CallContext context = {};
-  std::uint32_t outer_operator = kNoIndex;  ///< the name of the outermost ATen operator
+  /// The outermost enclosing ATen operator, as an index into the trace's event names.
+  std::uint32_t outer_operator = kNoIndex;
   bool is_backward = false, loads_data = false;
 };
 
@@ -74,8 +75,9 @@ class CallWalk {
  private:
   static bool is_aten(const EventName& name) { return name.text.starts_with("aten::"); }
 
-  /// In a CPU-only trace, records the event `index` as a kernel if it is an outermost ATen
-  /// operator, or another operator without child events.
+  /// Treats an operator of a CPU-only trace as a kernel launch. The event `index` qualifies if no
+  /// ATen operator encloses it, and it is either an ATen operator or an operator without child
+  /// events.
   void add_cpu_kernel(std::uint32_t index, const OpenEvent& around) {
     const TraceEvent& event = trace_.host[index];
     const EventName& name = trace_.names[event.name];
@@ -91,8 +93,9 @@ class CallWalk {
       calls_.launches.back().context.cataloged = index;
   }
 
-  /// Scores an event that encloses a collective's launch by how much information it has about the
-  /// collective.
+  /// Scores how informative the CPU event `index` is about the collective that it launches: 3 if it
+  /// records the message size, 2 if its name contains "ccl:", 1 otherwise, and 0 if there is no
+  /// event.
   int facts_about_collective(std::uint32_t index) const {
     if (index == kNoIndex) return 0;
     const TraceEvent& event = trace_.host[index];

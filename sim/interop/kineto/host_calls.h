@@ -1,4 +1,4 @@
-// Walks the nested events of the CPU threads, to find in which operator each kernel was launched.
+// Walks the nested CPU events of a profiler trace to find the operator that launched each kernel.
 #pragma once
 
 #include <deque>
@@ -12,7 +12,9 @@ namespace stepcast {
 struct CallContext {
   /// The innermost operator that kernels_of_operator() can translate into a stepcast kernel.
   std::uint32_t cataloged = kNoIndex;
-  std::uint32_t collective = kNoIndex;  ///< the collective call event with the most metadata
+  /// The enclosing event that calls a collective. If several such events are nested, this is the
+  /// one with the most metadata.
+  std::uint32_t collective = kNoIndex;
   bool in_optimizer = false;
 };
 
@@ -23,7 +25,8 @@ struct HostCall {
   CallContext context;
 };
 
-/// The CPU-side events that the trace analysis uses. All lists of events are ordered by time.
+/// The CPU-side events that the trace analysis uses. The lists of events are ordered by time,
+/// except where noted.
 struct HostCalls {
   std::deque<HostCall> launches;  ///< in a GPU trace, sorted by correlation ID
   std::vector<TracedStep> steps;

@@ -76,7 +76,8 @@ TracedCollective CollectiveTable::describe(const TraceEvent& transfer,
   TracedCollective result{
       .operation = {}, .group = arguments.group.substr(0, 64), .ranks = members(arguments)};
   if (has_control_characters(result.group)) result.group = "?";
-  // NCCL runs an all-to-all as a SendRecv kernel, so the kernel's name is tried last.
+  // Infer the collective type from the GPU kernel's name only as a last resort. That name can
+  // mislead: NCCL runs an all-to-all as a SendRecv kernel.
   for (const std::string* name :
        {&arguments.collective, &trace_.names[call.name].text, &trace_.names[transfer.name].text})
     if (result.operation.empty()) {

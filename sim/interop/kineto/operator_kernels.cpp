@@ -168,8 +168,8 @@ std::optional<Dtype> dtype_in_trace(std::string_view type) {
   return {};
 }
 
-/// Returns whether the dimensions of `kernel` are positive, and small enough that its work does not
-/// overflow.
+/// Returns whether the dimensions of `kernel` are positive, and small enough that its FLOP and byte
+/// counts do not overflow.
 bool has_plausible_dims(const Kernel& kernel) {
   const KernelFamily family = info(kernel.kind).family;
   const std::size_t required = family == KernelFamily::kConvolution   ? 8

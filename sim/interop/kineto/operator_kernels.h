@@ -17,7 +17,8 @@ struct OperatorKernels {
   /// The operator's kernels, usually one. A convolution's backward pass may have two, dgrad and
   /// then wgrad. Empty if the call cannot be translated.
   std::vector<Kernel> kernels = {};
-  /// The reason why `kernels` is empty; "" if the trace has no shapes for the operator.
+  /// Why the call could not be translated into kernels. No reason is given if the trace merely
+  /// lacks the operator's shapes.
   std::string_view left_out = {};
 };
 

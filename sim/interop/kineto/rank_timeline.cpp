@@ -156,8 +156,9 @@ class TimelineBuilder {
       if (call.context.cataloged != kNoIndex)
         op.detail = operators_.add(trace_.host[call.context.cataloged], call.context);
     }
-    // Pair the i-th transfer with the i-th collective call, and use the call's start as the launch
-    // time. The transfer itself may start later, because it waits for a worker thread.
+    // In a CPU-only trace, a collective has two events: its call, and its transfer on a worker
+    // thread. Pair them in order, and use the call's start as the launch time, because the transfer
+    // may have to wait for the thread.
     const bool all_called = calls_.collective_calls.size() == calls_.transfers.size();
     for (std::size_t i = 0; i < calls_.transfers.size(); ++i) {
       const TraceEvent& transfer = trace_.host[calls_.transfers[i]];
@@ -169,9 +170,10 @@ class TimelineBuilder {
     std::ranges::stable_sort(ops_, {}, &DeviceOp::begin);
   }
 
-  /// Sorts the ops by launch time. An op whose launch is missing gets the previous op's launch
-  /// time. In a trace without any launches it gets its own start time instead, unless it is a
-  /// queued collective (DeviceOp::only_queued).
+  /// Sorts the ops by launch time. An op without a launch event gets the previous op's launch time.
+  /// If the trace has no launch events at all, an op's start time serves as its launch time
+  /// instead, except for a collective that starts right after the previous op on its stream
+  /// (DeviceOp::only_queued).
   void order_by_launch() {
     std::map<std::uint32_t, const DeviceOp*> last_of_stream;
     Micros last = -kNever;

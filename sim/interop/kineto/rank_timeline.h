@@ -34,9 +34,9 @@ struct DeviceOp {
   /// RankTimeline::kernels, or kNoIndex.
   std::uint32_t detail = kNoIndex;
   KernelClass kernel_class{};
-  /// Set for a collective that was queued after another one in a trace without launch events. Its
-  /// launch time and the kernel that produced its input are unknown, so it depends only on its own
-  /// stream.
+  /// True for a collective that was queued after another collective, in a trace without launch
+  /// events. Its launch time and the kernel that produced its input are then unknown, so its only
+  /// recorded dependency is the previous op on its stream.
   bool only_queued = false;
   bool launch_bound = false;  ///< the op runs in a period when the device waits for launches
 
@@ -58,8 +58,8 @@ struct DeviceWait {
 enum class HostActivity : std::uint8_t {
   kDataLoading,
   kStall,           ///< a long time without a launch or a wait
-  kLaunchBound,     ///< launching, while the device has nothing to do
-  kLaunchingAhead,  ///< launching, while the GPU still has work
+  kLaunchBound,     ///< the CPU launches kernels while the device is idle
+  kLaunchingAhead,  ///< the CPU launches kernels while the GPU still has work
 };
 
 struct HostSpan {
@@ -118,7 +118,9 @@ struct RankTimeline {
   std::vector<EventName> names;
   TimeSplit split;
 
-  std::vector<TracedStep> steps;  ///< the annotated steps that launch kernels; may be empty
+  /// The training steps that the trace marks with ProfilerStep#N, except those that launch no
+  /// kernels. May be empty.
+  std::vector<TracedStep> steps;
   std::int64_t optimizer_steps = 0;
   /// The start of the first step and the end of the last step. Kernels launched before the first
   /// step are outside this window.
@@ -127,8 +129,9 @@ struct RankTimeline {
   /// The fraction of the traced steps that `ops` covers. It is less than 1 if the trace was
   /// truncated to kMaxGraphOps ops.
   double graph_share = 1;
-  Micros end = 0;  ///< end time of the graph
-  /// The start and end of the graph on the CPU, which may run ahead of the device.
+  Micros end = 0;  ///< the time at which the last op in `ops` ends on the device
+  /// The start and end of the CPU interval in which `ops` were launched. The CPU may run ahead of
+  /// the device.
   Micros host_begin = 0, host_end = 0;
   std::deque<DeviceOp> ops;       ///< in launch order
   std::vector<DeviceWait> waits;  ///< sorted by time and non-overlapping

@@ -41,7 +41,8 @@ struct EventName {
   std::string text;
   EventRole role{};
   KernelClass kernel_class{};
-  bool is_cataloged = false;  ///< whether operator_kernels.h can translate this operator
+  /// True if this PyTorch operator can be translated into stepcast kernels (operator_kernels.h).
+  bool is_cataloged = false;
 };
 
 /// The "args" of an operator or collective event, as the unparsed text from JsonScanner::value(). A

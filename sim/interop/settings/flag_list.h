@@ -84,7 +84,8 @@ class FlagList {
   /// The contents of the JSON files that flags such as --deepspeed-config refer to, keyed by path.
   /// Unavailable files are omitted.
   std::map<std::string, std::string> config_files;
-  std::vector<Problem> gpu_problems;  ///< why a command's number of GPUs is unknown, if it is
+  /// Errors that explain why the command's GPU count could not be determined.
+  std::vector<Problem> gpu_problems;
 
  private:
   std::string file_;

@@ -14,7 +14,8 @@ namespace stepcast {
 
 namespace {
 
-/// Returns a scalar in JSON's spelling. A quoted scalar, which has the tag "!", stays unchanged.
+/// Returns a YAML scalar as JSON would write it, such as "true" for "yes". A quoted scalar, to
+/// which yaml-cpp gives the tag "!", stays unchanged.
 std::string text_of_scalar(const YAML::Node& node) {
   return node.Tag() == "!" ? node.Scalar() : yaml_scalar(node.Scalar());
 }
@@ -94,8 +95,8 @@ void require_one_document(std::string_view text, const SettingList& settings) {
 }  // namespace
 
 void read_yaml(const std::string& text, SettingList& settings) {
-  // yaml-cpp builds the entire tree before its nodes can be counted, so first limit the commas,
-  // each of which can create a node.
+  // Limit the size of the document before yaml-cpp builds its entire tree in memory. Each comma can
+  // create a node, so the number of commas is checked against the node limit.
   settings.check_nodes(static_cast<std::size_t>(std::ranges::count(text, ',')), 0);
   try {
     read_yaml_node(YAML::Load(text), "", 0, settings);

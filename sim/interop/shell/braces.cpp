@@ -42,8 +42,8 @@ bool is_bare_text(const WordPart& part) {
   return part.kind == WordPart::Kind::kText && !part.is_quoted;
 }
 
-/// Returns `word` with an unsupported part prepended, so that it expands to an unknown value. The
-/// original parts are kept, so that any flags in the word can still be detected.
+/// Marks the shell word `word` as expanding to an unknown value, by prepending a WordPart of kind
+/// kUnsupported. The word's original text is kept, so that any flags in it can still be detected.
 std::vector<Word> unmodeled(const Word& word) {
   Word result = word;
   result.parts.insert(result.parts.begin(),

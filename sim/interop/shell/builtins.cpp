@@ -63,8 +63,8 @@ void Interpreter::run_simple(const Command& command) {
     }
     dispatch(command, std::move(words));
     for (const auto& [name, variable] : outer)
-      // If a called function exported the variable, bash may keep the temporary value, so mark the
-      // variable as unknown.
+      // In `X=1 f`, bash may keep X=1 after the call if the function f exports X. Mark such a
+      // variable as unknown instead of restoring it.
       if (exported_.contains(name))
         environment_.assign(name, unsupported("$" + name, environment_.text(name)));
       else if (variable)
@@ -99,7 +99,8 @@ bool Interpreter::run_builtin(const Fields& words) {
     run_jump(words);
     return true;
   }
-  // Set the default exit status, except for eval, whose code may read the previous $?.
+  // Set $? to the builtin's default exit status before running it. Do not do so for eval, because
+  // the evaluated code may read the previous $?.
   if (name != "eval" || joined(words, 1).empty()) set_status(name != "false");
   if (name == "[" || name == "test") {
     run_test(words);
@@ -174,8 +175,9 @@ void Interpreter::run_jump(const Fields& words) {
     result_.exit_line = budget_.line;
     result_.exit_message = distance >= 0 && distance <= kNearLines ? last_printed_.text : "";
   }
-  // jump() merges the current state with the states of other exits, which may assume more variables
-  // to be unset. Discard those assumptions, since they do not affect the commands that still run.
+  // jump() merges the current state with the states of the script's other exits. The merge may add
+  // variables to `assumed_unset`. Undo those additions, because they do not affect any command that
+  // still runs.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   jump(*scope_.exited);
   environment_.assumed_unset = std::move(assumed_unset);
@@ -269,9 +271,9 @@ void Interpreter::run_shift(const Fields& words) {
     return;
   }
   if (*count > arguments.size()) {
-    // There are fewer known arguments than the shift count. If the script requires arguments, the
-    // user may have supplied only some of them, so let the shift succeed. Otherwise assume that
-    // there are no more, so it fails.
+    // The shift count exceeds the number of known arguments. If the script exits without arguments,
+    // assume that the real run had more than the user gave to the importer, and let the shift
+    // succeed. Otherwise assume that there are no more, so the shift fails.
     const bool has_more = is_open && environment_.caller.required.contains(kArgumentCount);
     if (is_open && !has_more) environment_.assumed_unset.insert(kArgumentCount);
     if (!has_more) return set_status(false);
@@ -283,8 +285,9 @@ void Interpreter::run_shift(const Fields& words) {
         kShifted, arithmetic(environment_.text(kShifted) + "+" + std::to_string(*count), "shift"));
 }
 
-/// Runs read, mapfile or getopts. Only the first `read` from a known input is modeled. In all other
-/// cases the target variables become unknown.
+/// Runs the builtins read, mapfile and getopts. Only `read` is modeled, and only if its input text
+/// is known and has not been read from before. In all other cases the target variables become
+/// unknown.
 void Interpreter::run_read(const Fields& words) {
   const std::string& verb = words[0].text;
   if (verb == "getopts" && words.size() == 3 && parameter({.text = "@"}).values.empty())

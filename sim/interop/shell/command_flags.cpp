@@ -22,8 +22,8 @@ constexpr std::string_view kLauncherOptions =
     "--local-ranks-filter --logs-specs --hostfile --include --exclude --launcher --launcher-args "
     "--ssh-port";
 
-/// Options of mpirun, srun and container runtimes that take a value. The value cannot be a
-/// launcher, so it can be skipped even if it is unknown.
+/// Options of mpirun, srun and container runtimes that take a value. That value is never a launcher
+/// such as torchrun, so the importer can skip it even if it cannot be evaluated.
 constexpr std::string_view kOuterOptions =
     "-x -H -B -v -e -np -hostfile -machinefile -npernode --np --npernode --machinefile --host "
     "--bind --jobid";
@@ -51,14 +51,15 @@ std::size_t program_index(const Fields& words, const std::string& marker) {
     const std::string flag = flag_name(words[i].text);
     if (flag == marker || (is_bare_list && !flag.empty() && !is_launcher_option(flag))) break;
     const bool is_module = i > 0 && words[i - 1].text == "-m" && !is_launcher(words[i]);
-    // Without a preceding launcher, this module may itself launch the program, so keep it only as a
-    // fallback.
+    // If no known launcher such as torchrun precedes this `-m` module, the module may itself be a
+    // launcher. Use it as the training program only if no other is found.
     if (is_module && std::none_of(words.data(), &words[i], is_launcher)) {
       if (is_python_module(words, i)) python_module = i;
       continue;
     }
     if (!flag.empty() || (!words[i].text.ends_with(".py") && !is_module)) continue;
-    // Prefer a program named pretrain*, because any Python script before it only launches it.
+    // Prefer a script named pretrain*. Any Python script earlier on the command line is only a
+    // launcher for it.
     if (base_name(words[i].text).starts_with("pretrain")) return i;
     found = std::min(found, i);
   }
@@ -87,7 +88,8 @@ class CommandReader {
         return !flag.empty() && !is_launcher_option(flag);
       };
       first = std::ranges::find_if(words_, begins_arguments) - words_.begin();
-      // No program was found, so any unknown word may hide the program and its first flags.
+      // The command names no training program. Any word that could not be evaluated might expand to
+      // the program and its first flags, so report such words as problems of the whole import.
       read_launcher(first, result_.problems);
     }
     read_arguments(first);
@@ -95,11 +97,14 @@ class CommandReader {
   }
 
  private:
-  /// The role of the next word if it is a value rather than a flag. It determines whether that word
-  /// may be unknown.
+  /// The role that the next shell word has if it is a value rather than a flag. The role determines
+  /// whether the import can proceed if that word cannot be evaluated.
   enum class Place : std::uint8_t {
-    kFreeValue,  ///< the first value of a flag for which FlagRules::takes_any_value holds
-    kHarmless,   ///< a later value of such a flag, or any value of an ignorable flag
+    /// The first value of a flag whose value is not needed to import the run
+    /// (FlagRules::takes_any_value).
+    kFreeValue,
+    /// A further value after a kFreeValue, or any value of a flag that the import can ignore.
+    kHarmless,
     kRelevant,
   };
 
@@ -116,8 +121,9 @@ class CommandReader {
     }
   }
 
-  /// Reads the node and process counts from the launcher's words, which precede the index `end`.
-  /// Each unknown word that may expand to an option is reported in `problems`.
+  /// Reads the node and process counts from the launcher's arguments, which are the words before
+  /// index `end`. A word that cannot be evaluated, and that might expand to an option, is reported
+  /// in `problems`.
   void read_launcher(std::size_t end, std::vector<Problem>& problems) {
     // Start after the last launcher name, such as torchrun. Earlier options belong to outer
     // commands such as srun.
@@ -149,7 +155,8 @@ class CommandReader {
       if (is_one_of(flag, {"--nnodes", "--num-nodes"})) sizes["--nnodes"] = value;
       if (is_one_of(flag, {"--nproc-per-node", "--num-gpus"})) sizes["--nproc-per-node"] = value;
     }
-    // With --num-gpus, DeepSpeed's launcher may still take the number of nodes from its hostfile.
+    // --num-gpus does not imply a single node, because DeepSpeed's launcher may take the node count
+    // from its hostfile.
     result_.may_have_nodes |=
         std::any_of(words_.data(), words_.data() + end,
                     [](const Field& word) { return flag_name(word.text) == "--num-gpus"; });
@@ -158,9 +165,10 @@ class CommandReader {
     if (sizes.empty() && !has_launcher) read_process_count(end);
   }
 
-  /// Detects a Python wrapper with custom options that starts the program at index `end`. The
-  /// wrapper is recorded as the pseudo-flag "launcher=NAME", so that it is reported as an unknown
-  /// setting. Its options may determine the parallelism, as Varuna's do.
+  /// Detects whether the training program, the word at index `end`, is started by a Python wrapper
+  /// that has custom options. Such options may determine the parallelism, as Varuna's do. The
+  /// wrapper is therefore recorded as the pseudo-flag "launcher=NAME", which gets reported as an
+  /// unknown setting.
   void read_wrapper(std::size_t end) {
     const Field* wrapper = nullptr;
     for (std::size_t i = 1; i < end; ++i) {
@@ -204,7 +212,7 @@ class CommandReader {
   }
 
   void add_size(const std::string& flag, Field value) {
-    // An elastic range MIN:MAX with equal bounds is a fixed number.
+    // torchrun's elastic syntax MIN:MAX specifies a fixed size if both bounds are equal.
     if (const std::string least = value.text.substr(0, value.text.find(':'));
         value.text == least + ":" + least)
       value.text = least;
@@ -223,9 +231,10 @@ class CommandReader {
     return text.substr(std::min(text.find(kMarkerBegin), text.size()));
   }
 
-  /// Returns whether the word `text` leads to the same imported run for every possible value of its
-  /// unknown parts. Updates `place` to the role of the next word. `is_optional` means that the word
-  /// is present in only some branches of an undecided condition.
+  /// Returns whether the shell word `text` imports the same way regardless of its unknown parts,
+  /// such as variables whose values are not known. Updates `place` to the role of the next word.
+  /// `is_optional` means that the word's presence depends on a condition that could not be
+  /// evaluated.
   bool is_safe(const std::string& text, bool is_optional, Place& place, int depth = 0) {
     if (const Unknown* const choice = unknowns_.whole(text);
         choice && !choice->alternatives.empty())
@@ -242,8 +251,8 @@ class CommandReader {
              (is_known(text) || place != Place::kRelevant);
     }
     if (before == Place::kFreeValue) place = Place::kHarmless;
-    // A conditional word with shell metacharacters is unsafe, because `eval` may expand or execute
-    // it.
+    // A word that is only conditionally present and contains shell metacharacters is unsafe,
+    // because `eval` may expand or execute it.
     if (is_optional && text.find_first_of(";&|`$\"'") != std::string::npos &&
         before != Place::kFreeValue)
       return false;
@@ -295,8 +304,9 @@ class CommandReader {
       const bool is_first_value = has_flag && flags.back().values.empty() && !may_be_flags;
       const bool follows_relevant = place == Place::kRelevant;
       const bool is_safe_alone = !has_unknowns || is_safe(word.text, /*is_optional=*/false, place);
-      // A value that follows conditional flags is ambiguous: if they are absent, it belongs to the
-      // preceding flag.
+      // Detect a word that only conditionally expands to flags, and is followed by a value. That
+      // value is ambiguous: it belongs to the last of those flags if they are present, and
+      // otherwise to the flag before them.
       const bool splits_values = name.empty() && may_be_flags && place == Place::kRelevant &&
                                  i + 1 < words_.size() && is_known(words_[i + 1].text) &&
                                  flag_name(words_[i + 1].text).empty();
@@ -304,8 +314,9 @@ class CommandReader {
       if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);
-      // Do not store an unknown word as a value of the current flag if it may expand to flags, or
-      // if it is only whitespace that differs between the branches of a condition.
+      // Do not store a word that could not be evaluated as a value of the current flag in two
+      // cases: if it may expand to flags, or if it expands to nothing but whitespace in every
+      // branch of a condition.
       const bool is_no_value =
           !is_known(word.text) && (may_be_flags || (is_safe_alone && follows_relevant));
       if (!has_flag || (name.empty() ? is_no_value : equals == std::string::npos)) continue;

@@ -28,8 +28,8 @@ struct FlagRules {
 namespace shell {
 
 struct CommandFlags {
-  /// The program (kProgramFlag), its flags, and the launcher's --nnodes and --nproc-per-node
-  /// or --world-size.
+  /// The training script's flags, the script's path as the pseudo-flag kProgramFlag, and the
+  /// launcher's --nnodes and --nproc-per-node or --world-size.
   std::vector<Flag> flags = {};
   std::vector<Problem> problems = {};  ///< errors for unevaluated words that may change the run
   /// Errors for unevaluated words that affect only the GPU count.

@@ -285,9 +285,9 @@ ParsedScript parse_script(std::string_view text, int line, Budget& budget) {
   ParsedScript parsed;
   budget.spend(text.size());
   parsed.commands = Parser(text, line, budget, parsed.flag_variables).script();
-  // Also add variables from commented-out assignments such as `# ARGS="--fp16"` to
-  // `flag_variables`. They are then assumed to be unset, rather than inherited from the environment
-  // with an unknown value.
+  // Also add variables from commented-out assignments, such as `# ARGS="--fp16"`, to
+  // `flag_variables`. A later $ARGS is then treated as unset, instead of as an unknown value from
+  // the environment.
   for (const std::string& row : split_at(text, "\n")) {
     const std::size_t begin = row.find_first_not_of("# \t"), equals = row.find('=');
     if (row.find('#') > begin || equals == std::string::npos) continue;

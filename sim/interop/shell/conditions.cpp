@@ -105,8 +105,8 @@ class Interpreter::Test {
     if (is_last || tokens_[at_].text.size() != 2 || tokens_[at_].text[0] != '-')
       return is_set(operand());
     const std::string operation = tokens_[at_++].text;
-    // [ -n $X ] with an unquoted operand is true even if X is empty, because it then becomes [ -n
-    // ]. So the value of X need not be known.
+    // The test `[ -n $X ]` is always true if $X is unquoted, so the value of X need not be known.
+    // An empty X leaves only the word -n, which is itself a non-empty string.
     if (operation == "-n" && tokens_[at_].is_spread && tokens_.size() == at_ + 1)
       return take(tokens_[at_].text);
     const std::string text = operand();
@@ -144,8 +144,8 @@ class Interpreter::Test {
     std::string right = operand(is_equality);
     if (is_skipping_) return false;
     if (is_equality) {
-      // The idiom [ "x$A" = x ] tests whether A is empty. As for -z, assume that an environment
-      // variable A is unset.
+      // The idiom [ "x$A" = x ] tests whether A is empty. Treat it like [ -z "$A" ]: if A would
+      // come from the environment, assume that it is unset.
       if (!may_vanish && is_known(right) && known_part(left) == right) left = assuming_unset(left);
       if (!is_known(left + right)) return std::nullopt;
       return (words_ != nullptr ? matches_pattern(left, right) : left == right) == (how != "!=");

@@ -72,7 +72,8 @@ std::string Environment::either(const std::string& one, const std::string& other
                  .alternatives = {one.substr(common), other.substr(common)}};
   choice.has_flags = unknowns.has_flags(one.substr(common) + " " + other.substr(common));
   choice.is_nonempty = is_empty(one) == false && is_empty(other) == false;
-  // The space separates the last common word from the unknown suffix, so that the word stays known.
+  // Put a space between the common prefix and the placeholder for the unknown rest. Otherwise the
+  // last word of the prefix would join the placeholder and become unknown too.
   return one.substr(0, common) + (common > 0 ? " " : "") + unknowns.marker(choice, budget);
 }
 
@@ -98,8 +99,8 @@ Variable Environment::absent(const std::string& name, const State& from) {
   if (!from.unread.empty())
     return {.values = {{.text = unknown("$" + name, from.unread, ""), .is_spread = true}}};
   if (!is_name(name)) return {};
-  // If the script assigns flags to this variable elsewhere, such as in a branch that was not taken,
-  // assume that it is unset rather than inherited from the environment.
+  // If the script assigns command-line flags to this variable elsewhere, such as in a branch that
+  // was not taken, assume that the variable is unset rather than inherited from the environment.
   if (flag_variables.contains(name) && !caller.required.contains(name)) {
     assumed_unset.insert(name);
     return {};
@@ -199,7 +200,8 @@ std::string Environment::assuming_unset(const std::string& text) {
 
 std::optional<bool> Environment::is_empty(std::string_view text) const {
   if (is_known(text)) return text.empty();
-  // Spaces do not prove that the value is nonempty, because either() may have inserted one.
+  // Spaces do not prove that the value is nonempty, because merging the values from two branches of
+  // the script may have inserted a space.
   if (known_part(text).find_first_not_of(' ') != std::string::npos ||
       std::ranges::any_of(unknowns.in(text), &Unknown::is_nonempty))
     return false;
@@ -249,8 +251,9 @@ Variable Environment::merged(const Variable& one, const Variable& other, const s
   const std::size_t common =
       std::ranges::mismatch(one.values, other.values).in1 - one.values.begin();
   result.values.resize(common);
-  // The differing elements must become a single unknown field. The leading space prevents either()
-  // from splitting off a common prefix.
+  // Replace the array elements from the first difference onward with a single unknown value.
+  // either() would keep leading words that both alternatives share as known text, so prepend a
+  // space to one alternative to prevent that.
   result.values.push_back(
       {.text = either(joined(one.values, common), " " + joined(other.values, common), cause),
        .is_spread = true});
@@ -263,9 +266,9 @@ void Environment::merge(State other, const std::string& cause) {
     state = std::move(other);
     return;
   }
-  // Returns the reason to report for a variable that is missing in the branch `side`. If only that
-  // branch ran code that could not be read, that code is the reason; otherwise it is the branch
-  // condition.
+  // Returns the explanation for a shell variable whose value is unknown because the branch `side`
+  // did not set it. If only that branch ran code that stepcast could not read, the explanation
+  // names that code. Otherwise it names the branch condition, `cause`.
   const auto cause_of_absence = [&](const State& side) -> const std::string& {
     return side.unread.empty() || state.unread == other.unread ? cause : side.unread;
   };

@@ -13,15 +13,16 @@ namespace stepcast::shell {
 
 /// The name of the internal array variable that holds the positional parameters ($1, $2, ...).
 inline constexpr const char* kArguments = "@";
-/// The internal variable that counts the arguments removed by `shift`. It exists only while the
-/// positional parameters are the script's own arguments, which the user may have given
-/// incompletely.
+/// The internal variable that counts the arguments removed by `shift`, so that $N can be mapped to
+/// the script's original argument number. It exists only while $1, $2, ... are the script's own
+/// arguments, some of which the user may not have supplied.
 inline constexpr const char* kShifted = "@shifted";
 /// The name under which assumptions about the number of the script's arguments are recorded.
 inline constexpr const char* kArgumentCount = "#";
 
-/// The internal variable that holds the working directory after a `cd` below the script's own
-/// folder. $PWD stays unknown, since the script may have been started elsewhere.
+/// The internal variable that holds the working directory after a relative `cd`, resolved against
+/// the script's own folder. $PWD stays unknown, since the script may have been started from another
+/// folder.
 inline constexpr const char* kWorkingFolder = ">folder";
 
 /// What is known about the script's caller.
@@ -29,8 +30,8 @@ struct Caller {
   /// The values given with --set, keyed by variable name or argument number. They also override the
   /// script's own assignments.
   std::map<std::string, std::string> given = {};
-  /// Variables and arguments that are assumed to be set, to unknown values, because the script
-  /// exits without them.
+  /// Variables and arguments that the script requires: it exits if they are unset. They are assumed
+  /// to be set, with unknown values.
   std::set<std::string> required = {};
   std::int64_t gpus_per_node = 0;  ///< 0: not known
   bool is_job_array = false;
@@ -59,9 +60,9 @@ class Environment {
   Variable get(const std::string& name);
   /// Returns the value of a variable or positional parameter as a string.
   std::string text(const std::string& name);
-  /// Sets the values of a variable and keeps its attributes. A value given with --set overrides the
-  /// assignment. The exception is an assignment that has read the variable since
-  /// begin_assignment(), such as X="$X more".
+  /// Sets the values of a variable and keeps its attributes. If the user gave the variable with
+  /// --set, that value is used instead, unless the assignment builds on the old value, as in X="$X
+  /// more". That case is detected by a read of the variable since begin_assignment().
   void assign(const std::string& name, Fields values, bool is_array);
   void assign(const std::string& name, std::string text) {
     assign(name, {{.text = std::move(text)}}, /*is_array=*/false);
@@ -95,9 +96,10 @@ class Environment {
   /// Merges `other` into the current state after a branch on the unknown value `cause`. Variables
   /// that differ between the two states become unknown.
   void merge(State other, const std::string& cause);
-  /// Makes every variable unknown whose value differs between the current state and `other`, and
-  /// adds its name to `widened`. Returns whether a name was new or the state changed otherwise,
-  /// which means that a loop has not yet reached a fixed point.
+  /// Compares the variables before and after a loop iteration (the current state and `other`). Each
+  /// variable that differs becomes unknown, and its name is added to `widened`. Returns whether a
+  /// name was new or the state changed in another way, in which case the loop body must be
+  /// evaluated again.
   bool widen(State other, std::set<std::string>& widened, const std::string& reason);
 
   const Caller& caller;
@@ -106,7 +108,8 @@ class Environment {
   State state;
   std::set<std::string> flag_variables;  ///< variables to which the script assigns flags
   std::set<std::string> assumed_unset;
-  std::string last_tested;  ///< the variable that a condition most recently assumed to be unset
+  /// The last tested variable that was assumed unset because its value is unknown.
+  std::string last_tested;
   std::set<std::string> given_and_read;
   std::map<std::string, int> replaced_lines;  ///< line of each assignment that --set overrides
 

@@ -198,9 +198,9 @@ Pieces Interpreter::with_default(const WordPart& part, const Variable& value) {
     is_missing = environment_.is_empty(text);
     if (!is_missing) is_missing = environment_.is_empty(environment_.assuming_unset(text));
   } else if (unknown != nullptr && !unknown->is_nonempty) {
-    // Without the colon, only an unset variable counts as missing. A variable that the script has
-    // assigned is always set, even if it was copied from an unset variable, so assume "unset" only
-    // for variables that the script has not assigned.
+    // In a form without a colon, such as ${x-y}, only an unset variable counts as missing; an empty
+    // one does not. An assignment always sets a variable, even if it copies an unset one. So assume
+    // that the variable is unset only if the script has not assigned it.
     if (unknown->variable.empty())
       is_missing.reset();
     else if (environment_.find(part.text) == nullptr)

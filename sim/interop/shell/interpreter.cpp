@@ -109,7 +109,8 @@ void Interpreter::branch(const Action& yes, const Action& no) {
 
 void Interpreter::run_if(const Command& command, std::size_t first) {
   const std::vector<Command>& children = command.children;
-  // Loop over the conditions with known results, so that a long `elif` chain does not recurse.
+  // Skip the conditions that are known to be false in a loop, so that a long `elif` chain does not
+  // cause deep recursion.
   for (; first + 1 < children.size(); first += 2) {
     run(children[first]);
     if (is_known(state().status) && state().status != "0") continue;
@@ -183,7 +184,9 @@ void Interpreter::repeat(Loop& loop, const Action& iteration, std::string_view c
   const std::size_t invocations = result_.invocations.size();
   std::set<std::string> widened;
   for (bool is_changing = state().is_reached; is_changing;) {
-    // Discard the calls found by earlier passes, because the final pass covers all iterations.
+    // The loop body is interpreted repeatedly until the variables stop changing. The last
+    // repetition represents all iterations, so discard the command invocations that earlier
+    // repetitions recorded.
     result_.invocations.resize(invocations);
     State after = environment_.snapshot();
     iteration();

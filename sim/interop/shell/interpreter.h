@@ -13,13 +13,15 @@
 
 namespace stepcast::shell {
 
-/// The result of an expansion before it is split into fields.
+/// A fragment of a shell word after expansion and before word splitting.
 struct Piece {
   enum class Kind : std::uint8_t {
     kQuoted,
     kLiteral,   ///< unquoted text of the script
     kExpanded,  ///< the result of an unquoted expansion, subject to word splitting
-    kBreak,     ///< the boundary between two elements of an array, with the text that joins them
+    /// The boundary between two elements of an expanded array. `text` is the separator that is used
+    /// if the elements are joined into one string.
+    kBreak,
   };
   Kind kind = Kind::kQuoted;
   std::string text = {};
@@ -51,7 +53,8 @@ class Interpreter {
 
   /// Evaluates the main script, and fills the EvaluatedScript that was passed to the constructor.
   void run_main(const std::string& text);
-  /// Returns the variable that a condition most recently assumed to be unset.
+  /// Returns the name of the last variable that the script tested and whose value is unknown, so
+  /// that the interpreter assumed it to be unset.
   const std::string& last_tested() const { return environment_.last_tested; }
 
  private:
@@ -62,8 +65,8 @@ class Interpreter {
   struct Loop {
     Landing broken = {}, continued = {};
   };
-  /// The jump targets and local-variable bookkeeping of the current function or subshell. The
-  /// caller's Scope is saved and restored around it.
+  /// The jump targets and local-variable bookkeeping of the current shell function or subshell. The
+  /// caller's Scope is saved on entry and restored on exit.
   struct Scope {
     Landing* exited = nullptr;
     Landing* returned = nullptr;
@@ -105,7 +108,8 @@ class Interpreter {
   void split(const Pieces& pieces, int line, Fields& fields);
   std::string text_of(const Word& word);
   std::string pattern_of(const Word& word);
-  /// Returns the value of an arithmetic expression as text, or the marker of an unknown value.
+  /// Returns the value of an arithmetic expression as text. If only a real run could determine the
+  /// value, returns a placeholder (see values.h).
   std::string arithmetic(const std::string& expression, const std::string& written);
   std::string unsupported(const std::string& written, std::string_view inputs = "");
   Variable parameter(const WordPart& part);
@@ -163,14 +167,20 @@ class Interpreter {
   std::deque<Command> trees_;  ///< owns the parsed scripts, into which function definitions point
   Scope scope_;
   std::string condition_;  ///< the innermost enclosing condition whose result is unknown
-  /// The unknown condition that guarded the latest conditional exit, return, break or continue.
+  /// The last condition with an unknown result under which the script ran exit, return, break or
+  /// continue.
   std::string last_condition_;
-  std::string output_;  ///< the internal variable that captures standard output, if any
-  std::string input_;   ///< standard input
-  Fields launcher_;     ///< the torchrun or mpirun command that started this shell, if any
-  Fields printed_;      ///< printed text that contains the `wanted_` flag
-  Field last_printed_;  ///< the first line of the latest output, for exit messages
-  int serial_ = 0;      ///< counter for unique names of captured outputs and shadowed variables
+  /// The name of the internal shell variable that currently captures standard output, if any.
+  std::string output_;
+  std::string input_;  ///< standard input
+  Fields launcher_;    ///< the torchrun or mpirun command that started this shell, if any
+  /// Script output that contains `wanted_`, the flag that identifies the training command. It is
+  /// evaluated as commands if the script only prints its training command instead of running it.
+  Fields printed_;
+  /// The first line of the script's latest output. If `exit` follows within a few lines, this text
+  /// is reported as the exit message.
+  Field last_printed_;
+  int serial_ = 0;  ///< counter for unique names of captured outputs and shadowed variables
   std::set<std::string> exported_;  ///< the names that were passed to `export`
   int eval_depth_ = 0;
 };

@@ -38,7 +38,7 @@ class Parser {
   [[noreturn]] static void never_closed(int line, std::string_view what);
   [[noreturn]] void unexpected() const;
 
-  // Words.
+  // Parsing of shell words.
   bool sees_word() const;
   std::size_t placeholder_size() const;
   Word word();
@@ -57,7 +57,7 @@ class Parser {
   std::optional<Assignment> assignment();
   Word here_document();
 
-  // Commands.
+  // Parsing of shell commands.
   bool sees_keyword(std::string_view keyword) const;
   bool take_keyword(std::string_view keyword);
   void close(std::string_view keyword, const Command& command, std::string_view opening);

@@ -144,9 +144,9 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
       return entry.first[0] != '>' && entry.first != "PWD" && !entry.second.is_exported;
     });
     for (auto& [name, variable] : variables) {
-      // Make a variable unknown if the child may not inherit it. This applies to variables that
-      // only some branches export. It also applies to arrays: bash does not export them, but the
-      // variable may be an array in only some branches.
+      // Mark a variable as unknown if it is uncertain whether the child shell inherits it. That is
+      // so if only some branches of the script export it. It is also so for an array: bash does not
+      // export arrays, but the variable may be a plain string in other branches.
       if (variable.is_array || (variable.may_be_unexported && is_known(joined(variable.values))))
         variable.values = {{.text = unsupported("$" + name, joined(variable.values))}};
       variable = {.values = std::move(variable.values), .is_exported = variable.is_exported};
@@ -194,8 +194,8 @@ bool Interpreter::run_shell(const Fields& words, std::size_t shell) {
     if (is_short && at->text.ends_with('o') && at + 1 != words.end()) ++at;
   }
   Fields arguments(at, words.end());
-  // Do not evaluate a script that resubmits itself with sbatch a second time, since it describes
-  // the same run.
+  // If the script submits itself with sbatch, do not evaluate it again: the submitted copy
+  // describes the same run.
   if (submits && !arguments.empty() && at->text == environment_.text("0")) return true;
   const std::optional<std::string> text = arguments.empty() ? input_
                                           : has_command     ? at->text
@@ -230,7 +230,7 @@ bool Interpreter::run_inner_script(const Fields& words) {
       run_shell(words, shell - words.begin()))
     return true;
   // Programs such as ssh take a shell command as a string argument. If an argument contains the
-  // `wanted_` flag, evaluate it as a script.
+  // flag that identifies the training command (`wanted_`), evaluate that argument as a script.
   for (auto at = words.begin() + 1; at != words.end() && at <= shell; ++at) {
     const std::size_t begin = at->text.find_first_not_of(kBlanks);
     if (at->text.find(wanted_ + " ") == std::string::npos || at->text[begin] == '-') continue;
@@ -240,8 +240,8 @@ bool Interpreter::run_inner_script(const Fields& words) {
   return false;
 }
 
-/// Handles a command that may run shell code which stepcast cannot read. If that code may set
-/// variables, makes them unknown. Returns an explanation for the user if the code may add flags to
+/// Handles a command that may run shell code that stepcast cannot read. Marks the variables that
+/// such code may set as unknown. Returns an explanation for the user if the code may add flags to
 /// the command, and "" otherwise.
 std::string Interpreter::unread_code(const Fields& words) {
   const std::string& name = words[0].text;

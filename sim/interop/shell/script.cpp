@@ -70,8 +70,9 @@ void Interpreter::run_main(const std::string& text) {
   scope_.exited = &exited;
   run_text(text, 0);
   if (state().is_reached) result_.exit_line = 0;
-  // Merge in the states of early exits, but restore `assumed_unset` afterward. Variables that are
-  // unset only because of an early exit must not be reported as assumptions about the environment.
+  // Merge the variables of the execution paths that exited early into the final state. Restore
+  // `assumed_unset` afterward: a variable that is unset only because a path exited before assigning
+  // it must not be reported as an assumption about the user's environment.
   std::set<std::string> assumed_unset = environment_.assumed_unset;
   land(exited);
   environment_.assumed_unset = std::move(assumed_unset);

@@ -25,16 +25,16 @@ struct Invocation {
   Fields words = {};
   int line = 0;
   int caller_line = 0;  ///< line of the outermost enclosing function call; 0: none
-  /// If the invocation depends on a condition with an unknown result, the marker (see values.h) of
-  /// that condition.
+  /// If the command runs only under a condition that could not be evaluated, this is the
+  /// placeholder for that condition (a marker; see values.h).
   std::string condition = {};
-  /// The exported variables with known values. Recorded only if the call contains
-  /// evaluate_script()'s `wanted` flag.
+  /// The exported variables with known values. Recorded only for a training command, that is, one
+  /// that contains the `wanted` flag passed to evaluate_script().
   std::map<std::string, std::string> environment = {};
-  /// The contents of the files given with --deepspeed-config and --hostfile, keyed by path.
-  /// Unavailable files are omitted.
+  /// The contents of the files given with --deepspeed-config and --hostfile, keyed by path. Files
+  /// whose contents are not available are omitted.
   std::map<std::string, std::string> config_files = {};
-  std::string folder = {};  ///< the directory set by `cd`; recorded only with the `wanted` flag
+  std::string folder = {};  ///< the directory set by `cd`; recorded only for a training command
 };
 
 struct EvaluatedScript {
@@ -56,12 +56,14 @@ struct EvaluatedScript {
   std::vector<std::string> unread_names = {};
 };
 
-/// Sanitizes a script: removes a byte order mark and carriage returns, and replaces the bytes 0 to
-/// 2 with '?', so that the text cannot contain markers of unknown values.
+/// Returns a script's text without its byte order mark and carriage returns. Also replaces the byte
+/// values 0 to 2 with '?', because the interpreter uses such bytes to mark values that it cannot
+/// evaluate.
 std::string plain_script(std::string_view text);
 
-/// Returns whether `text` may contain `flag`, spelled with dashes or underscores. The possible
-/// values of the unknown parts of `text` are searched too.
+/// Returns whether `text` may contain `flag`, spelled with dashes or underscores. Where `text` has
+/// a placeholder for a value that could not be evaluated, the candidates for that value in
+/// `unknowns` are searched too.
 bool has_flag(const Unknowns& unknowns, std::string_view text, const std::string& flag);
 
 /// Evaluates `text`, the contents of the script `file`. Other scripts that it sources or starts are

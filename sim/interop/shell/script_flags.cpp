@@ -44,8 +44,9 @@ class TrainingCommandFinder {
   std::vector<Invocation> find(std::vector<Problem>& problems) {
     std::vector<Invocation> found = among(script_.invocations);
     if (!found.empty()) return with_stray_flags(std::move(found), problems);
-    // No command visibly has the marker flag. Consider Python and launcher commands with
-    // unevaluated words, since those words may expand to the flags.
+    // No command literally contains `rules_.marker`, the flag that every training command has.
+    // Consider Python and launcher commands with words that could not be evaluated, since those
+    // words may expand to the training flags.
     for (const Invocation& call : script_.invocations)
       if ((has_word(call, "torchrun deepspeed *.py") ||
            !shell::is_known(shell::base_name(call.words[0].text))) &&
@@ -108,9 +109,10 @@ class TrainingCommandFinder {
     return found;
   }
 
-  /// Handles lines that begin with a flag. If the file is a bare list of flags, returns them joined
-  /// into one command. Otherwise such a line indicates a missing backslash, which is reported in
-  /// `problems` if the line's flags affect the run. In all other cases returns `found`.
+  /// Handles script lines that begin with a flag instead of a command. If the file is a bare list
+  /// of flags, returns them joined into one command. Otherwise the previous line lacks a backslash:
+  /// if the lost flags affect the run, adds a problem and returns no commands. In all other cases,
+  /// returns the commands `found` unchanged.
   std::vector<Invocation> with_stray_flags(std::vector<Invocation> found,
                                            std::vector<Problem>& problems) const {
     const std::vector<Invocation>& calls = script_.invocations;
@@ -175,9 +177,9 @@ std::string run_identity(const CommandFlags& command, const FlagRules& rules) {
   return identity + (command.gpu_problems.empty() ? "" : "?");
 }
 
-/// Returns the command's flags, followed by the flags from --set. `may_have_nodes` means that the
-/// rest of the script, such as its #SBATCH lines, suggests several nodes. The GPU count is then
-/// unknown unless --nnodes is given.
+/// Returns the command's flags, followed by the flags from --set. `may_have_nodes` is true if the
+/// rest of the script, such as its #SBATCH lines, suggests a multi-node run. If such a run has no
+/// --nnodes, the result's `gpu_problems` reports that the number of nodes is missing.
 FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_have_nodes,
                       const std::map<std::string, std::string>& variables) {
   std::vector<Flag> all = with_set_flags(std::move(command.flags), variables);
@@ -211,8 +213,8 @@ FlagList flags_with_known_values(const CommandFlags& command, const std::string&
   return {file, std::move(flags)};
 }
 
-/// If rules.reject_other_runs() rejects every one of `calls`, returns its error for the first call.
-/// Otherwise returns nothing.
+/// Checks whether every command in `calls` is a kind of run that cannot be imported, such as
+/// inference. If so, returns the error for the first command. Otherwise returns nullopt.
 std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
                                          const EvaluatedScript& script, const FlagRules& rules,
                                          const std::string& file) {
@@ -311,8 +313,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     if (!has_command)
       std::ranges::copy_if(script.invocations, std::back_inserter(calls),
                            [](const Invocation& call) { return has_word(call, "*.py"); });
-    // Report an unsupported kind of run first, so that the user does not supply the missing values
-    // only to learn that the run cannot be imported.
+    // If the script is an unsupported kind of run, report that before any unknown variables.
+    // Otherwise the user would supply their values only to learn that the run cannot be imported.
     if (const std::optional<Error> other = error_of_other_runs(calls, script, rules, file)) {
       const bool is_unsupported = other->kind() == ErrorKind::kUnsupported;
       if (has_command && is_unsupported) throw Error(*other);

@@ -9,8 +9,9 @@
 namespace stepcast::shell {
 namespace {
 
-/// A pseudo-variable that is set in the environment of srun's tasks if srun's size options are all
-/// known. The space in its name prevents a clash with a real variable.
+/// A marker that the importer adds to the simulated environment of an srun command if it could
+/// evaluate all of srun's size options. The task count can then serve as the world size. The space
+/// in the name prevents a clash with a real variable.
 constexpr const char* kStepVariable = "SLURM_ step";
 
 /// Adds the SLURM_* variables that the sbatch or srun `options` imply to `variables`. A count that
@@ -67,9 +68,9 @@ SlurmVariables step_variables(const Fields& words) {
   for (bool may_be_value = false; ++word != words.end();) {
     const std::string& text = word->text;
     const bool is_option = text.starts_with('-');
-    // Stop at the program that srun starts, since it may have options such as -n too. The program
-    // is recognized by name, because after an option without a value it would look like that
-    // option's value.
+    // Stop at the program that srun starts, since the program may have its own options such as -n.
+    // Recognize it by name: if it follows an srun option that takes no value, it could otherwise be
+    // mistaken for that option's value.
     if (is_listed(base_name(text), "numactl nice mpi* python* *.py *.sh") && !is_option) break;
     if (!is_option && !may_be_value) {
       if (is_known(text)) break;

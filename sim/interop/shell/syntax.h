@@ -25,7 +25,7 @@ struct WordPart {
   char prefix = 0;                         ///< the # of ${#x} or the ! of ${!x}
   std::string operation = {};              ///< the expansion operator, such as :- in ${x:-y}
   std::shared_ptr<const Word> index = {};  ///< the subscript, if there is one
-  /// The operands of the operation, or the arithmetic expression.
+  /// The operands of an expansion, such as the y of ${x:-y}, or the expression inside $((...)).
   std::vector<std::shared_ptr<const Word>> operands = {};
   std::shared_ptr<const Command> body = {};  ///< the command inside a command substitution
 };
@@ -72,8 +72,8 @@ struct Command {
     /// such as ";;", in `name`.
     kCase,
     kFunction,  ///< the definition of the function `name`; the body is the only child
-    /// `(( words[0] ))`. In the header of a for loop, `name` may be "for", and the command then
-    /// leaves $? unchanged.
+    /// The arithmetic command `(( words[0] ))`. If it is the initializer or the increment of `for
+    /// ((...))`, `name` is "for" and the command leaves $? unchanged.
     kArithmetic,
     kTest,   ///< the `words` between [[ and ]]
     kError,  ///< The rest of the script cannot be parsed; `name` is the reason.
@@ -90,7 +90,8 @@ struct Command {
 
 struct ParsedScript {
   Command commands = {};
-  /// The variables to which the script assigns flags anywhere, even in code that does not run.
+  /// The shell variables that are assigned command-line flags, as in ARGS="--fp16", anywhere in the
+  /// script, even in code that does not run.
   std::set<std::string> flag_variables = {};
 };
 

@@ -9,7 +9,8 @@
 namespace stepcast::shell {
 namespace {
 
-/// Returns `text` with each marker replaced by `replacement(index)`.
+/// Returns `text` with each marker (a placeholder for an unknown value) replaced by
+/// `replacement(index)`, where `index` identifies that value.
 template <typename Replacement>
 std::string with_markers_replaced(std::string_view text, const Replacement& replacement) {
   std::string result;

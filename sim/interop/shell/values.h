@@ -46,14 +46,15 @@ struct Unknown {
   std::string written = {};      ///< how the script refers to the value, such as "$TP"
   std::string reason = {};       ///< why it is unknown, such as "TP is not set by the script"
   bool names_condition = false;  ///< whether `reason` already mentions a branch condition
-  /// If the value is an unmodified environment variable or script argument that may be unset, its
-  /// name. Otherwise empty.
+  /// The name of the environment variable or script argument, if the unknown value is exactly that
+  /// variable and the variable may be unset. Otherwise empty.
   std::string variable = {};
   std::string setting = {};  ///< the variable to give with --set to make the value known
   /// If the value depends on a branch whose condition is unknown, the value in each branch.
   /// Otherwise empty.
   std::vector<std::string> alternatives = {};
-  bool has_flags = false;  ///< whether the value derives from text with flags and may contain some
+  /// Whether the value may contain flags, because it is derived from text that does.
+  bool has_flags = false;
   bool is_nonempty = false;
 };
 
@@ -96,13 +97,16 @@ class Budget {
 /// The table of a script's unknown values. A marker embedded in a text is an index into it.
 class Unknowns {
  public:
-  /// Returns the marker of `unknown`. Equal unknowns have the same marker.
+  /// Returns the marker (placeholder text) that represents `unknown` in a string. Equal unknowns
+  /// have the same marker.
   std::string marker(Unknown unknown, Budget& budget);
   /// Returns the Unknown that each marker in `text` refers to, in order.
   std::vector<const Unknown*> in(std::string_view text) const;
-  /// Returns the unknown if `text` is exactly one marker, or else null.
+  /// If `text` consists of a single marker, returns the Unknown that the marker refers to.
+  /// Otherwise returns null.
   const Unknown* whole(std::string_view text) const;
-  /// Returns `text` with each marker replaced by its spelling in the script.
+  /// Returns `text` with each marker of an unknown value replaced by the script's source text for
+  /// that value.
   std::string shown(std::string_view text) const;
   /// Returns whether `text` has a word that begins with "--", or an unknown part that may contain
   /// such a word.
@@ -113,7 +117,7 @@ class Unknowns {
   std::map<std::string, std::size_t> indices_;
 };
 
-/// Returns `text` without its markers.
+/// Returns `text` without the markers that stand for unknown values.
 std::string known_part(std::string_view text);
 
 struct Variable {
@@ -131,15 +135,16 @@ inline constexpr const char* kSomeFailure = "failure";
 struct Command;
 
 /// All interpreter state that a command can change. Internal data, such as captured output, is
-/// stored in `variables` under names that are invalid in bash. It is then merged like any other
-/// variable after both branches of an unknown condition have run.
+/// stored in `variables` under names that are invalid in bash. When a condition is unknown, both
+/// branches are evaluated and their variables are merged, and this merge then covers the internal
+/// data too.
 struct State {
   std::map<std::string, Variable> variables = {};
   std::map<std::string, const Command*> functions = {};  ///< null: the definition is unknown
   std::string status = "0";                              ///< the last exit status, $?
-  /// Nonempty after the script has run code that could not be read, and then a marker with the
-  /// reason. Variables missing from `variables` are then unknown, because that code may have set
-  /// them.
+  /// Empty until the script runs code that could not be read. From then on, holds an unknown-value
+  /// marker that gives the reason. Variables missing from `variables` are then unknown, because
+  /// that code may have set them.
   std::string unread = {};
   std::string unread_source = {};  ///< an unreadable sourced file, which may have defined functions
   bool exports_all = false;        ///< whether `set -a` is active

@@ -17,8 +17,9 @@ void add_text(Word& word, std::string_view text, bool is_quoted) {
   word.parts.back().text += text;
 }
 
-/// Shortens `text` for an error message: cuts it at the first newline or marker, or after 60
-/// characters, and appends "..." if it was cut.
+/// Shortens `text` for an error message, and appends "..." if anything was removed. The text is cut
+/// after 60 characters, at the first newline, or at the first placeholder for an unknown value
+/// (kMarkerBegin).
 std::string shortened(std::string_view text) {
   const std::size_t size = std::min(text.substr(0, 60).find_first_of("\n\x01"), std::size_t{60});
   return std::string(text.substr(0, size)) + (size < text.size() ? "..." : "");
@@ -118,7 +119,8 @@ void Parser::read_parts(Word& word, std::string_view ends, bool is_quoted) {
 void Parser::read_escape(Word& word, std::string_view ends, bool is_quoted) {
   next();
   if (take("\n")) return;
-  // `ends` is empty only in a here-document, where a backslash does not escape a double quote.
+  // In a here-document, a backslash does not escape a double quote. Only a here-document has no
+  // terminating characters (`ends`).
   const bool escapes = !at_end() && (!is_quoted || is_among(peek(), "$`\\") ||
                                      is_among(peek(), ends) || (peek() == '"' && !ends.empty()));
   add_text(word, std::string(1, escapes ? next() : '\\'), /*is_quoted=*/true);

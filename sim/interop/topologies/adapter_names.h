@@ -22,7 +22,8 @@ AdapterName split_adapter_name(std::string_view description);
 /// Returns the text before the first digit of a host's name, which hosts of the same type share.
 std::string_view host_name_stem(std::string_view name);
 
-/// Returns a name without its last counter: "rack1" for "rack1-tray07", "rack1-7" and "rack1b".
+/// Removes the last numbering suffix from a host name. For example, "rack1-tray07", "rack1-7" and
+/// "rack1b" all become "rack1".
 std::string_view without_last_counter(std::string_view name);
 
 }  // namespace stepcast

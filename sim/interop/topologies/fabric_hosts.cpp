@@ -31,8 +31,9 @@ std::vector<std::string> remove_unlinked_hosts(FabricSketch& sketch) {
 std::vector<HostPort> aligned_ports(const HostSketch& host, const HostSketch& complete) {
   std::vector<HostPort> aligned = complete.ports, rest = host.ports;
   for (HostPort& port : aligned) port.speed = 0;
-  // Match ports to positions by leaf and name first, then by leaf alone, and then to any free
-  // position.
+  // Assign each port of `host` to a port of `complete`: first where the leaf switch and adapter
+  // name match, then where only the leaf switch matches, and finally to any port that is still
+  // unassigned.
   for (int agreements = 2; agreements >= 0; --agreements)
     for (HostPort& position : aligned) {
       const auto port = std::ranges::find_if(rest, [&](const HostPort& own) {
@@ -69,9 +70,9 @@ std::set<std::size_t> main_parts(DisjointSets& parts, const FabricSketch& sketch
   return kept;
 }
 
-/// Treats every `each` consecutive host ports as the network planes of one NIC, and merges their
-/// leaf switches into one. Merges and returns true only if every merged switch consists of exactly
-/// `each` leaves.
+/// Detects a multi-plane network, in which each NIC has `each` consecutive ports on different leaf
+/// switches. Groups the leaves that share a NIC. If every group has exactly `each` leaves, merges
+/// each group into one switch and returns true. Otherwise merges nothing and returns false.
 bool join_planes(std::size_t each, FabricSketch& sketch) {
   DisjointSets joined(sketch.switches.size());
   for (const HostSketch& host : sketch.hosts)

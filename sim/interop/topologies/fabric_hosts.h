@@ -18,8 +18,8 @@ void keep_named_hosts(const std::string& names, FabricSketch& sketch);
 /// are separate rails or planes of the same hosts.
 void keep_connected_hosts(FabricSketch& sketch);
 
-/// Pads or trims every host to exactly `usual` ports. An added port represents a missing link and
-/// has speed 0.
+/// Adds or removes ports so that every host has exactly `usual` ports. An added port represents a
+/// missing link and has speed 0.
 void equalize_ports(std::size_t usual, FabricSketch& sketch);
 
 /// Adds warnings for host links that are missing or whose speed differs from the most common speed.
@@ -33,8 +33,8 @@ void name_short_leaves(FabricSketch& sketch);
 /// their leaf switches are merged. Returns the number of planes.
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch);
 
-/// Multiplies by `factor` the provisional speed of every link whose speed could not be read from
-/// the file.
+/// Links whose speed could not be read from the topology file have a placeholder speed. Multiplies
+/// those speeds by `factor`.
 void scale_unknown_speeds(double factor, FabricSketch& sketch);
 
 /// Formats a bandwidth as in topology files, such as "400 Gb/s".

@@ -13,11 +13,12 @@
 namespace stepcast {
 namespace {
 
-/// The size limits of a fabric that is written as a graph. The topology format limits the switches,
-/// and the limit on NICs keeps the file below a few megabytes.
+/// The size limits of a fabric that is written as an explicit graph of switches and links. The
+/// switch limit comes from the topology file format. The NIC limit keeps the file below a few
+/// megabytes.
 constexpr std::size_t kMaxGraphSwitches = 2048, kMaxGraphNics = 131'072;
 
-/// The most bytes per second that a graph link may have.
+/// The maximum bandwidth, in bytes per second, that is written for a link of a "graph" fabric.
 constexpr double kFastestGraphLink = 1e15;
 
 class FabricWriter {
@@ -89,8 +90,8 @@ class FabricWriter {
     return true;
   }
 
-  /// Returns the number of switches to write for the switch group `group`: `rails_` for a leaf, and
-  /// otherwise 1.
+  /// Returns the number of switches to write for the switch group `group`. A leaf switch of the
+  /// imported file may be split into one switch per rail. Any other group is written as one switch.
   std::size_t copies_of(std::size_t group) const {
     return levels_.groups[group].level == 0 ? rails_ : 1;
   }

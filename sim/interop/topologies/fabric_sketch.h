@@ -20,10 +20,14 @@ inline constexpr std::size_t kMaxFabricBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kMaxFabricHosts = 65'536, kMaxFabricSwitches = 16'384;
 
 struct HostPort {
-  std::string name;               ///< the adapter, such as "mlx5_0"; may be empty
-  std::size_t leaf = 0;           ///< an index into FabricSketch::switches
-  double speed = 0;               ///< link speed (see FabricSketch::has_speeds); 0: link missing
-  std::size_t unknown_speed = 0;  ///< 1-based index into FabricSketch::unknown_speeds; 0: known
+  std::string name;      ///< the adapter, such as "mlx5_0"; may be empty
+  std::size_t leaf = 0;  ///< an index into FabricSketch::switches
+  /// The link speed, or 0 if the link is missing. It is in bytes per second if
+  /// FabricSketch::has_speeds is set, and otherwise a multiple of one node's bandwidth.
+  double speed = 0;
+  /// 0 if the link speed could be parsed; otherwise a 1-based index into
+  /// FabricSketch::unknown_speeds.
+  std::size_t unknown_speed = 0;
 };
 
 struct HostSketch {
@@ -34,7 +38,9 @@ struct HostSketch {
 struct CableSketch {
   std::size_t a = 0, b = 0;  ///< indices into FabricSketch::switches
   double speed = 0;
-  std::size_t unknown_speed = 0;  ///< 1-based index into FabricSketch::unknown_speeds; 0: known
+  /// 0 if the link speed could be parsed; otherwise a 1-based index into
+  /// FabricSketch::unknown_speeds.
+  std::size_t unknown_speed = 0;
 };
 
 struct SwitchSketch {
@@ -66,7 +72,9 @@ struct FabricSketch {
   /// direction. If false, each `speed` is a multiple of one node's bandwidth, and a host has one
   /// port for each leaf switch that it connects to.
   bool has_speeds = true;
-  bool has_blocks = false;  ///< The leaves are Slurm's blocks, which may be NVLink domains.
+  /// Whether the leaf switches represent the blocks of Slurm's block topology, which may be NVLink
+  /// domains.
+  bool has_blocks = false;
   std::vector<Note> notes, warnings;  ///< assumptions and warnings for the user, one sentence each
 };
 
@@ -92,7 +100,9 @@ struct FabricOptions {
   bool is_like_assumed = false;  ///< true if `like` is a default rather than the user's choice
   std::string hosts;             ///< a hostlist, in which * matches any text; empty: all hosts
   double oversubscription = 0;   ///< leaf oversubscription if the file has no speeds; 0: not given
-  std::string nic_bandwidth, host_power, device_profile, network_profile;  ///< empty: not given
+  /// Optional values for the topology fields of the same names; empty if the user did not give
+  /// them.
+  std::string nic_bandwidth, host_power, device_profile, network_profile;
 };
 
 struct ImportedFabric {

@@ -22,8 +22,8 @@
 namespace stepcast {
 namespace {
 
-/// Considers the host ports whose speed is known (if `is_known`) or unknown (otherwise). Returns
-/// their most common `speed` value and the number of these ports.
+/// Returns the most common speed among a set of host ports, and the size of that set. `is_known`
+/// selects the set: the ports with a known speed if true, or those with an assumed speed if false.
 std::pair<double, std::size_t> usual_speed_of(bool is_known, const FabricSketch& sketch) {
   std::map<double, std::size_t> counts;
   std::size_t ports = 0;
@@ -127,8 +127,8 @@ class FabricDescriber {
 
   void select_hosts() {
     const ExpectedHost expected = expected_host();
-    // Give the most common port of unknown speed the expected NIC speed. Divide by its relative
-    // width, because it may have fewer than four lanes.
+    // A port of unknown speed holds only its width so far, relative to a full four-lane port. Scale
+    // these values so that the most common width gets the expected NIC speed.
     const double width = usual_speed_of(false, sketch_).first;
     scale_unknown_speeds(expected.speed / (width > 0 ? width : 1), sketch_);
     if (sketch_.has_speeds) group_adapters(expected, sketch_);
@@ -141,9 +141,9 @@ class FabricDescriber {
     if (options_.hosts.empty()) warn_of_host_names(sketch_);
   }
 
-  /// Keeps the hosts that --hosts selects. If the file has no speeds, the reader sized the uplinks
-  /// for the leaf with the most hosts. The uplinks are then scaled down, so that removed hosts,
-  /// such as login nodes, no longer count.
+  /// Keeps only the hosts that --hosts selects. If the file has no link speeds, the uplink
+  /// bandwidth was derived from the largest number of hosts on a leaf switch. That number may have
+  /// included removed hosts, such as login nodes, so the bandwidth is scaled down to match.
   void keep_hosts_of_option() {
     const double before = nodes_of_fullest_leaf(sketch_);
     keep_named_hosts(options_.hosts, sketch_);
@@ -202,9 +202,9 @@ class FabricDescriber {
                      {{"nics", std::to_string(nics)}, {"topology", base_.name}}));
   }
 
-  /// Returns the number of NICs that fit on one physical leaf switch. The caller uses it to detect
-  /// a leaf in the file that represents one switch per rail. Returns 0 if that cannot be the case,
-  /// because the file has link speeds or the base topology is not rail-optimized.
+  /// Returns the number of NICs that fit on one physical leaf switch. A leaf in the imported file
+  /// that has more NICs may represent several switches, one per rail. Returns 0 to disable that
+  /// interpretation if the file has link speeds or the base topology is not rail-optimized.
   std::size_t max_nics_of_rail_leaf(std::size_t nics, BytesPerSec nic) const {
     if (sketch_.has_speeds || base_.fabric.kind != FabricKind::kRailOptimized ||
         base_.node.nics < 2)
@@ -322,7 +322,7 @@ class FabricDescriber {
                       " is an NVLink domain of several hosts, which only the blocks of Slurm show; "
                       "import those, without --oversubscription and --nic-bandwidth, or the output "
                       "of ibnetdiscover");
-    std::map<std::size_t, std::int64_t> hosts;  // number of hosts in each block
+    std::map<std::size_t, std::int64_t> hosts;  // number of hosts in each Slurm block
     for (const HostSketch& host : sketch_.hosts) ++hosts[host.ports.front().leaf];
     std::vector<std::pair<std::string, std::int64_t>> blocks;
     for (const auto& [block, count] : hosts)
@@ -343,8 +343,8 @@ class FabricDescriber {
         blocks, {static_cast<std::int64_t>(expected_host().nics), base_.node.nic_bandwidth});
   }
 
-  /// Writes one node for each NVLink domain, and returns a summary. `domains` holds the name and
-  /// the number of hosts of each domain.
+  /// Writes each multi-host NVLink domain as one node of the topology file, and returns a summary.
+  /// `domains` holds the name and the number of hosts of each domain.
   std::string write_domains(const std::vector<std::pair<std::string, std::int64_t>>& domains,
                             TrayNics nics) {
     std::vector<std::int64_t> hosts;

@@ -39,8 +39,9 @@ void warn_of_missing_links(const std::vector<std::int64_t>& links, const std::st
                                            {{"names", abridged_names(fewer)}}));
 }
 
-/// Returns a warning clause that lists the GPU pairs without a direct link. Returns "" if there are
-/// none, or if fewer than 75 % of all pairs are linked.
+/// Returns text to append to the warning about missing links, such as "; there is none between GPUs
+/// 0 and 3". Returns "" if all GPU pairs are directly linked, or if the node is far from a full
+/// mesh (fewer than 75 % of the pairs are linked).
 std::string unlinked_pairs(const NodeSketch& sketch) {
   if (4 * std::ssize(sketch.nvlinks) < 3 * sketch.gpus * (sketch.gpus - 1) / 2) return "";
   std::set<std::pair<std::int64_t, std::int64_t>> linked;
@@ -92,7 +93,8 @@ void join_by_switches(const std::vector<std::int64_t>& links, NodeSketch& sketch
     sketch.switch_nvlinks = fewest;
     return;
   }
-  // If a GPU has more peers than links, connect it only to its nearest neighbors.
+  // Some GPUs are not attached to the switch, so model the attached ones as directly linked to each
+  // other. If a GPU has more peers than links, connect it only to its nearest neighbors.
   const std::int64_t peers = std::max<std::int64_t>(std::ssize(joined) - 1, 1);
   const auto reach = static_cast<std::size_t>(peers <= fewest ? peers : fewest / 2);
   for (std::size_t a = 0; a < joined.size(); ++a)

@@ -38,8 +38,9 @@ HostKind kind_of_host(const HostSketch& host, const ExpectedHost& expected) {
   std::map<double, std::size_t> counts;
   for (const HostPort& port : host.ports) ++counts[port.speed];
   HostKind kind{.ports = host.ports.size(), .speed = speed_for_gpus(counts, expected)};
-  // Extra ports, as for storage, still match the expected count. A host with two ports per NIC is
-  // matched by its total bandwidth instead.
+  // A host may have more ports than the expected number of NICs, for example for storage. If it has
+  // at least two ports of the GPU network's speed per expected NIC, compare its total bandwidth
+  // instead of its port count.
   const bool has_count = kind.ports >= expected.nics && counts[kind.speed] < 2 * expected.nics;
   const bool has_bandwidth = kind.speed * static_cast<double>(counts[kind.speed]) ==
                              expected.speed * static_cast<double>(expected.nics);
@@ -52,8 +53,8 @@ HostKind kind_of_host(const HostSketch& host, const ExpectedHost& expected) {
   return kind;
 }
 
-/// Returns the kind of host that is taken to have the GPUs. Among the kinds with the highest
-/// `likeness`, it is the kind whose hosts have the most ports in total.
+/// Guesses which kind of host has the GPUs. Among the kinds most similar to the expected GPU host,
+/// returns the kind whose hosts have the most ports in total.
 HostKind usual_host_kind(const std::vector<HostKind>& kinds) {
   const int likeness = std::ranges::max(kinds).likeness;
   std::map<HostKind, std::size_t> ports;
@@ -125,8 +126,8 @@ std::size_t usable_ports(std::size_t ports, const ExpectedHost& expected) {
 /// Aggregate properties of the i-th port of all hosts.
 struct PortPosition {
   double speed = 0;
-  /// The number of a host's ports that connect to the same leaf as this port, summed over all
-  /// hosts.
+  /// For each host, counts the ports that connect to the same leaf switch as its i-th port,
+  /// including that port. This is the sum of those counts over all hosts.
   std::size_t neighbors = 0;
 };
 
@@ -189,7 +190,8 @@ void keep_gpu_ports(const ExpectedHost& expected, FabricSketch& sketch) {
   const std::size_t count =
       usable_ports(positions.size() == expected.nics ? expected.nics : counts[speed], expected);
   if (count == positions.size()) return;
-  // Assume that the GPUs use the largest set of identically cabled ports, such as one per rail.
+  // Group the ports by how many of a host's ports share their leaf switch, and assume that the GPUs
+  // use the largest group. For example, ports on separate rails each have a leaf to themselves.
   std::map<std::size_t, std::size_t> alike;
   for (const PortPosition& position : positions) ++alike[position.neighbors];
   std::vector<std::size_t> order(positions.size());

@@ -26,9 +26,10 @@ struct ExpectedHost {
 /// adapters belong to the same host.
 void group_adapters(const ExpectedHost& expected, FabricSketch& sketch);
 
-/// Keeps the hosts that best match `expected`, including hosts of the same type with some links
-/// missing. Returns their usual number of ports. If `are_selected` is set, the user has chosen the
-/// hosts, so names and speeds are ignored. Throws Error(kUsage) if the choice is ambiguous.
+/// Removes all hosts from `sketch` except the GPU hosts, and returns their typical number of ports.
+/// The GPU hosts are those that best match `expected`, plus hosts of the same type with some links
+/// missing. If `are_selected` is set, the user has chosen the hosts, so host names and link speeds
+/// are ignored. Throws Error(kUsage) if it is ambiguous which hosts have the GPUs.
 std::size_t keep_gpu_hosts(const ExpectedHost& expected, bool are_selected, FabricSketch& sketch);
 
 /// Removes the ports that do not serve GPUs: those whose speed differs from the majority, and those

@@ -29,10 +29,11 @@ std::string managed_switch_name(const std::string& description) {
          (slot < chip ? description.substr(slot, chip - slot) : "");
 }
 
-/// Returns whether `ports`, which all report the same host name, actually belong to several hosts,
-/// as happens when hosts are installed from one image. The evidence is a repeated adapter name,
-/// since Linux names each adapter of a host differently. Repeats alone are not conclusive, because
-/// a cluster's description format may omit the adapter name or replace it with a fixed word.
+/// Returns whether `ports`, which all report the same host name, belong to several hosts, as
+/// happens when hosts are installed from one image. Linux gives each adapter of a host a unique
+/// name, so a repeated adapter name suggests several hosts. Some clusters omit the adapter name or
+/// report a fixed word, however. A repeat therefore counts only if the names look like real adapter
+/// names, or if there are too many ports for one host.
 bool is_shared_host_name(const std::vector<HostPort>& ports) {
   constexpr std::size_t kMaxPortsOfHost = 32;
   std::set<std::string> names;
@@ -127,8 +128,9 @@ class IbReader {
                        {{"names", abridged_names(unrecorded)}}));
   }
 
-  /// Returns a key that is equal for all planes of one adapter. The description is preferred to the
-  /// ID, because `ibnetdiscover --ports` gives each plane its own ID.
+  /// Returns a key that identifies a physical InfiniBand adapter. In a multi-plane network,
+  /// `ibnetdiscover --ports` lists an adapter with a different ID for each plane, so the key is the
+  /// adapter's description where possible.
   std::string adapter_of(std::size_t index) const {
     const IbDevice& device = dump_.devices[index];
     const AdapterName name = split_adapter_name(device.description);
@@ -224,8 +226,10 @@ class IbReader {
   IbDump dump_;
   FabricSketch sketch_;
   std::vector<std::size_t> indices_;  ///< each device's index in `sketch_.switches`
-  std::vector<bool> has_planes_;      ///< whether each device has several planes
-  std::set<std::string> systems_;     ///< the system image GUIDs of the switches
+  /// Whether each device belongs to a multi-plane InfiniBand XDR network, in which each lane of a
+  /// port is a separate link.
+  std::vector<bool> has_planes_;
+  std::set<std::string> systems_;  ///< the system image GUIDs of the switches
   std::vector<Plug> plugs_;
 };
 

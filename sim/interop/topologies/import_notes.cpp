@@ -20,8 +20,8 @@ std::string comment_of_import(const std::vector<Note>& warnings, const std::vect
   const auto add = [&](Note::Kind kind, const char* label, const std::vector<Note>& list) {
     for (const Note& note : list) {
       comment += (comment.empty() ? "" : "; ") + note.text;
-      // Set the kind from the list that holds the note, because the same note may be filed as
-      // either an assumption or a warning.
+      // Overwrite the note's own kind. Callers decide whether a note is an assumption or a warning
+      // by passing it in `notes` or in `warnings`.
       if (messages != nullptr) messages->emplace_back(prefixed_note(label, note)).kind = kind;
     }
   };

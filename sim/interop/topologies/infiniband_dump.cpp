@@ -117,8 +117,8 @@ class IbParser {
     device.ports = words.size() > 1 ? number_of<std::uint8_t>(words[1]).value_or(0) : 0;
     device.system = std::exchange(system_, "");
     device.has_record = true;
-    // Keep a description that a port line has already supplied. ibnetdiscover applies a node name
-    // map to port lines, but not to an adapter's own record.
+    // Prefer a description from a line that lists this device as a port's peer. ibnetdiscover
+    // applies the user's node name map to such lines, but not to an adapter's own record.
     if (device.description.empty()) device.description = description_in(line);
   }
 
@@ -182,10 +182,12 @@ class IbParser {
   const std::string& file_;
   IbDump dump_;
   std::unordered_map<std::string, std::size_t> indices_;  ///< device indices, keyed by ID
-  std::unordered_map<std::uint64_t, std::size_t> links_;  ///< link indices, keyed by both ends
-  std::map<std::string, std::size_t> unknown_;  ///< IbLink::unknown_speed for each unparsed speed
-  std::string system_;                          ///< system image GUID of the next record
-  std::optional<std::size_t> current_;          ///< the device whose record is being read
+  /// Indices into dump_.links, keyed by the device and port at both ends of the link.
+  std::unordered_map<std::uint64_t, std::size_t> links_;
+  /// Maps each link speed that could not be parsed to its 1-based index in dump_.unknown_speeds.
+  std::map<std::string, std::size_t> unknown_;
+  std::string system_;                  ///< system image GUID of the next record
+  std::optional<std::size_t> current_;  ///< the device whose record is being read
   int line_ = 0;
 };
 

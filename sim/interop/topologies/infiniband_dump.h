@@ -24,8 +24,10 @@ struct IbLink {
   std::size_t a = 0, b = 0;  ///< indices into IbDump::devices
   int port_of_a = 0, port_of_b = 0;
   int lanes = 4;
-  double lane_speed = 0;          ///< in bytes per second; 0 if the link's speed is unknown
-  std::size_t unknown_speed = 0;  ///< 1-based index into IbDump::unknown_speeds; 0: known
+  double lane_speed = 0;  ///< in bytes per second; 0 if the link's speed is unknown
+  /// 0 if the link's speed was recognized. Otherwise, the 1-based index of its text in
+  /// IbDump::unknown_speeds.
+  std::size_t unknown_speed = 0;
 };
 
 struct IbDump {

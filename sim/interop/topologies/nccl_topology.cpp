@@ -20,9 +20,13 @@ namespace {
 struct Gpu {
   pugi::xml_node element;
   std::size_t host = 0;  ///< host index, in order of appearance
-  std::int64_t dev = 0;  ///< GPU index within its host; later renumbered within the node
+  /// The GPU's index within its host. Once all hosts are read, it is replaced by the GPU's index
+  /// among the GPUs of all hosts.
+  std::int64_t dev = 0;
   std::string bus;
-  std::string root;  ///< bus ID of the outermost PCIe switch above the GPU, or else its own
+  /// The bus ID of the outermost PCIe switch above the GPU, or of the GPU itself if there is no
+  /// switch.
+  std::string root;
   pugi::xml_node cpu;
 };
 
@@ -122,7 +126,8 @@ class NcclReader {
     if (!element.attribute("dev") || std::string_view(element.attribute("net").value()) == "0")
       return;
     std::int64_t megabits = xml_.integer(element, "speed", -1, 1'000'000'000, problems_);
-    // Treat an impossibly high speed as unknown, since it cannot be in Mb/s.
+    // The speed should be in Mb/s. A value above 100 Tb/s cannot be in that unit, so treat it as
+    // unknown.
     if (megabits > 100'000'000) megabits = 0;
     NcclNet net{
         .name = xml_.text(element, "name", problems_),
@@ -139,9 +144,10 @@ class NcclReader {
     nets_.push_back(std::move(net));
   }
 
-  /// Renumbers the GPUs of `host` in PCI bus order if each task saw only its own GPUs, as with
-  /// Slurm's --gpus-per-task. Every task then numbers its GPUs from 0, so the case is recognized by
-  /// each "dev" number occurring equally often, on GPUs of different ranks.
+  /// Renumbers the GPUs of `host` in PCI bus order if each process saw only its own GPUs, as with
+  /// Slurm's --gpus-per-task. Every process then numbers its GPUs from 0, so the "dev" attributes
+  /// repeat. This case is assumed if all "dev" values occur equally often and every GPU has a
+  /// different rank.
   void renumber_confined_gpus(std::size_t host) {
     std::multimap<std::string, Gpu*> by_bus;
     std::map<std::int64_t, std::size_t> counts;
@@ -330,7 +336,8 @@ class NcclReader {
 
   /// Groups the GPUs by their outermost PCIe switch and by their CPU socket.
   void read_pcie() {
-    // The PCIe switch and the socket of each GPU, identified by the index of their first GPU.
+    // For each GPU, the IDs of its PCIe switch and its CPU socket. The ID of a switch or socket is
+    // the index of the first GPU attached to it.
     std::vector<std::size_t> switches, sockets;
     for (const Gpu& gpu : gpus_) {
       switches.push_back(

@@ -58,8 +58,8 @@ void join_into_domains(std::size_t size, FabricSketch& sketch) {
     by_name.emplace_back(without_last_counter(host.name.substr(0, host.name.find_first_of(".#"))));
     by_leaf.push_back(sketch.switches[host.ports.front().leaf].name);
   }
-  // Prefer the grouping with fewer domains. Otherwise a few hosts with unusual names would form an
-  // extra domain.
+  // Group the hosts by name prefix or by leaf switch, whichever gives fewer NVLink domains. If
+  // names always decided, a few hosts with unusual names would form an extra domain.
   const std::size_t named = count_domains(by_name, size), wired = count_domains(by_leaf, size);
   const bool uses_leaves = wired > 0 && (named == 0 || wired < named);
   const bool uses_names = named > 0 && !uses_leaves;

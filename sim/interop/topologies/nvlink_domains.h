@@ -19,16 +19,16 @@ inline constexpr std::int64_t kGpusOfTray = 4;
 /// which rule was used.
 void join_into_domains(std::size_t size, FabricSketch& sketch);
 
-/// The NICs of each host of a domain.
+/// The NICs of one host (compute tray) in a multi-host NVLink domain.
 struct TrayNics {
   std::int64_t count = 0;
   BytesPerSec bandwidth{};
 };
 
-/// Writes one node for each NVLink domain, where hosts[i] is the number of hosts in domain i. Equal
-/// domains are written as "num_nodes" and "node", and unequal domains as "node_groups". `node` is
-/// the base topology's node and `written` is its JSON; its host power, memory and memory bandwidth
-/// are scaled to each domain's size.
+/// Writes one topology node for each NVLink domain. hosts[i] is the number of hosts in domain i.
+/// Domains of equal size are written as "num_nodes" and "node", and unequal domains as
+/// "node_groups". `node` is the base topology's node, and `written` is the same node as JSON. Its
+/// host power, memory and memory bandwidth are scaled to each domain's size.
 void write_domain_nodes(JsonWriter& json, const std::vector<std::int64_t>& hosts, TrayNics nics,
                         const Node& node, const JsonValue& written);
 

@@ -24,7 +24,8 @@ PcieSlot read_slot(const BoundedXml& xml, pugi::xml_node pci, Problems& problems
 /// Returns the inter-socket bandwidth per direction that NCCL assumes for this CPU type (topo.h).
 BytesPerSec socket_link(pugi::xml_node cpu);
 
-/// Returns whether a <pci> is a virtual function of a ConnectX card (vendor 0x15b3), by device ID.
+/// Returns whether a <pci> element is an SR-IOV virtual function of a ConnectX NIC, judging by its
+/// PCI vendor ID (0x15b3) and device ID.
 bool is_virtual_function(pugi::xml_node pci);
 
 }  // namespace stepcast

@@ -23,7 +23,8 @@ std::size_t max_nics_of_node(const FabricSketch& sketch) {
   return nics;
 }
 
-/// The assignment of NICs to leaf switches, given by the parameters of a LeafMap.
+/// Describes how NICs are assigned to leaf switches. LeafMap (leaf_spine.h) computes each NIC's
+/// leaf from `rails` and `nics_per_leaf`.
 struct LeafLayout {
   std::size_t rails = 1, nics_per_leaf = 0;
   std::vector<std::size_t> groups = {};  ///< for each leaf, its index in SwitchLevels::groups
@@ -83,8 +84,8 @@ class RegularityTest {
     return static_cast<std::size_t>(std::ranges::count(groups_, level, &SwitchGroup::level));
   }
 
-  /// Sorts the nodes by leaf. `puts_short_last` moves partly filled leaves and pods to the end, the
-  /// only position where a regular fabric allows them.
+  /// Sorts the nodes by leaf switch. If `puts_short_last` is true, partly filled leaves and pods go
+  /// last, because a RegularFabric can represent them only in that position.
   void order_nodes(bool puts_short_last) {
     std::map<std::size_t, std::int64_t> sizes;
     if (puts_short_last)
@@ -137,8 +138,8 @@ class RegularityTest {
         group = group_of(port);
       }
     }
-    // No further check is needed. Every actual leaf (level-0 group) has a NIC, and the layout has
-    // equally many leaves, so they correspond one to one.
+    // The loop has mapped each leaf of the layout to one actual leaf switch (level-0 group). The
+    // mapping is one to one, because every actual leaf has a NIC and the two leaf counts are equal.
     return layout;
   }
 

@@ -21,8 +21,8 @@ struct WiredNodes {
   const SwitchLevels& levels;  ///< link speeds must be in bytes per second
   double nic = 0;              ///< the usual bandwidth of a NIC, in bytes per second
   std::size_t planes = 1;
-  /// The number of NICs that fit on one leaf switch, if a leaf in the sketch may represent several
-  /// physical switches; otherwise 0.
+  /// The number of NICs that fit on one physical leaf switch. It is nonzero only if a leaf in the
+  /// imported description (`sketch`) may represent several physical switches.
   std::size_t max_nics_per_leaf = 0;
 };
 

@@ -167,7 +167,8 @@ class SlurmReader {
   }
 
   void find_children() {
-    // Blocks have no parent switch in the file, so add one spine that has all blocks as its leaves.
+    // Slurm's block topology gives blocks no parent switch, so add one spine that has all blocks as
+    // its leaves.
     if (sketch_.has_blocks) {
       SlurmSwitch spine;
       for (const SwitchSketch& block : sketch_.switches) spine.child_names.push_back(block.name);
@@ -231,7 +232,8 @@ class SlurmReader {
     for (const HostSketch& host : sketch_.hosts)
       for (const HostPort& port : host.ports)
         below[port.leaf] += 1 / static_cast<double>(host.ports.size());
-    std::map<int, double> fullest;  // largest downlink bandwidth at each height
+    // The largest total downlink bandwidth of a switch, for each switch level.
+    std::map<int, double> fullest;
     for (const auto& level : fastest_)
       for (std::size_t i = 0; i < switches_.size(); ++i) {
         const SlurmSwitch& entry = switches_[i];
@@ -251,7 +253,7 @@ class SlurmReader {
   FabricSketch sketch_;
   std::vector<SlurmSwitch> switches_;  ///< parallel to `sketch_.switches`
   std::map<std::string, std::size_t> indices_;
-  std::map<int, double> fastest_;  ///< the highest LinkSpeed at each height
+  std::map<int, double> fastest_;  ///< the highest LinkSpeed at each switch level (0: leaves)
   std::size_t listed_names_ = 0;
   bool has_unknown_speed_ = false;
 };

@@ -82,8 +82,8 @@ class LevelFinder {
     std::map<std::size_t, bool> has_one_neighbor;
     for (const std::size_t index : order_)
       for (const auto& link : uplinks_of(index)) {
-        // Do not merge a switch that is linked only to the spines of one pod. It is a leaf whose
-        // hosts were not selected, not a core switch.
+        // A switch that is linked only to the spines of one pod looks like a core switch, but is a
+        // leaf whose hosts were not selected. Do not merge it into the group of core switches.
         const auto [known, is_new] = has_one_neighbor.emplace(link.first, false);
         if (is_new && levels_[index] > 0) known->second = is_linked_only_to(link.first, index);
         if (!known->second)
@@ -153,7 +153,8 @@ class LevelFinder {
            std::to_string(usual) + " uplinks (too few to " + abridged_names(spines) + ")";
   }
 
-  /// Warns about cables that are slower than most at their level, or than the hosts' ports.
+  /// Warns about cables between switches that are slower than the most common speed at their
+  /// network tier, or slower than the hosts' ports.
   void warn_of_slow_cables() {
     const auto level_of = [&](const CableSketch& cable) {
       return std::pair(levels_[cable.a] + levels_[cable.b],

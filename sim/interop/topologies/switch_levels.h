@@ -18,7 +18,9 @@ inline constexpr std::size_t kUnusedSwitch = std::numeric_limits<std::size_t>::m
 
 struct SwitchGroup {
   std::string name;
-  std::size_t level = 0;  ///< hops to the nearest leaf; each leaf is a separate group at level 0
+  /// The number of hops to the nearest leaf switch. Each leaf switch forms its own group, at level
+  /// 0.
+  std::size_t level = 0;
   std::size_t switches = 0;
 };
 
@@ -26,8 +28,8 @@ struct SwitchLevels {
   std::vector<SwitchGroup> groups;
   /// The index in `groups` of each switch of the FabricSketch, or kUnusedSwitch.
   std::vector<std::size_t> group_of;
-  /// The total speed of the cables between two groups. In each key, the first group's level is at
-  /// most the second's.
+  /// The total bandwidth of the cables between each pair of switch groups. A key holds two indices
+  /// into `groups`, with the group at the lower (or equal) level first.
   std::map<std::pair<std::size_t, std::size_t>, double> links;
   /// The most common speed of a single uplink cable, keyed by the level of its lower end.
   std::map<std::size_t, double> cable_speeds;

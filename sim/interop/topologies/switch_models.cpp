@@ -26,9 +26,10 @@ struct SwitchLoad {
   double slowest = 0, fastest = 0;  ///< speeds of the switch's slowest and fastest cables
 };
 
-/// Returns the catalog switch whose name appears in the description of `own`, or else a catalog
-/// switch with the same port count, or null. The port count is tried at both the fastest and the
-/// slowest cable speed, because a switch with split ports reports the count at the lower speed.
+/// Returns the catalog model of the imported switch `own`, or null. Looks for a model name in the
+/// switch's description, and then for a model with the same port count. The count is compared at
+/// both the fastest and the slowest cable speed, because a switch with split (breakout) ports
+/// reports its count at the lower speed.
 const NetworkPart* matching_switch(const SwitchSketch& own, SwitchLoad load,
                                    const std::vector<const NetworkPart*>& parts) {
   const std::string description = lower_case(own.description);
@@ -91,8 +92,8 @@ void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_
     removed.erase(key);
     json.member(key, value);
   };
-  // The topology format has a single "switch_ports" for all switches that are not in the catalog,
-  // so write the larger port count if both leaves and spines depend on it.
+  // The topology format has a single "switch_ports" for all switches that are not in the catalog.
+  // If it has to describe both the leaves and the spines, write the larger of their port counts.
   if (!leaf.part.empty() && (!spine.part.empty() || spine.ports <= leaf.ports))
     write("switch", leaf.part);
   else

@@ -10,10 +10,10 @@
 
 namespace stepcast {
 
-/// Writes the topology's "network_hardware" object with the switch models, or else the port counts,
-/// that the imported file reports. Writes nothing if the file reports neither. `port_speed` is the
-/// speed of a cable between a NIC and a leaf. `hardware` is the base topology's network hardware,
-/// and `inherited` is its JSON.
+/// Writes the topology's "network_hardware" object. It lists the switch models that the imported
+/// file reports or, failing that, the switches' port counts. Writes nothing if the file reports
+/// neither. `port_speed` is the speed of a cable between a NIC and a leaf switch. `hardware` is the
+/// network hardware of the base topology, and `inherited` is the same hardware as JSON.
 void write_switch_models(JsonWriter& json, const WiredNodes& nodes, double port_speed,
                          const NetworkHardware& hardware,
                          const std::optional<JsonValue>& inherited);

@@ -252,9 +252,9 @@ class Describer {
                                  "the bandwidth of one NVLink");
   }
 
-  /// Distinguishes a direct mesh from NVSwitches when all GPU pairs report the same link count. A
-  /// mesh needs that many links to every peer, so a GPU with fewer links in total must use
-  /// NVSwitches.
+  /// Determines whether the GPUs are connected directly or through NVSwitches, when all GPU pairs
+  /// report the same number of NVLinks, n. A direct mesh needs n * (GPUs - 1) links on each GPU, so
+  /// a GPU model with fewer links must use NVSwitches.
   void tell_switch_from_mesh() {
     const std::int64_t each = sketch_.nvlinks.front().count;
     const bool mesh = each * (sketch_.gpus - 1) <= device_->capabilities().nvlinks;
@@ -285,8 +285,8 @@ class Describer {
           warning_note("no_xgmi_links", "no GPU has an xGMI link, so all traffic crosses PCIe"));
     if (options_.pcie_bandwidth.empty() && sketch_.pcie_bandwidth == BytesPerSec{} &&
         options_.usual) {
-      // The GPU generation lists the PCIe bandwidth of its fastest model, so cap it at Gen5, the
-      // most that hosts offer.
+      // A GPU generation's PCIe bandwidth is that of its fastest GPU model. Cap it at PCIe Gen5,
+      // the fastest that hosts support.
       constexpr BytesPerSec kGen5{64e9};
       sketch_.pcie_bandwidth = std::min(device_->capabilities().pcie_bandwidth, kGen5);
       sketch_.notes.push_back(

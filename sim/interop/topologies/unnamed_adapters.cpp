@@ -33,8 +33,8 @@ class AdapterGrouper {
       for (auto& [name, ports] : ports_) {
         if (2 * ports.size() <= expected_.nics) continue;
         group_like_named_hosts(expected_.nics, ports);
-        // Also accept hosts with fewer ports: if a leaf is down, all hosts attached to it lack a
-        // link.
+        // Repeat with incomplete named hosts as templates. If a leaf switch is down, every host
+        // attached to it is missing a link.
         group_like_named_hosts(expected_.nics / 2 + 1, ports);
         group_by_adapter_names(name, ports);
       }
@@ -99,7 +99,8 @@ class AdapterGrouper {
     rules_.insert("each with one adapter of every name");
   }
 
-  /// Returns the named hosts whose first port shares its leaf with one of `ports`.
+  /// Returns the indices of the named hosts that can serve as templates for grouping `ports` into
+  /// hosts. Their first port is on the same leaf switch as one of `ports`.
   std::set<std::size_t> examples_for(const std::vector<HostPort>& ports) const {
     std::set<std::size_t> leaves, examples;
     for (const HostPort& port : ports)
@@ -186,9 +187,9 @@ class AdapterGrouper {
   std::set<std::string> rules_;  ///< descriptions of the grouping rules used, for the warning
 };
 
-/// Merges apparent hosts such as "gpu01-1" to "gpu01-8", which are really adapters, into one host
-/// "gpu01". Does so only if every host has a single port, and most of them end up in merged hosts
-/// with the expected number of NICs.
+/// Handles adapters that look like separate hosts because of their names: merges "gpu01-1" to
+/// "gpu01-8", for example, into one host "gpu01". Does so only if every apparent host has a single
+/// port, and most of them end up in merged hosts with the expected number of NICs.
 void join_numbered_adapters(const ExpectedHost& expected, FabricSketch& sketch) {
   std::map<std::string, std::vector<HostPort>> joined;
   for (const HostSketch& host : sketch.hosts) {

@@ -30,7 +30,8 @@ bool are_equal_values(const std::string& a, const std::string& b) {
   return lower_case(a) == lower_case(b) || (number && number == number_of<double>(b));
 }
 
-/// Throws Error(kInput) if the script and `logged` differ in a setting that the import has read.
+/// Checks that the launch script and the log describe the same run. Throws Error(kInput) if they
+/// differ in a setting that the importer uses. `logged` holds the log's settings.
 void require_same_run(const VerlInput& input, VerlSettings& logged) {
   std::optional<VerlSettings> script;
   try {
@@ -74,8 +75,8 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
                                               input.file + " --topology NAME -o run.json`"}});
 }
 
-/// Checks that `scenario` loads as it will in other commands. Errors are rethrown with the imported
-/// `file` as their location.
+/// Checks that the generated `scenario` can be loaded, so that later commands will accept it.
+/// Errors are rethrown with `file`, the file that the user imported, as their location.
 void require_loadable(const std::string& scenario, const std::string& file,
                       const Library& library) {
   try {
@@ -114,7 +115,8 @@ ImportedRun import_verl(VerlInput input, const Library& library) {
   VerlSettings settings = settings_of(input, log);
   for (const auto& [key, value] : input.settings)
     if (key.find('.') != std::string::npos) settings.set(key, value, 0);
-  // Discard the measurements if the user's options change the logged configuration.
+  // Discard the log's measurements if the user's options change the configuration, because they
+  // would describe a different run.
   const bool is_changed = !input.settings.empty() || input.options.num_gpus > 0 ||
                           (input.options.mean_length > 0 && log && log->has_lengths());
   if (log && settings.is_log() && is_changed) log->measured = {};

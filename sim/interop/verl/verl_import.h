@@ -26,8 +26,9 @@ struct VerlInput {
   /// The 1-based number of the run to import if the script starts several. With 0, the script must
   /// start only one.
   std::int64_t run = 0;
-  /// Set when the run is imported as a measurement. It is the mean response length to use if the
-  /// log has step times from a progress bar but no lengths. If it is 0, such a log is an error.
+  /// The mean response length to assume if the log has step times from a progress bar but no
+  /// lengths. A value of 0 makes such a log an error. Set only if the run is imported for its
+  /// measured times.
   std::optional<std::int64_t> unlogged_length = {};
 };
 

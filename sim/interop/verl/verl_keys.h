@@ -10,8 +10,8 @@ namespace stepcast {
 /// Returns whether a release of verl has `key`, given without the prefix "actor_rollout_ref.".
 bool is_verl_key(const std::string& key);
 
-/// Suggests a correction for a misspelled `key`: returns the name in the same configuration group
-/// that resembles its last component, if any.
+/// Suggests a correction for a misspelled dotted `key`. For "a.b.c", returns the valid name under
+/// "a.b" that most resembles "c", or nullopt if none is similar.
 std::optional<std::string> nearest_verl_name(const std::string& key);
 
 }  // namespace stepcast

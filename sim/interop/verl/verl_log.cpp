@@ -29,8 +29,8 @@ std::size_t closing_quote(std::string_view text, std::size_t at) {
 }
 
 /// Strips the log prefix `label` from `line`. The label is either a Ray actor prefix, such as
-/// "(TaskRunner pid=7) ", or a time stamp, in which any digit matches any other digit. Returns
-/// nothing if the line lacks that prefix and so comes from another source.
+/// "(TaskRunner pid=7) ", or a time stamp. A time stamp matches any other of the same format.
+/// Returns nullopt if the line lacks the prefix, which means that it comes from another source.
 std::optional<std::string_view> without_label(std::string_view line, std::string_view label) {
   if (label.starts_with('(')) return text_after(line, label);
   const auto is_digit = [](char letter) { return letter >= '0' && letter <= '9'; };
@@ -48,9 +48,9 @@ class PrintedDictionary {
 
   /// Reads one line, and returns whether the dictionary has ended.
   bool read(std::string_view text, int line) {
-    // Skip unrelated output inside the dictionary. A line continues the dictionary if it is
-    // indented or starts with a quote. It also does if a value is pending, because Ray may break a
-    // line between a key and its value.
+    // Other log output may be interleaved with the printed dictionary, and is skipped. A line
+    // belongs to the dictionary if it is indented, starts with a quote, or follows a key that still
+    // lacks its value. Ray may break a line between a key and its value.
     const std::size_t first = std::min(text.find_first_not_of(' '), text.size());
     const bool continues =
         first > 1 || keys_.empty() || awaits_value_ || text.substr(first).starts_with('\'');

@@ -25,7 +25,8 @@ constexpr std::string_view kHarmlessKeys =
     "model.lora.* "
     "model.fused_kernel_options.* nnodes nproc_per_node rollout.n_gpus_per_node rollout.nnodes "
     "ref.* engine model_engine";
-/// A key is also harmless if one of its dot-separated components matches these patterns.
+/// A key also affects neither step time nor memory if one of its dot-separated components matches
+/// one of these patterns.
 constexpr std::string_view kHarmlessParts =
     "checkpoint profiler profile clip_ratio* kl_* entropy_coeff loss_* grad_clip shuffle seed "
     "*_seed tau_* use_token_level_loss "
@@ -45,7 +46,8 @@ constexpr std::string_view kHarmlessParts =
     "moe_aux_loss_coeff moe_z_loss_coeff load_weight target_modules ulysses_sequence_parallel_size "
     "fsdp_config skip_tokenizer_init "
     "multi_stage_wake_up use_flash_attn tis_*";
-/// The harmless keys of model.override_config. Any other key there may change the model's size.
+/// The keys of model.override_config that affect neither step time nor memory. Any other key there
+/// may change the model's size.
 constexpr std::string_view kHarmlessOverrides =
     "*dropout *_pdrop *_token_id *attn_implementation use_cache max_position_embeddings rope_* "
     "freeze_moe_router router_aux_loss_coef";
@@ -90,7 +92,8 @@ void VerlReader::read_model(std::string_view keys) {
   lora_rank_ = std::max(config_.whole("model.lora_rank", 0), config_.whole("model.lora.rank", 0));
   lora_targets_ = split_at(config_.word("model.target_modules", "all-linear"), "[], '\"");
   refuse_if(options_.model.empty() && names_multimodal_model(name), key, "training with images");
-  // Allow a partly unknown path, because its last component identifies the model.
+  // Accept a model path that could be evaluated only partly from the shell script, because its last
+  // component is enough to identify the model.
   settings_.unknown.erase(key);
   for (const std::string& folder : {find_named_path(name, config_.file()), cached_checkpoint(name)})
     if (std::error_code failed; !name.empty() && !folder.empty() &&
@@ -218,8 +221,8 @@ void VerlReader::check_settings() {
   config_.has("model.use_fused_kernels");
   refuse_unknown_values();
   config_.raise_problems();
-  // Do not report the unread keys of a log. A log prints every setting of its release, so the
-  // unread settings are assumed to have their defaults.
+  // If the settings come from a log, do not report keys that the importer never read. verl logs
+  // every setting, so these keys are assumed to have their default values.
   if (settings_.is_log()) return;
   std::vector<UnknownSetting> unknown, foreign;
   for (const std::string& key : config_.never_asked()) {
@@ -236,8 +239,9 @@ void VerlReader::check_settings() {
           .push_back({written_name(flag), config_.file(), flag.line});
     }
   }
-  // A fork's custom key in a harmless group is only reported as left out, unless its name suggests
-  // that it affects the step.
+  // `foreign` holds keys that no verl release has, such as a fork's, in config sections that do not
+  // normally affect the step. Report them as not modeled. If a key's name suggests that it does
+  // affect the step, treat it as unknown instead.
   for (const UnknownSetting& setting : take_settings_beside_step(foreign))
     settings_.left_out.push_back(setting.name + ", which no release of verl has");
   unknown.insert(unknown.end(), foreign.begin(), foreign.end());

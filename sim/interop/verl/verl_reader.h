@@ -38,8 +38,8 @@ class VerlReader {
   /// supported.
   void refuse_if(bool is_used, std::string_view key, const std::string& feature);
 
-  /// Throws an Error for the problems recorded so far, for settings that were read but have unknown
-  /// values, and for unread keys that are not known to be harmless.
+  /// Throws an Error if any problem was recorded, if the value of a needed setting could not be
+  /// determined, or if the config has a key that was never read and is not known to be harmless.
   void check_settings();
   /// Begins the scenario's JSON object, and writes all members except "training", "rl" and "run".
   void begin_scenario(JsonWriter& json, std::int64_t gpus) const;

@@ -62,7 +62,9 @@ class VerlRlReader : VerlReader {
     return (settings_.program + " " + settings_.config_name).find(word) != std::string::npos;
   }
 
-  /// Rejects unsupported features. They are reported before any errors about unknown values.
+  /// Rejects the verl features that stepcast does not model. Skips settings whose values could not
+  /// be determined, so that unsupported features are reported before the errors about those
+  /// settings.
   void refuse_other_features() {
     const auto is_known = [&](const char* key) { return !settings_.unknown.contains(key); };
     for (const auto& [key, feature] : kUnmodeledSwitches)

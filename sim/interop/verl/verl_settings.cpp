@@ -47,8 +47,8 @@ std::vector<const shell::Invocation*> runs_of(const shell::EvaluatedScript& scri
   return runs;
 }
 
-/// Lists the script's first few runs for a message, each with its line number and a few overrides
-/// that distinguish it.
+/// Formats the first few verl commands of a shell script for a message. Each is shown with its line
+/// number and a few Hydra overrides that distinguish it from the others.
 std::string listed_runs(const std::vector<const shell::Invocation*>& runs,
                         const shell::Unknowns& unknowns) {
   constexpr std::size_t kMaxRuns = 8, kMaxOverrides = 3;

@@ -19,10 +19,11 @@ struct VerlSettings {
   Config config;
   std::string program = {};      ///< the module, such as "verl.trainer.main_ppo"; empty for a log
   std::string config_name = {};  ///< Hydra's --config-name, without an extension
-  /// Maps each key whose value could not be evaluated from the script to the reason.
+  /// The config keys whose values could not be evaluated from the shell script, each with the
+  /// reason.
   std::map<std::string, std::string, std::less<>> unknown = {};
-  /// One error for each shell argument that could not be evaluated and may expand to further
-  /// overrides.
+  /// One error for each shell argument that could not be evaluated. Such an argument may expand to
+  /// Hydra overrides that are missing from `config`.
   std::vector<Problem> hidden = {};
   std::vector<Note> assumed = {};
   std::vector<std::string> left_out = {};

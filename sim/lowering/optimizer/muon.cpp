@@ -60,8 +60,8 @@ class Muon {
       }
     const bool few_bits = size_of(step_.shape.dtype) < 2;
     NewtonSchulz products(writer_, few_bits ? stored_ : step_.shape.dtype, stored_, elements, side);
-    // Three batches are in flight: one is being sent to its owners, one is being orthogonalized,
-    // and one is being sent back.
+    // The loop is pipelined over three batches of matrices: one is being sent to the ranks that own
+    // them, one is being orthogonalized, and one is being sent back.
     for (std::size_t i = 0; i < batches_.size() + 2; ++i) {
       if (i < batches_.size()) find_directions(i);
       if (i >= 1 && i - 1 < batches_.size()) orthogonalize(i - 1, products);
@@ -226,8 +226,8 @@ class Muon {
     }
   }
 
-  /// Orthogonalizes a matrix that tensor parallelism splits. Every rank all-gathers it, runs the
-  /// iteration on all of it, and keeps its own slice of the result.
+  /// Orthogonalizes a matrix that tensor parallelism shards. Every rank all-gathers the matrix,
+  /// runs the Newton-Schulz iteration on the full matrix, and keeps its own shard of the result.
   void orthogonalize_split(const Batch& batch, const UpdatedTensor& like, NewtonSchulz& products) {
     const WeightShape& shape = like.tensor->shape;
     const GroupChannel& tensor = update_.groups.find(like.group->tensor.name);
@@ -264,7 +264,8 @@ class Muon {
       for (std::int64_t rank = 0; rank < tp; ++rank)
         copy(in_all(rank * local + first), in_whole(rank));
       products.run(rows, columns);
-      // Store the slices contiguously, so that View::own_part can select this rank's slice.
+      // Store the tensor-parallel ranks' slices one after another, so that each rank can select its
+      // slice by its rank index (View::own_part).
       const BufferId parts = temporary("muon.parts", rows * columns);
       for (std::int64_t rank = 0; rank < tp; ++rank) {
         View to = in_all(rank * own);

@@ -45,7 +45,8 @@ void NewtonSchulz::blend(double a, const View& x, double b, const View& y, const
        .arguments = {.scale = a, .other_scale = b}});
 }
 
-/// Each iteration is three GEMMs and two elementwise kernels:
+/// Emits the Newton-Schulz iterations that orthogonalize a matrix x. Each iteration is three GEMMs
+/// and two elementwise kernels (x' is the transpose):
 ///
 ///   G = x x',  P = -4.7750 G + 2.0315 G^2,  x = 3.4445 x + P x
 ///

@@ -1,4 +1,4 @@
-// One step on each of n replicas [Tang et al. 2021, algorithm 1]:
+// 1-bit Adam [Tang et al. 2021, algorithm 1]. In one step, each of the n replicas computes:
 //
 //   error   += beta / n * moment1 + (1 - beta) * gradient
 //   moment1  = sign-compressed all-reduce of `error` (signed_sum.h)

@@ -79,8 +79,8 @@ void OptimizerStep::compute_norm(bool of_experts) {
     if (piece.weights->counted_elsewhere) continue;
     View view = own_gradients(piece);
     if (piece.run->whole) view.first_only = Channel::kTensor;
-    // The experts' norm is all-reduced over all ranks, so only the first of the ranks that hold the
-    // same gradients may count them.
+    // The norm of the expert gradients is all-reduced over all ranks. If several ranks hold copies
+    // of a gradient, only the first includes it, so that it is counted once.
     if (of_experts && group.copies > group.data.size)
       view.first_only = groups_.find("shards").channel;
     else if (of_experts && group.copies > 1 && !group.shards_optimizer)
@@ -144,8 +144,9 @@ std::vector<UpdatedTensor> OptimizerStep::updated_tensors() const {
 void OptimizerStep::update() {
   writer_.set_origin(Phase::kOptimizer);
   if (step_.shards_by_tensor()) {
-    // With optimizer offload, make the CPU wait for the preceding kernels now. The copies to the
-    // host cannot be given a dependency on a kernel that was emitted before host_work().
+    // With optimizer offload, the copies to the host must follow the preceding kernels. After
+    // host_work(), they can no longer wait for a completion event of those kernels, so make the CPU
+    // wait for the kernels now.
     if (step_.keeps_on_host(Offload::kOptimizer)) writer_.wait_for_compute_on_host();
     writer_.host_work(HostTask::kShard,
                       static_cast<std::uint32_t>(buffers_.weight_tensors() * step_.sharers()));
@@ -195,7 +196,7 @@ void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors
   if (foreach) writer_.free(roots);
 }
 
-/// The cast is needed because LAMB and Adafactor overwrite the gradients with fp32 update
+/// Casts the gradients to fp32 for LAMB and Adafactor, which overwrite them with fp32 update
 /// directions.
 BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
   const ParameterGroup& group = *tensors.front().group;

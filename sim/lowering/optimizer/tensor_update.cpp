@@ -12,7 +12,8 @@
 namespace stepcast {
 namespace {
 
-/// Each tensor has two fp32 statistics: the squared norms of its weights and of its direction.
+/// LAMB needs two fp32 statistics per tensor: the squared norms of the weights and of the update
+/// direction.
 constexpr std::int64_t kFigures = 2;
 
 /// All-reduces the squared norms of the tensors [first, last) over `ranks`.

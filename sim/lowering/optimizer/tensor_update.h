@@ -1,7 +1,7 @@
-// Emits optimizer updates that need a per-tensor statistic before any weight changes, such as
-// LAMB's norms [You et al. 2020, algorithm 2]. Each tensor then has a separate range of the flat
-// weight buffer, so ranks shard it individually and all-reduce their partial statistics. The
-// statistics include the padding rows of the vocabulary.
+// Emits optimizer updates that need a statistic of each whole tensor before they change any weight,
+// such as LAMB's norms [You et al. 2020, algorithm 2]. With these optimizers, each tensor occupies
+// a separate range of the flat weight buffer and is sharded separately. The ranks all-reduce the
+// statistics of their shards. The statistics include the padding rows of the vocabulary.
 #pragma once
 
 #include <vector>
@@ -24,8 +24,9 @@ struct UpdatedTensor {
   const ParameterGroup* group = nullptr;
 };
 
-/// Emits an optimizer update that needs per-tensor norms (LAMB) for `tensors`, which have `total`
-/// elements. Update directions overwrite the gradients.
+/// Emits an optimizer update that needs per-tensor norms, such as LAMB's, for `tensors`, which have
+/// `total` elements. The update directions are stored in the gradient buffers, so the gradients are
+/// overwritten.
 void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total);
 

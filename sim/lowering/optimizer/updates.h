@@ -15,8 +15,8 @@ struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
   const GroupChannels& groups;
-  /// The buffers that are allocated for every optimizer. For these optimizers they hold at most the
-  /// fp32 master weights, and no moments.
+  /// The state buffers that all optimizers have in common. For 8-bit Adam, Adafactor and Muon, they
+  /// hold at most the fp32 master weights, because these optimizers allocate their own moments.
   const OptimizerBuffers& state;
   View norm = {};  ///< global gradient norm, if gradients are clipped
   std::vector<UpdatedTensor> tensors;

@@ -8,8 +8,8 @@ namespace stepcast {
 std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
                                           const std::vector<Chunk>& parts, std::uint32_t stage) {
   std::vector<std::uint32_t> shape;
-  // Give every stage a distinct key under DualPipe. Its mirrored stages reduce gradients in pairs,
-  // so stages cannot share their blocks.
+  // Under DualPipe, each stage reduces gradients with its own mirror stage, so no two stages can
+  // share their op sequences. Add the stage index to make every stage's key unique.
   if (step.schedule.copies > 1) shape.push_back(stage);
   const auto stages = static_cast<std::uint32_t>(step.plan.pp);
   const auto place = [&](std::uint32_t part) { return step.schedule.place(part, stages); };
@@ -18,7 +18,8 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     const PartPlace here = place(part);
     if (here.stage != stage) continue;
     const Chunk& chunk = parts[part];
-    // The key records whether the input and output cross to another stage, and in which direction.
+    // Equivalent stages must agree on whether each virtual stage's input and output are sent
+    // between stages, and in which direction.
     const bool comes = part > 0 && place(part - 1).stage != stage;
     const bool goes = part + 1 < count && place(part + 1).stage != stage;
     const std::uint32_t input_direction = comes ? 1u + here.back : 0u;
@@ -26,8 +27,9 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     shape.insert(shape.end(),
                  {here.chunk, input_direction, output_direction, chunk.embedding, chunk.head,
                   chunk.copy, part == 0, static_cast<std::uint32_t>(chunk.num_layers)});
-    // Give every stage a distinct key if the distillation teacher has more than three kinds of
-    // graphs (embedding, layer and head), because its layers may then differ between stages.
+    // A distillation teacher with uniform layers has three kinds of graphs: embedding, layer and
+    // head. With more kinds, its layers may differ between stages, so add the stage index to make
+    // every stage's key unique.
     if (step.teacher)
       shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),
                                  parts_of(step.teacher->model).kinds.size() > 3 ? stage : 0});

@@ -115,7 +115,9 @@ class StepsOfPass {
   MicrobatchRole role_;
   std::vector<std::size_t> order_;
   std::vector<ChunkStep> steps_;
-  std::size_t gathered_ = 0;  ///< number of graphs that gather_before() has handled
+  /// The number of graphs, in this pass's order, whose weight all-gather has been started or is not
+  /// needed.
+  std::size_t gathered_ = 0;
   /// `bucket_` is the gradient bucket that is being filled. `under_way_` is the bucket whose
   /// reduction is in flight.
   std::optional<ChunkStep> bucket_, under_way_;

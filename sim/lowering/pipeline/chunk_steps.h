@@ -22,8 +22,11 @@ struct ChunkStep {
     kAddGradients,
   };
   Kind kind{};
-  std::size_t graph = 0;  ///< index of the graph within its virtual stage
-  std::size_t count = 1;  ///< number of graphs, from `graph` on, that are reduced together
+  /// The index of the module (embedding, layer or head) within its virtual stage.
+  std::size_t graph = 0;
+  /// The number of consecutive modules, starting at index `graph`, whose gradients are reduced
+  /// together.
+  std::size_t count = 1;
 };
 
 struct GraphWeights {

@@ -8,9 +8,9 @@
 namespace stepcast {
 
 /// Returns whether a pipeline stage's CPU blocks until its earlier sends finish before it posts a
-/// receive. That happens if the framework waits for each message. It also happens with dropless MoE
-/// routing and with int8 weights: there the CPU must read counts that kernels compute, and those
-/// kernels are queued after the sends.
+/// receive. That happens if the framework waits for each message. It also happens if the CPU reads
+/// a result of kernels that are queued after the sends: the experts' token counts with dropless MoE
+/// routing, or the outlier count with int8 weights.
 inline bool host_keeps_in_step(const Model& model, const Plan& plan, const Training& training,
                                const Traits& traits) {
   return traits.p2p_host_wait || (model.experts.are_used() && !plan.experts.has_static_shapes()) ||

@@ -7,8 +7,8 @@ namespace {
 
 using Kind = GraphStep::Kind;
 
-/// Returns whether step `i` begins a new segment: it waits for an MoE dispatch or combine, and does
-/// not directly follow another wait.
+/// Returns whether step `i` is a point where the pass is split for interleaving with another pass.
+/// Such a step waits for an MoE dispatch or combine, and does not directly follow another wait.
 bool is_stop(const StepList& list, std::size_t i) {
   return list[i].kind == Kind::kWait && leads_to_experts(list[i].exchange.over) &&
          (i == 0 || list[i - 1].kind != Kind::kWait);
@@ -34,7 +34,8 @@ std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass) {
   std::vector<std::uint32_t> before(weights.size() + 1);
   std::uint32_t stops = 0;
   for (std::size_t i = 0; i < weights.size(); ++i) {
-    // A weight gradient runs no earlier than the segment of its operator's last backward step.
+    // The backward pass is split into segments at its waits for MoE communication. Do not place a
+    // weight gradient before the segment that holds its operator's last input-gradient step.
     for (std::size_t k = inputs.size(); k-- > 0;)
       if (inputs[k].op == weights[i].op && !inputs[k].again) {
         stops = std::max(stops, of_inputs[k]);

@@ -205,8 +205,8 @@ void PipelineStage::write_versions(Pass pass, std::uint32_t chunk) {
   Passes& versions = passes(pass, chunk);
   versions.usual = write({}, "");
   if (first_differs) versions.first = write({.first = true}, ".first_microbatch");
-  // Only task 0 needs a last-microbatch version, because task_of() always assigns the last
-  // microbatch of a multi-task model to task 0.
+  // In a multi-task model, the last microbatch always belongs to task 0 (see task_of()). The other
+  // tasks therefore need no variant of the pass for the last microbatch.
   if (last_differs && task_ == 0) versions.last = write({.last = true}, ".last_microbatch");
 }
 
@@ -254,8 +254,8 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
                  ? 1 + kernels_of(graph.graph().operators[step.op], step).size()
                  : 1;
   }
-  // Do not reserve for interleaved passes. They are split into many short blocks, so the estimate
-  // is far too large for one block.
+  // Do not reserve space for the ops if passes are interleaved to overlap MoE communication. Such a
+  // pass is split into many short blocks, so `ops` is far too large for one block.
   if (!step_.takes_turns()) writer_.program().facts().blocks.back().ops.reserve(ops);
   KeptLayerInputs kept_inputs(writer_, step_, pass);
   for (const ChunkStep& step : chunk_steps(pass, weights, step_, role)) {
@@ -322,9 +322,9 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   std::vector<EventId> waits = arrivals(backward.messages);
   if (buffers.output == kNone) waits = loss_done_;
-  // If the pass may begin with an all-gather, make it wait for the earlier kernels. In a virtual
-  // stage with only the embedding, the all-gather overwrites a reused buffer that those kernels
-  // read. With a chunked loss, it reads the output of those kernels.
+  // If the pass may begin with an all-gather, make the pass wait for the earlier compute kernels.
+  // There are two hazards. In a virtual stage with only the embedding, the all-gather overwrites a
+  // reused buffer that those kernels read. With a chunked loss, the all-gather reads their output.
   const bool gathers_first =
       step_.keeps_gather_buffers() || (buffers.output == kNone && step_.shape.chunked_loss);
   if (gathers_first && !buffers.graphs.empty()) add_new({writer_.computed()}, waits);
@@ -337,19 +337,19 @@ void PipelineStage::write_backward(std::uint32_t chunk, MicrobatchRole role, std
 }
 
 void PipelineStage::write_weights(std::uint32_t chunk, MicrobatchRole role, std::string name) {
-  // If the pass may begin with a collective, make it wait for the earlier kernels. An all-gather
-  // may overwrite a reused buffer that those kernels read. If the first graph of the pass is the
-  // embedding or has no weight-gradient GEMM, the first collective reads the output of those
-  // kernels.
+  // If the pass may begin with a collective, make the pass wait for the earlier compute kernels.
+  // There are two hazards. An all-gather may overwrite a reused buffer that those kernels read. And
+  // if the pass starts with the embedding, or with a module that has no weight-gradient GEMM, its
+  // first collective reads their output.
   const ChunkBuffers& buffers = chunk_buffers(chunk);
   const bool has_no_product =
       !buffers.graphs.empty() && (buffers.graphs.back().entry->steps.of(Pass::kWeights).empty() ||
                                   buffers.graphs.back().graph().input == kNoTensor);
   std::vector<EventId> waits;
   if (step_.keeps_gather_buffers() || has_no_product) waits.push_back(writer_.computed());
-  // Also wait for the events that the input-gradient pass left pending. If that pass has no
-  // kernels, nothing has waited for the receive of the output gradient yet. With adapters, that
-  // pass may end with the first adapter's collective.
+  // Also wait for the events that the input-gradient pass left pending, which happens in two cases.
+  // If that pass has no kernels, the output gradient may not have been received yet. With LoRA
+  // adapters, that pass may end with a collective for the first adapter.
   const Messages& backward = passes(Pass::kBackward, chunk).messages;
   if (step_.adapters || std::ranges::count(backward.sent_after, backward.received) > 0)
     add_new(backward.sent_after, waits);
@@ -359,7 +359,8 @@ void PipelineStage::write_weights(std::uint32_t chunk, MicrobatchRole role, std:
 }
 
 /// Emits the block that allocates a receive buffer and posts the receive. If each tensor-parallel
-/// rank receives only a slice, the slice gets a separate buffer, and the pass all-gathers it.
+/// rank receives only a slice of the tensor, the slice gets a separate buffer. The forward or
+/// backward pass that consumes the tensor then all-gathers the slices.
 void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arrives,
                                   std::uint32_t tag, const MessageSide& side) {
   Messages& messages = passes(pass, chunk).messages;
@@ -372,8 +373,9 @@ void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arriv
                                    BufferCategory::kCommunication);
   const BufferId buffer = step_.gathers_messages() ? messages.part : arrives;
   messages.receive = writer_.begin_block("receive." + name);
-  // Receive the teacher's activation first, without an event. Messages on a channel arrive in
-  // order, so the event of the student's activation covers both.
+  // In knowledge distillation, receive the teacher's activation first. It needs no completion
+  // event: messages on a channel arrive in order, so the event of the student's activation covers
+  // both.
   if (const BufferId of_teacher = taught(pass, chunk, true); of_teacher != kNone) {
     program.alloc(of_teacher);
     program.recv(side.stream,
@@ -507,9 +509,10 @@ void PipelineStage::call_round(std::span<const Action> round) {
   if (round.size() > 1 && forward && step_.takes_turns()) {
     std::vector<PassParts> parts;
     for (const Action& action : round) parts.push_back(parts_of(action));
-    // Defer the forward segment that computes the loss to the end, as Megatron-LM does. A backward
-    // pass with recomputation has more segments than the forward pass, so its activations would
-    // otherwise be allocated at the same time as the logits.
+    // Run the loss computation of the forward pass last, as Megatron-LM does. The forward and
+    // backward passes alternate segment by segment, and with recomputation the backward pass has
+    // more segments. Its recomputed activations would otherwise be in memory at the same time as
+    // the logits.
     std::vector<std::size_t> losses;
     in_turn(round, parts, [&](std::size_t i, std::uint32_t part) {
       const bool is_loss = round[i].pass == Pass::kForward && part + 1 == parts[i].count &&
@@ -536,8 +539,9 @@ std::span<const Action> PipelineStage::weight_passes_at(std::span<const Action> 
 std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) const {
   if (rest.empty()) return rest;
   std::size_t count = 1;
-  // Returns whether the next pass belongs to the same round. With p2p_overlap a send blocks
-  // nothing, so it is issued immediately instead of being deferred until after the next pass.
+  // Returns whether the pass after `action` is in the same round, that is, runs with no sends or
+  // receives in between. With p2p_overlap, sends do not block, so they need not be batched with
+  // those of the next pass.
   const auto goes_on = [&](const Action& action) {
     return action.one_with_next || (action.exchanges_with_next && !step_.traits.p2p_overlap);
   };

@@ -54,8 +54,8 @@ class PipelineStage {
     BlockId receive = kNone, send = kNone, release = kNone;
     EventId received = kNone, sent = kNone;
     Stream received_on{}, sent_on{};
-    /// The receive buffer for this rank's slice, if each tensor-parallel rank receives only a
-    /// slice.
+    /// The buffer for this rank's slice of the incoming tensor. It is used only if the tensor is
+    /// split across the tensor-parallel ranks for the transfer.
     BufferId part = kNone;
     /// The events that the send waits for in addition to the pass's last kernel.
     std::vector<EventId> sent_after;
@@ -98,8 +98,9 @@ class PipelineStage {
   /// Emits the ops of a forward or backward pass of virtual stage `chunk`: one version for ordinary
   /// microbatches, and separate versions for the first and last microbatch if those differ.
   void write_versions(Pass pass, std::uint32_t chunk);
-  /// These three functions emit one forward, backward or weight-gradient pass for a microbatch with
-  /// `role`, as an op sequence called `name`.
+  /// Emit the forward, backward or weight-gradient pass of virtual stage `chunk` for one
+  /// microbatch, as an op sequence called `name`. `role` specifies whether the microbatch is the
+  /// first or the last.
   void write_forward(std::uint32_t chunk, MicrobatchRole role, std::string name);
   void write_backward(std::uint32_t chunk, MicrobatchRole role, std::string name);
   void write_weights(std::uint32_t chunk, MicrobatchRole role, std::string name);
@@ -158,7 +159,8 @@ class PipelineStage {
   /// if the framework blocks on pipeline sends and receives (p2p_host_wait).
   std::array<BlockId, kMaxStreams> host_waits_{};
   std::vector<EventId> loss_done_;  ///< events that the head's backward pass waits for
-  std::uint32_t task_ = 0;          ///< the task whose passes are being emitted
+  /// In a multi-task model, the index of the task whose passes are being emitted.
+  std::uint32_t task_ = 0;
   BlockId gather_ = kNone;
   DataParallel::UpdateBlocks update_;
   BlocksBetweenSites sites_;

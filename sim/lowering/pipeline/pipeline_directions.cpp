@@ -36,7 +36,8 @@ PipelineDirection declare_reverse_direction(ProgramBuilder& program) {
 }
 
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next) {
-  // The peers are listed in the order in which declare_reverse_direction() declares their channels.
+  // The peer of each channel, in the order of declare_reverse_direction(): send activation, receive
+  // activation, receive gradient, send gradient.
   const std::array<Rank, 4> others = {previous, next, previous, next};
   for (std::size_t i = 0; i < others.size(); ++i) place.channels[first + i] = others[i];
 }

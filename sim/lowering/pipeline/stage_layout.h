@@ -30,8 +30,9 @@ struct Chunk {
 /// policy. Throws Error(kUnsupported) if the layers cannot be divided as requested.
 std::vector<Chunk> cut_model(const Model& model, const Plan& plan, StageBalance balance);
 
-/// Returns all virtual stages of the pipeline, repeated for each of `copies` copies of the model.
-/// Pass an element's index to Schedule::place to find the pipeline stage that runs it.
+/// Returns all virtual stages of the pipeline, once for each of its `copies` copies of the model. A
+/// bidirectional schedule such as DualPipe has two copies. Pass an element's index to
+/// Schedule::place to find the pipeline stage that runs it.
 std::vector<Chunk> placed_parts(const Model& model, const Plan& plan, StageBalance balance,
                                 std::uint32_t copies);
 

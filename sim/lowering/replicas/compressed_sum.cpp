@@ -213,7 +213,8 @@ class CompressedSum {
   struct Matrix {
     std::int64_t first = 0;  ///< offset in the concatenation of all gradients
     std::int64_t rows = 0, columns = 0, rank = 0;
-    std::int64_t p = 0, q = 0;  ///< offsets of the matrix's factors in the buffers p and q
+    /// The offsets of the matrix's two low-rank PowerSGD factors in their buffers.
+    std::int64_t p = 0, q = 0;
   };
   struct Vector {
     std::int64_t first = 0, count = 0, sent = 0;
@@ -306,7 +307,8 @@ class CompressedSum {
       return matrix_in(all, m.first, m.rows, m.columns);
     };
     for (const Matrix& m : matrices_) {
-      // In the first step q is zero, and the kernel initializes it identically on all replicas.
+      // In the first training step, PowerSGD's factor q is still zero. The orthogonalization kernel
+      // then initializes it to the same values on all replicas.
       compute(kOrthogonalize, {m.rank, m.columns},
               {{.view = q_of(m), .access = Access::kReadWrite}});
       product(kGemmForward, {m.rank, m.rows, m.columns},

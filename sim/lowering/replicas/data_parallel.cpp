@@ -168,8 +168,9 @@ BlockId DataParallel::write_update_block(bool compresses) {
   const BlockId block = writer_.begin_block("update", gradients_made());
   sum_gradients(compresses);
   optimizer_.write(compresses);
-  // Make the host wait for the kernels of the uncompressed update. The compressed update comes next
-  // in the program and may begin with a collective, which must be ordered after those kernels.
+  // Make the host wait for the kernels of the optimizer step without gradient compression. The
+  // variant with compression comes next in the program and may begin with a collective, which must
+  // be ordered after those kernels.
   if (!compresses && step_.plan.gradient_compression.is_used()) writer_.host_wait(Stream::kCompute);
   writer_.end_block();
   return block;

@@ -18,7 +18,8 @@ namespace stepcast {
 
 class DataParallel {
  public:
-  /// Creates the writer of a stage's gradient reduction. Keeps references to its arguments.
+  /// Creates an object that emits a pipeline stage's gradient reduction. Keeps references to its
+  /// arguments.
   DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                const GroupChannels& groups, StateOffload& host);
 

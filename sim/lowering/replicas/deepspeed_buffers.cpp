@@ -110,9 +110,9 @@ void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t gra
   if (graph == 0) free_held();
 }
 
-/// Allocates and frees the temporaries of the overflow check or norm that DeepSpeed computes on the
-/// GPU before it offloads a gradient. This is done for both the embedding and the head, which have
-/// the largest gradients, because different ranks own these two gradients.
+/// Allocates and frees the temporary memory for the overflow check or norm that DeepSpeed computes
+/// on the GPU before it offloads a gradient. The embedding and the head have the largest gradients.
+/// Both are modeled, because different ranks own them.
 void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
   std::int64_t largest = 0;
   for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::reduces))
@@ -120,7 +120,8 @@ void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
   largest = std::min(largest, largest_trained_tensor(writer_));
   if (largest == 0) return;
   const std::int64_t shard = largest / step_.sharers();
-  // ZeRO-3 needs 2 bytes per element of the shard, and one chunk of it in fp64 for the norm.
+  // ZeRO-3 needs 2 bytes per element of the gradient shard. For the norm, it also needs an fp64
+  // copy of up to kNormChunk elements.
   const std::int64_t bytes = step_.plan.zero_stage < 3
                                  ? kOverflowTestBytes * largest
                                  : 2 * shard + 8 * std::min(shard, kNormChunk);

@@ -20,7 +20,7 @@ class FirstGather {
   FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
   /// Emits the weight all-gathers that begin a training step, and returns their block of ops.
-  /// Returns kNone if the weights are already complete when the step begins.
+  /// Returns kNone if no weights need to be gathered at that point.
   BlockId write_block();
   /// Makes subsequent kernels wait for the all-gather of the weights of `graph`.
   void wait_for(const GraphInstance& graph);

@@ -25,7 +25,8 @@ namespace {
 
 using enum BufferCategory;
 
-/// The send and receive channels for the gossip neighbors at one offset from the local site.
+/// The channels for one peer offset in gossip averaging. Site i sends to site i + offset over `to`,
+/// and receives from site i - offset over `from`.
 struct Neighbour {
   GossipPeer peer;
   Channel to{}, from{};
@@ -161,7 +162,9 @@ class Gossip {
     }
     for (std::size_t i = 0; i < peers; ++i) {
       if (casts) share_.copy(received_[i], wide);
-      const double own_scale = i == 0 ? part : 1;  // The local weights are scaled only once.
+      // The local weights accumulate the average in place, so scale them only when the first peer
+      // is added.
+      const double own_scale = i == 0 ? part : 1;
       const BufferId peer_weights = casts ? wide : received_[i];
       share_.blend(own_scale, SiteShare::kWeights, part, peer_weights, SiteShare::kWeights);
     }

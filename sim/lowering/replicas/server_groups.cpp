@@ -11,7 +11,8 @@ namespace {
 /// The size of the partitions into which BytePS splits a tensor.
 constexpr std::int64_t kPartBytes = 4'096'000;
 
-/// Returns the DJB2 string hash of the decimal digits of `key`. 5381 and 33 define that hash.
+/// Returns the DJB2 string hash of the decimal digits of `key`. 5381 and 33 are DJB2's standard
+/// constants.
 std::uint64_t djb2(std::uint64_t key) {
   std::uint64_t hash = 5381;
   for (const char digit : std::to_string(key)) hash = hash * 33 + static_cast<std::uint64_t>(digit);

@@ -8,13 +8,15 @@
 
 namespace stepcast {
 
-/// Assigns parameter servers to the data-parallel groups. If tensor partitions are assigned by
-/// hash, each server's fraction of the bytes is computed from the programs' weights.
+/// Assigns parameter servers to the data-parallel groups. Each server handles an equal fraction of
+/// the gradient bytes, unless plan.servers.hashed is set. In that case the fractions depend on the
+/// names and sizes of the weight tensors (hashed_shares()).
 void place_servers(Job& job, const Plan& plan);
 
-/// Returns the fraction of a rank's gradient bytes that each parameter server handles. BytePS
-/// splits every tensor into partitions of at most 4,096,000 bytes, numbers tensors by name, and
-/// assigns a partition by the DJB2 hash of its key.
+/// Returns the fraction of a rank's gradient bytes that each parameter server handles, using the
+/// assignment of BytePS. It sorts the tensors by name and splits each into partitions of at most
+/// 4,096,000 bytes. The DJB2 hash of a partition's key (tensor index and partition index) selects
+/// its server.
 std::vector<double> hashed_shares(const std::vector<std::pair<std::string, Bytes>>& tensors,
                                   std::int64_t servers);
 

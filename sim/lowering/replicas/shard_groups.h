@@ -12,8 +12,8 @@ namespace stepcast {
 
 class ShardGroups {
  public:
-  /// Creates the writer of HSDP's all-reduce across shard groups. Keeps references to its
-  /// arguments.
+  /// Creates an object that emits HSDP's gradient all-reduce across shard groups. Keeps references
+  /// to its arguments.
   ShardGroups(StageWriter& writer, const Step& step, const GroupChannels& groups)
       : writer_(writer), step_(step), groups_(groups) {}
 

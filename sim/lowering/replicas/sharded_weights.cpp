@@ -106,7 +106,7 @@ void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
   for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::gathers))
     if (weights->group().data.size > 1) {
       (weights->group().is_dense() ? dense : experts).push_back(weights);
-    } else if (weights->gathered != kNone) {  // Unsharded weights need only a cast or a fetch.
+    } else if (weights->gathered != kNone) {  // Not sharded: just cast, or copy from the host.
       writer_.alloc(weights->gathered);
       if (step_.casts_weights && weights->group().storage != weights->group().read)
         copy_in(*weights, weights->gathered);

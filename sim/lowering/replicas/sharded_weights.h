@@ -51,8 +51,9 @@ class ShardedWeights {
   void reduce(Graphs graphs);
   void add(Graphs graphs);
   void add_on_host(const std::vector<const WeightBuffers*>& all);
-  /// Returns the input of the gradient reduction: the gradients themselves, or a copy if they are
-  /// reduced in another dtype or by FSDP2.
+  /// Returns the input buffer of the gradient reduction. This is the gradient buffer itself, unless
+  /// FSDP2 is used or the reduction has a different dtype. In those cases, emits a copy of the
+  /// gradients and returns that copy.
   BufferId wire_of(const WeightBuffers& weights);
 
   StageWriter& writer_;

@@ -104,7 +104,7 @@ class SiteMeans {
                         .parts = {{.from = view, .to = view}}},
                        sites_.reduced);
   }
-  /// All-reduces `buffer` across the sites, in the communication dtype.
+  /// All-reduces `buffer` across the sites. It is cast to `wire_dtype_` for the transfer.
   void reduce(BufferId buffer) {
     const bool casts = wire_dtype_ != Dtype::kFp32;
     const BufferId wire = casts ? temporary("sites.wire", wire_dtype_) : buffer;

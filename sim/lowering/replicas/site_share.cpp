@@ -113,8 +113,8 @@ void SiteShare::gather(const Set& set, View Piece::*from, View Piece::*to, Dtype
                       .dtype = dtype,
                       .parts = std::move(parts)},
                      gathered_);
-  // Make the host wait for the all-gather. Later op sequences (blocks) cannot wait for its event
-  // instead, because the all-gather does not run in every training step.
+  // Make the host wait for the all-gather. Later blocks of the program cannot simply wait for its
+  // completion event, because some training steps skip the all-gather.
   writer_.host_wait(set.like->data->stream);
   writer_.join(gathered_);
 }

@@ -26,9 +26,9 @@ View own_gradients(const WeightPiece& piece);
 /// then expert weights. Empty partitions are omitted.
 std::vector<std::vector<WeightBuffers>> by_data_group(const std::vector<WeightBuffers>& weights);
 
-/// Returns the event that signals the end of the data-parallel collective `kind` on `weights`. Only
-/// the process groups of MoE expert weights have their own events; for other weights, it returns
-/// the caller's event `dense`.
+/// Returns the event that signals the end of the data-parallel collective `kind` on `weights`. MoE
+/// expert weights with a separate process group have their own events. For all other weights,
+/// returns `dense`.
 EventId event_of(const WeightBuffers& weights, CollectiveKind kind, EventId dense);
 
 }  // namespace stepcast

@@ -5,7 +5,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether one of `modules` saves `tensor` as its input, or as a copy of its input.
+/// Returns whether an operator in one of `modules` saves `tensor` for its backward pass, and
+/// `tensor` is that operator's input or a copy of the input.
 bool is_saved_input(const OperatorGraph& graph, TensorId tensor, EnumSet<Submodule> modules) {
   return std::ranges::any_of(graph.operators, [&](const Operator& op) {
     const bool is_result = op.wgrad.empty() && op.outputs.front() == tensor;

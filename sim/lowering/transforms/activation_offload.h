@@ -17,8 +17,8 @@ namespace stepcast {
 
 class ActivationOffload {
  public:
-  /// Creates the writer of a stage's activation offloading. Keeps references to `writer` and
-  /// `host`.
+  /// Creates an object that emits the activation offloading ops of one pipeline stage. Keeps
+  /// references to `writer` and `host`.
   ActivationOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                     const StateOffload& host);
 
@@ -50,8 +50,9 @@ class ActivationOffload {
   std::map<BufferId, BufferId> on_host_;  ///< the host copy of each device buffer
   std::deque<BufferId> being_copied_;     ///< tensors that are being offloaded, oldest first
   EventId stored_ = kNone;
-  /// The completion events of prefetches. Consecutive prefetches alternate between the two, because
-  /// a wait refers to an event's most recent signal.
+  /// Events that signal the end of a prefetch. Consecutive prefetches alternate between the two. As
+  /// in CUDA, waiting on an event waits for its most recent recording, which must not be that of a
+  /// later prefetch.
   std::array<EventId, 2> fetched_{};
   std::size_t fetches_ = 0;
   /// Whether a prefetch is in flight for the next layer of the backward pass.

@@ -10,8 +10,8 @@ namespace stepcast {
 
 class Autocast {
  public:
-  /// Creates the writer of the weight casts of PyTorch's autocast. Keeps references to its
-  /// arguments. All methods do nothing unless the training uses autocast (Step::autocasts()).
+  /// Creates an object that emits the weight casts of PyTorch's autocast. It keeps references to
+  /// its arguments. Its methods do nothing unless the training uses autocast (Step::autocasts()).
   Autocast(StageWriter& writer, const Step& step) : writer_(writer), step_(step) {}
 
   /// Emits the casts from fp32 to 16 bits of the weights of `graph` (a layer, the embedding or the
@@ -27,8 +27,8 @@ class Autocast {
 
  private:
   enum class Life : std::uint8_t {
-    /// The copy is freed right after the lookup, because PyTorch reads an embedding table in fp32
-    /// and keeps no 16-bit copy.
+    /// For an embedding table. Its 16-bit copy is freed right after the lookup, because PyTorch
+    /// reads the table in fp32 and keeps no such copy.
     kLookup,
     kCached,
     kSaved,

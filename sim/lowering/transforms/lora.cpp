@@ -22,7 +22,7 @@
 namespace stepcast {
 namespace {
 
-/// Builds the operators of one adapter.
+/// Builds the operators of one LoRA adapter.
 class AdapterBuilder {
  public:
   AdapterBuilder(const Step& step, OperatorGraph& graph, const Operator& base,
@@ -138,9 +138,9 @@ class AdapterBuilder {
   std::int64_t output_rows() const {
     return graph_.tensors[base_.outputs.front()].elements / (batch() * matrix_.shape.rows);
   }
-  /// Returns the number of rows (tokens) of the low-rank activation h on this rank. With sequence
-  /// parallelism, h covers only the rank's own tokens, like the smaller of the layer's input and
-  /// output.
+  /// Returns the number of rows (tokens) of LoRA's low-rank activation on this rank. With sequence
+  /// parallelism, that activation covers only the rank's own tokens. So does either the layer's
+  /// input or its output, whichever has fewer rows.
   std::int64_t rows_of_low_rank() const { return std::min(input_rows(), output_rows()); }
 
   /// Returns the layout of a `rows` x `columns` matrix. For MoE experts, returns the layout of a

@@ -22,7 +22,8 @@ void put_before_gemms(Operator& op, bool forward, const std::vector<KernelCall>&
   }
 }
 
-/// Returns a kernel that takes as long as a 16-bit copy of `elements`, and writes to `scratch`.
+/// Returns a placeholder kernel that takes as long as copying `elements` 16-bit values. It writes
+/// to `scratch`.
 KernelCall pass_over(std::int64_t elements, Dtype dtype, const OperandRef& scratch) {
   return {.kernel = {.kind = KernelKind::kCopy, .dtype = dtype, .dims = {elements}},
           .operands = {absent(), scratch}};
@@ -50,8 +51,9 @@ void add_int8_kernels(const ModuleActivations& sizes, Dtype dtype, const Operand
   forward.insert(forward.end(), kOverInputs, pass_over(sizes.inputs, dtype, scratch));
   forward.insert(forward.end(), kOverOutputs, pass_over(sizes.outputs, dtype, scratch));
   forward.insert(forward.end(), kOverOutliers, pass_over(1, dtype, scratch));
-  // Add four backward kernels: casts of the output gradient and of the input gradient, and two tiny
-  // kernels, because bitsandbytes dequantizes int8 weights in three kernels instead of one.
+  // Add four backward kernels. Two cast the output gradient and the input gradient. Two tiny ones
+  // account for extra launches: bitsandbytes dequantizes int8 weights in three kernels instead of
+  // one.
   for (const std::int64_t elements :
        {sizes.outputs, sizes.inputs, std::int64_t{1}, std::int64_t{1}})
     backward.push_back(pass_over(elements, dtype, scratch));

@@ -44,7 +44,7 @@ void ScaledWeights::cast(const WeightBuffers& weights, const Weight& weight) {
                       {.view = program.whole(weights.scaled), .access = Access::kWrite}}});
   };
   // Weights that were all-gathered in FP8 need only a transpose, which reads and writes one byte
-  // per element.
+  // per element. cast_kernel() assumes 2-byte inputs, so pass half the element count.
   if (step_.gathers_scaled_weights()) return run(cast_kernel(numbers / 2, Bytes(numbers)));
   const std::int64_t copies = step_.splits_parameters() ? 1 : step_.scaled_copies();
   if (format.needs_maximum) run(cast_kernel(numbers, Bytes(0)));

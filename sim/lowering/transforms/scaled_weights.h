@@ -12,7 +12,8 @@ namespace stepcast {
 
 class ScaledWeights {
  public:
-  /// Creates the writer of a stage's weight quantization. Keeps references to its arguments.
+  /// Creates an object that emits the weight quantization ops of one pipeline stage. Keeps
+  /// references to its arguments.
   ScaledWeights(StageWriter& writer, const Step& step, const GroupChannels& groups);
 
   /// Returns whether the FP8 or FP4 copies of the weights are created only in the first forward

@@ -59,15 +59,16 @@ Step reference_step(const Step& policy, const Plan& plan) {
   Step step = forward_step(policy.model, policy, plan);
   step.shape = policy.shape;
   step.shape.dtype = policy.shape.storage();
-  // The reference model casts its weights as the policy does in two cases: it is the policy with
-  // its adapters disabled, or TRL has loaded it with the policy's settings.
+  // If the policy stores fp32 weights and casts them for each pass, the DPO reference model does so
+  // too in two cases: it is the policy with its adapters disabled, or TRL has loaded it with the
+  // policy's settings.
   step.casts_weights = policy.casts_weights &&
                        (policy.reference == DpoReference::kAdaptersOff || policy.traits.trl_dpo);
   step.shape.fp32_residual &= step.casts_weights;
   step.shape.preference = {.role = Preference::Role::kReference};
   step.reference = policy.reference;
-  // The reference model has no adapters, but these settings also specify how the base weights are
-  // quantized.
+  // Copy the adapter settings although the DPO reference model has no adapters, because they also
+  // specify how the base weights are quantized.
   step.adapters = policy.adapters;
   return step;
 }

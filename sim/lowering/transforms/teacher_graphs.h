@@ -28,8 +28,8 @@ struct TeacherGraphs {
 /// layers.
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);
 
-/// Returns the distillation teacher's virtual stages: one for each of the student's `parts`, with
-/// the teacher layers that are placed there.
+/// Returns the distillation teacher's virtual pipeline stages. There is one for each of the
+/// student's virtual stages (`parts`), and it holds the teacher layers that run there.
 std::vector<Chunk> taught_beside(const std::vector<Chunk>& parts);
 
 }  // namespace stepcast

@@ -34,7 +34,8 @@ bool recomputes_module(const Step& step, const OperatorGraph& graph) {
   return recomputes(step, graph, kModule);
 }
 
-/// Returns the technique that discards and recomputes the outputs of a submodule.
+/// Returns the graph transformation for selective activation checkpointing of one submodule: its
+/// outputs are freed in the forward pass and recomputed in the backward pass.
 template <LayerModule kModule, Submodule kSubmodule>
 constexpr Technique discarding(std::string_view name) {
   return {name, recomputes_module<kModule>, [](const OperatorGraph& graph, GraphSteps& steps) {
@@ -50,9 +51,9 @@ bool saves_gemm_outputs(const Step& step, const OperatorGraph& graph) {
          std::ranges::count(graph.operators, Submodule::kExpertFc1, &Operator::submodule) == 0;
 }
 
-/// Returns one variant of per-operator activation checkpointing. `kGemms` specifies whether the
-/// variant saves GEMM outputs, and `kAllToAlls` whether it saves all-to-all outputs. It applies
-/// only to layers whose configuration matches both.
+/// Returns the graph transformation for one variant of per-operator activation checkpointing.
+/// `kGemms` specifies whether the variant saves GEMM outputs, and `kAllToAlls` whether it saves
+/// all-to-all outputs. It applies only to layers for which the framework makes these two choices.
 template <bool kGemms, bool kAllToAlls>
 constexpr Technique by_operator(std::string_view name) {
   return {name,
@@ -136,7 +137,8 @@ constexpr Technique kTechniques[] = {
 std::span<const Technique> technique_table() { return kTechniques; }
 
 void save_unread_results(const Step& step, OperatorGraph& graph) {
-  // Only eager PyTorch saves unread outputs; torch.compile (fused_norm) removes them.
+  // Only eager PyTorch saves GEMM outputs that the backward pass never reads; torch.compile removes
+  // them. The trait fused_norm indicates that torch.compile is used.
   if (recomputes(step, graph, Recompute::kByOperator) && !step.traits.fused_norm)
     save_outputs_of_kept_gemms(graph);
 }

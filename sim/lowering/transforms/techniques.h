@@ -21,9 +21,9 @@ struct Technique {
 
 std::span<const Technique> technique_table();
 
-/// Per-operator activation checkpointing saves some GEMM outputs that the backward pass never
-/// reads. Marks these tensors as saved, so that their memory is counted. Call it before applying
-/// the techniques of technique_table().
+/// Marks as saved the GEMM outputs that per-operator activation checkpointing keeps although the
+/// backward pass never reads them, so that their memory is counted. Call this function before
+/// applying the optimizations in technique_table().
 void save_unread_results(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

@@ -46,7 +46,8 @@ class HuggingFaceConfig {
   std::string text(std::string_view name, const std::string& otherwise = "");
   /// Returns the elements of the list `name`, or an empty vector if the file has no such list.
   std::vector<JsonValue> list(std::string_view name);
-  /// Returns the default of `name` if the file omits the key.
+  /// Returns the default value of the setting `name`. Returns nullopt if the file contains the key
+  /// or the setting has no default.
   std::optional<std::int64_t> by_default(std::string_view name);
 
   void reject(std::string_view name, const std::string& message);
@@ -56,9 +57,10 @@ class HuggingFaceConfig {
   void mark_read(std::string_view key);
   /// Returns the keys that were never looked up and may affect the architecture.
   std::vector<std::string> unknown_keys() const;
-  /// Adds warnings about the unknown_keys() of a config from a supported model family. The entries
-  /// of `harmless`, in the format of is_listed(), cause no warning. They are keys that have no
-  /// effect, and settings that match what is modeled anyway, such as "rmsnorm=true".
+  /// Adds warnings about keys that were never read and may affect the architecture, for a config
+  /// from a supported model family. `harmless` is a space-separated list of exceptions, in which
+  /// `*` matches any text. It lists keys that have no effect, and settings that match what is
+  /// modeled anyway, such as "rmsnorm=true".
   void name_unread_keys(std::string_view harmless, std::vector<Problem>& warnings) const;
 
  private:

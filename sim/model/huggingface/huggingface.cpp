@@ -18,8 +18,8 @@ namespace {
 constexpr std::string_view kLlamaSizes = " layers=32 hidden=4096 heads=32 ffn=11008 vocab=32000";
 constexpr std::int64_t kMaxConfigLayers = 100'000;
 
-/// Settings that need no warning, because they only restate what families.cpp already specifies for
-/// the families that use them.
+/// config.json settings that can be ignored without a warning. For the model families that have
+/// these settings, families.cpp already specifies the same behavior.
 constexpr std::string_view kSettingsOfRows =
     "add_cross_attention=false rmsnorm=true post_layer_norm=true multi_query_attention=true "
     "apply_residual_connection_post_layernorm=false use_routing_bias=true "
@@ -187,7 +187,8 @@ std::string nearest_relative(Fields& fields, const std::string& type) {
 
 void read_as_relative(Fields& fields, const std::string& type, Problems& problems, Model& model) {
   const std::string relative = nearest_relative(fields, type);
-  // Use the related family's boolean defaults, but not its default sizes.
+  // The config has an unknown model_type, so it is read as the most similar known family. Use that
+  // family's defaults for boolean options, but not its default sizes.
   const Family& family = *family_named(relative);
   std::string switches;
   for (const char* const word : {"use_qk_norm=0 ", "use_sliding_window=0 "})

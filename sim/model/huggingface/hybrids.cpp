@@ -18,8 +18,8 @@ namespace {
 /// layers.
 constexpr IntegerRange kHybridLayers = {.min = 1, .max = 100'000};
 
-/// Keys and settings that need no warning, because they only restate the fixed behavior of the
-/// families that use them.
+/// Config keys and settings that cause no warning although they are never read. They only restate
+/// behavior that is fixed for the model families that use them.
 constexpr std::string_view kSettingsOfHybrids =
     "add_cross_attention=false attn_output_gate=true output_gate_type mla_use_nope=true "
     "moe_layer_freq=1 moe_router_activation_func scoring_func expand mamba_expand mamba_hidden_act "

@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// A checkpoint whose matrices are stored in a format that cannot be trained.
+/// A checkpoint with quantized weight matrices, which cannot be trained directly.
 struct QuantizedCheckpoint {
   /// The quantization_config object, whose file position is used in error messages.
   JsonValue config;

@@ -22,8 +22,9 @@ constexpr std::int64_t kTextTokens = 1024, kPatchesPerSide = 48;
 constexpr std::string_view kGeneralPurposeWrappers =
     "qwen3_5 qwen3_5_moe gemma3 gemma4 mistral3 llama4 kimi_k25";
 
-/// The families for which Transformers' get_input_embeddings() does not find the vision tower's
-/// patch embedding, so that Traits::tower_input_gradients does not apply to them.
+/// With activation checkpointing, Transformers runs a backward pass even through a frozen vision
+/// tower (Traits::tower_input_gradients). These families are exempt, because get_input_embeddings()
+/// does not find their tower's patch embedding.
 constexpr std::string_view kWithoutInputEmbedding =
     "qwen3_vl qwen3_vl_moe qwen3_5 qwen3_5_moe gemma4 kimi_k25 glm4v glm46v glm4v_moe";
 
@@ -216,8 +217,9 @@ class TowerWriter {
   std::int64_t width() { return width_ > 0 ? width_ : vision_.size("hidden"); }
   std::int64_t patch() { return vision_.size("patch_size"); }
   std::int64_t fixed_side() { return vision_.size("image_size") / patch(); }
-  /// Returns the number of patches that are merged into one token, `side` * `side`. Also records a
-  /// token's side length in pixels, which marks the tower as accepting images of any size.
+  /// Returns the number of patches that are merged into one token, `side` * `side`. Also sets
+  /// `token_side_`, a token's side length in pixels. A nonzero value means that the vision tower
+  /// accepts images of any size.
   std::int64_t merged_patches(std::int64_t side) {
     token_side_ = side * patch();
     return squared(side);

@@ -17,7 +17,8 @@ class Tables {
       : graph_(graph), of_(of), hidden_(graph.model().hidden_size) {
     for (const WordClusters::Cluster& cluster : of.clusters) {
       const std::int64_t width = of_.narrower == 1 ? hidden_ : hidden_ / divided_;
-      // The first cluster has one extra entry for each of the other clusters.
+      // In adaptive softmax, the first cluster also predicts which other cluster a token belongs
+      // to, so its table has one extra row for each of them.
       const std::int64_t rows = cluster.words + (tables_.empty() ? std::ssize(of.clusters) - 1 : 0);
       tables_.push_back(Layout::dense(rows, width, elements_));
       elements_ += rows * width;
@@ -62,7 +63,8 @@ std::int64_t tokens_of(const GraphBuilder& graph, const WordClusters& of, std::s
   return std::max<std::int64_t>(1, std::llround(tokens));
 }
 
-/// A GEMM y (rows, outputs) = x (rows, inputs) w', where w is a slice of the packed tables.
+/// A GEMM y = x * transpose(w), where x is (rows, inputs) and y is (rows, outputs). w is a slice of
+/// the single weight tensor that holds the matrices of all vocabulary clusters.
 struct Product {
   std::string name;
   TensorId input = kNoTensor;
@@ -100,8 +102,9 @@ TensorId add_product(GraphBuilder& graph, const Tables& tables, const Product& o
   return output;
 }
 
-/// Models gathering the tokens of one vocabulary cluster, by copying the first `rows` rows of
-/// `input` to a new tensor. Returns that tensor.
+/// In adaptive softmax, each vocabulary cluster processes only the tokens whose target is in that
+/// cluster. Models selecting these tokens by copying the first `rows` rows of `input` to a new
+/// tensor, which it returns.
 TensorId add_choice(GraphBuilder& graph, const std::string& name, TensorId input,
                     std::int64_t rows) {
   const std::int64_t hidden = graph.model().hidden_size;
@@ -114,7 +117,8 @@ void add_loss_of_rows(GraphBuilder& graph, TensorId logits, std::int64_t rows,
                       std::int64_t columns) {
   Model words = graph.model();
   words.vocab_size = columns;
-  words.mlm_head = true;  // set only to give the logits a bias
+  // This is not a masked-LM head. The flag only makes add_loss() add a bias to the logits.
+  words.mlm_head = true;
   LocalShape shape = graph.shape();
   shape.batch = 1;
   shape.seq_len = rows;
@@ -136,7 +140,9 @@ TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of) {
   const std::int64_t tokens = graph.shape().tokens(), hidden = graph.model().hidden_size;
   std::vector<TensorId> widened;
   for (std::size_t i = 0; i < of.clusters.size(); ++i) {
-    // Without projections, the embeddings have the hidden size, so one lookup covers all tokens.
+    // If the vocabulary clusters have embeddings of different widths, each cluster looks up only
+    // its own tokens. Otherwise all embeddings have the hidden size, and one lookup covers all
+    // tokens.
     const std::int64_t rows = tables.widens() ? tokens_of(graph, of, i) : tokens;
     const std::int64_t width = tables.width(i);
     const std::string name = "embedding.words" + std::to_string(i);
@@ -176,8 +182,9 @@ void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters&
     const std::string name = "head.logits" + std::to_string(i);
     const std::int64_t rows = i == 0 ? tokens : std::min(tokens, tokens_of(graph, of, i));
     TensorId x = i == 0 ? input : add_choice(graph, name + ".tokens", input, rows);
-    // Give the head its own projection weights for the first cluster. Only the other clusters share
-    // their projections with the input embedding.
+    // Project the hidden states to the embedding width of this vocabulary cluster. The first
+    // cluster uses a separate projection matrix. The others reuse the input embedding's matrix,
+    // transposed.
     if (tables.widens() && i == 0)
       x = graph.linear({.name = name + ".narrowed",
                         .input = x,

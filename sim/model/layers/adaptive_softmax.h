@@ -28,7 +28,7 @@ struct WordClusters {
 /// Appends the adaptive input embedding, whose vocabulary is clustered by frequency. Returns its
 /// output of shape (local tokens, hidden size), before dropout.
 TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of);
-/// Appends the adaptive softmax loss for an input of shape (local_tokens, H).
+/// Appends the adaptive softmax loss for an input of shape (tokens on this rank, hidden size).
 void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters& of);
 
 }  // namespace stepcast

@@ -176,10 +176,10 @@ TensorId add_weighted_values(GraphBuilder& graph, const AttentionCore& core, Ten
   return context;
 }
 
-/// Returns `op` with the CPU overhead of looping over a vision tower's attention windows. Without
-/// the flash-attn package (Traits::tower_window_loop), Transformers reads the window lengths from
-/// the GPU and calls SDPA once per window. The GPU time is still modeled as a single call. In all
-/// other cases, returns `op` unchanged.
+/// Adds to `op` the CPU overhead of looping over a vision tower's attention windows. Without the
+/// flash-attn package, Transformers reads the window lengths from the GPU and calls SDPA once per
+/// window. The GPU time is still modeled as a single call. Returns `op` unchanged unless
+/// Traits::tower_window_loop is set and the attention is windowed and non-causal.
 Operator with_window_loop(const GraphBuilder& graph, Operator op) {
   const LocalShape& shape = graph.shape();
   const std::int64_t window = graph.run().chunk;

@@ -16,7 +16,8 @@ Layout frames_of(std::int64_t samples, const Flow& flow) {
           .row_stride = flow.features,
           .outer = {.count = samples, .stride = flow.elements()}};
 }
-/// Returns a transposed (frames, features) view of each sample that is stored as feature maps.
+/// Returns a layout that reads each sample as a (frames, features) matrix, for a tensor that is
+/// stored transposed, as (features, frames).
 Layout turned_planes(std::int64_t samples, const Flow& flow) {
   return {.rows = flow.positions(),
           .columns = flow.features,
@@ -70,8 +71,8 @@ Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Fl
   return planes;
 }
 
-/// Output frame t is the concatenation of the input frames t * stride + tap - window / 2, for tap =
-/// 0, ..., window - 1.
+/// Concatenates the features of `window` neighboring audio frames into one frame. Output frame t
+/// consists of the input frames t * stride + i - window / 2, for i in [0, window).
 Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow& input,
                        std::int64_t window, std::int64_t stride) {
   const std::int64_t frames = input.positions(), features = input.features;

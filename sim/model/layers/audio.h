@@ -15,9 +15,9 @@ Flow add_dropout(GraphBuilder& graph, const std::string& name, const Flow& input
 Flow add_frames_of_planes(GraphBuilder& graph, const std::string& name, const Flow& planes);
 Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Flow& frames);
 
-/// Concatenates the frames that each output of a convolution over time reads (im2col), so that a
-/// linear layer computes the convolution. Edges are zero-padded. Throws Error(kInput) for windows
-/// of even length, and for strides that skip frames.
+/// Applies im2col over time: concatenates the `window` input frames of each output position, so
+/// that a linear layer can compute the convolution. Edges are zero-padded. Throws Error(kInput)
+/// unless `window` is odd and at least 2 * `stride` - 1, and `stride` divides the number of frames.
 Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow& input,
                        std::int64_t window, std::int64_t stride);
 

@@ -43,7 +43,8 @@ class CompressedAttention {
                     .window = graph_.run().window};
     if (is_indexed_) core.index = add_index(input, latent);
     core.queries = add_queries(latent);
-    // The values are also the keys, so they include RoPE. Undo that rotation on the output.
+    // This attention uses one tensor as both keys and values, so RoPE has rotated the values too.
+    // Apply the inverse rotation to the attention output.
     return add_output(rotate("attention.context", add_sparse_core(graph_, heads_, core),
                              heads_.query, heads_.dim));
   }
@@ -77,8 +78,8 @@ class CompressedAttention {
                        .keeps_input = saves_input});
   }
 
-  /// Appends the query projection and a weightless per-head norm. The norm is timed as a copy, and
-  /// saves its input.
+  /// Appends the query projection, a per-head norm without learned weights, and RoPE. The norm is
+  /// modeled with the cost of a copy, and its input is saved for the backward pass.
   TensorId add_queries(TensorId latent) {
     const std::size_t first = graph_.num_operators();
     const Layout all = Layout::dense(tokens_, heads_.query * heads_.dim);

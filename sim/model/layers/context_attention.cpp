@@ -126,8 +126,9 @@ class ContextCore {
             .outer = {.count = heads_.batch, .stride = piece_ * width},
             .inner = {.count = heads_.query, .stride = side}};
   }
-  /// Returns the layout of the keys in a tensor from put_in_order(), or the layout of the values if
-  /// `values` is true. `keys` is the number of tokens per sequence in that tensor.
+  /// Returns the layout of the keys, or of the values if `values` is true, within a tensor that
+  /// holds the gathered keys and values in token order. `keys` is the number of tokens per sequence
+  /// in that tensor.
   Layout seen(std::int64_t keys, bool values) const {
     const std::int64_t side = values ? heads_.value_dim : heads_.dim;
     return {.offset = values ? heads_.key * heads_.dim : 0,

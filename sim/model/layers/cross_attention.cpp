@@ -8,8 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the layout of one (tokens, head size) matrix per sequence and query head. The tensor has
-/// `width` columns, and stores `held` heads starting at column `first`.
+/// Returns a view of a tensor as one (tokens, head size) matrix per sequence and query head. The
+/// tensor has `width` columns, and stores `held` heads starting at column `first`. If there are
+/// more query heads than that, as with GQA, several query heads share each stored head.
 Layout heads_at(const Heads& heads, std::int64_t tokens, std::int64_t width, std::int64_t first,
                 std::int64_t held) {
   return {.offset = first,

@@ -95,8 +95,8 @@ class ExpertLayer {
                                              : Projection::Kind::kExpertLatentUp});
   }
 
-  /// Runs the experts with a dispatcher that permutes first, and sends one row per (token, expert)
-  /// pair.
+  /// Appends the MoE dispatch, the experts and the combine for the all-to-all dispatcher. It sorts
+  /// tokens by expert before sending them, and sends one copy of a token for each of its experts.
   TensorId run_on_rows(TensorId input) {
     using enum CollectiveKind;
     const std::int64_t sent = sent_rows() * width_, received = held_ * received_rows() * width_;
@@ -116,8 +116,9 @@ class ExpertLayer {
     return unpermute(exchange("mlp.combine", rows, received, ways, OperatorRole::kCombine));
   }
 
-  /// Runs the experts with a dispatcher that sends tokens and permutes them on arrival. Each rank
-  /// ends up with as many rows as in run_on_rows().
+  /// Appends the MoE dispatch, the experts and the combine for the all-gather and DeepEP
+  /// dispatchers. These send unsorted tokens, which the receiving rank sorts by expert. The experts
+  /// process as many tokens as with the all-to-all dispatcher.
   TensorId run_on_tokens(TensorId input) {
     if (!place_.gathers_tokens)
       return send_by_node(
@@ -153,13 +154,13 @@ class ExpertLayer {
         static_cast<std::int64_t>(std::ceil(even * factor / static_cast<double>(experts_.count))));
   }
   std::int64_t sent_rows() const { return experts_.count * capacity_; }
-  /// Returns the number of rows that each local expert receives from its expert-parallel group.
+  /// Returns the number of tokens that each local expert receives from its expert-parallel group.
   std::int64_t received_rows() const {
     return static_cast<std::int64_t>(
         std::ceil(static_cast<double>(place_.ranks * capacity_) * place_.load));
   }
-  /// Returns the number of rows that each local expert processes, including those gathered from the
-  /// expert-tensor-parallel ranks.
+  /// Returns the number of tokens that each local expert processes, including those all-gathered
+  /// from the other expert-tensor-parallel ranks.
   std::int64_t expert_rows() const { return place_.tensor_ranks * received_rows(); }
   /// Returns the number of rows in the output of this rank's permute operator. The operator
   /// normally permutes the rank's own tokens before dispatch. If the dispatcher sends unpermuted
@@ -225,9 +226,9 @@ class ExpertLayer {
     return graph_.shape().traits.einsum_dispatch && place_.has_static_shapes() && !moves_tokens();
   }
 
-  /// Permutes tokens into expert rows, or back if `combines` is set, by a GEMM with a (tokens,
-  /// rows) mask per sequence [Lepikhin et al. 2020, GShard]. The combine mask holds the routing
-  /// weights, so it has a gradient.
+  /// Appends GShard's MoE dispatch, or its combine if `combines` is set [Lepikhin et al. 2020].
+  /// Each is a GEMM with a (tokens, expert slots) mask per sequence, which moves tokens to their
+  /// experts' slots or back. The combine mask holds the routing weights, so it has a gradient.
   TensorId add_masked_gemm(const std::string& name, TensorId from, TensorId to, bool combines) {
     const std::int64_t batch = graph_.shape().batch;
     const std::int64_t tokens = std::max<std::int64_t>(tokens_ / batch, 1);
@@ -265,8 +266,9 @@ class ExpertLayer {
     return to;
   }
 
-  /// Adds a tensor that `op` saves only for its backward pass. The time to write it is included in
-  /// the op's other kernels. Programs with such a tensor can be simulated, but not executed.
+  /// Accounts for the memory of an extra tensor that `op` saves for its backward pass. The op's
+  /// other kernels already include the time to write it, so a placeholder copy of one element
+  /// produces it. The resulting program can be simulated, but not executed.
   void save_also(Operator& op, const char* name, std::int64_t elements, Dtype dtype) {
     op.outputs.push_back(graph_.tensor(op.name + name, elements, dtype));
     op.saved.push_back(op.outputs.back());
@@ -427,8 +429,9 @@ class ExpertLayer {
     };
     add(far, groups_reached(far), "far");
     add(near, groups_reached(place_.ranks), "near");
-    // Time each copy kernel for one row per token, however many ranks receive the token. The real
-    // communication kernels replicate tokens while sending, which adds no further memory traffic.
+    // Count each token once in the cost of the copy kernels, even if it is sent to several ranks.
+    // The real communication kernels replicate tokens while sending them, without further memory
+    // traffic.
     const auto copy = [&](std::vector<OperandRef> operands) {
       return graph_.streaming(KernelKind::kCopy, all.elements(), 0, std::move(operands));
     };
@@ -448,8 +451,8 @@ class ExpertLayer {
     return add_pieces(graph_, name, elements, {Piece{rows, all, all}});
   }
 
-  /// Reorders the rows from (sender, expert) order to (expert, sender) order if `by_expert` is set,
-  /// and back otherwise.
+  /// Appends a copy that regroups the received tokens from (sending rank, expert) order to (expert,
+  /// sending rank) order if `by_expert` is set, and back otherwise.
   TensorId reorder(const std::string& name, TensorId rows, bool by_expert) {
     if (senders_ == 1 || held_ == 1) return rows;
     const std::int64_t block = capacity_ * width_, elements = held_ * expert_rows() * width_;
@@ -663,8 +666,10 @@ class ExpertLayer {
   const Experts& experts_;
   const ExpertShape& place_;
   TensorId input_;
-  std::int64_t tokens_;          ///< number of tokens on this rank
-  std::int64_t here_ = tokens_;  ///< number of tokens that this rank permutes into rows
+  std::int64_t tokens_;  ///< number of tokens on this rank
+  /// The number of tokens that this rank sorts by expert; with the all-gather dispatcher, this
+  /// includes the tokens of the other expert-parallel ranks.
+  std::int64_t here_ = tokens_;
   std::int64_t hidden_;
   std::int64_t width_;     ///< features per token in a routed expert's input and output
   std::int64_t capacity_;  ///< rows that each rank sends to one expert

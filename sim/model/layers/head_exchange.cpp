@@ -15,9 +15,10 @@ namespace {
 /// tokens of one rank, restricted to the heads of one rank.
 class Swap {
  public:
-  /// `sections` lists the widths of the column ranges (queries, keys, values) whose heads are
-  /// sharded separately. With `in_attention` the exchange is among LocalShape::head_ranks ranks,
-  /// and otherwise among all context-parallel ranks.
+  /// `sections` lists the widths of the tensor's column ranges, such as queries, keys and values.
+  /// The heads of each range are sharded separately. If `in_attention` is set, the all-to-all runs
+  /// within one Ulysses group (LocalShape::head_ranks ranks). Otherwise it runs among all
+  /// context-parallel ranks.
   Swap(GraphBuilder& graph, std::string name, std::vector<std::int64_t> sections,
        bool in_attention = true)
       : graph_(graph),
@@ -43,9 +44,9 @@ class Swap {
   std::int64_t rows() const { return 2 * batch_ * piece_; }
   std::int64_t share() const { return width_ / members_; }
 
-  /// Pairs each region of the token-sharded tensor with its location in the all-to-all buffer. A
-  /// rank owns two chunks of every sequence; the tensor stores all first chunks, followed by all
-  /// second chunks.
+  /// Pairs each region of the token-sharded tensor with its location in the all-to-all buffer.
+  /// Context parallelism gives each rank two chunks of every sequence, in zigzag order. The tensor
+  /// stores the first chunks of all sequences, followed by their second chunks.
   std::vector<Match> tokens_and_blocks() const {
     if (members_ == 1) return {{Layout::dense(rows(), width_), Layout::dense(rows(), width_)}};
     std::vector<Match> matches;
@@ -62,9 +63,10 @@ class Swap {
     return matches;
   }
 
-  /// Pairs each region of the head-sharded tensor with its location in the all-to-all buffer. The
-  /// tensor stores each sequence contiguously: the ranks' first chunks in rank order, then their
-  /// second chunks in reverse rank order.
+  /// Pairs each region of the head-sharded tensor with its location in the all-to-all buffer.
+  /// Context parallelism gives each rank two chunks of every sequence, in zigzag order. The tensor
+  /// stores each sequence contiguously: the ranks' first chunks in rank order, then their second
+  /// chunks in reverse rank order.
   std::vector<Match> heads_and_blocks() const {
     std::vector<Match> matches;
     for (std::int64_t member = 0; member < members_; ++member)
@@ -182,7 +184,8 @@ TensorId add_exchanged_core(GraphBuilder& graph, TensorId qkv) {
   const std::int64_t results = heads.results_width();
   const std::vector<std::int64_t> sections = {heads.query * heads.dim, heads.key * heads.dim,
                                               heads.key * heads.value_dim};
-  // Without an all-to-all, a single sequence is already in token order and needs no copy.
+  // Swap exchanges heads between ranks, and also makes each sequence contiguous. Skip it if neither
+  // is needed: no heads are exchanged, and the batch has a single sequence.
   const bool swaps = shape.head_ranks > 1 || shape.batch > 1;
   if (swaps) qkv = Swap(graph, "attention.to_heads", sections).to_heads(qkv);
   heads.query /= shape.head_ranks;

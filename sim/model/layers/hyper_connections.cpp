@@ -1,6 +1,7 @@
-// Each weighted sum is modeled as a fused kernel that reads or writes each operand once. This
-// kernel can be simulated, but not executed. The time of the Sinkhorn iterations, which normalize
-// each token's 4 x 4 mixing matrix, is ignored.
+// Builds the operators of hyper-connections, which mix several residual streams (see
+// hyper_connections.h). Each weighted sum of streams is modeled as a fused kernel that reads or
+// writes each operand once. This kernel can be simulated, but not executed. The time of the
+// Sinkhorn iterations, which normalize each token's 4 x 4 mixing matrix, is ignored.
 #include "sim/model/layers/hyper_connections.h"
 
 #include <cstdint>
@@ -31,9 +32,9 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
     forward.insert(forward.end(), {value(input, all), value(output, result)});
     backward.insert(backward.end(), {gradient(output, result), gradient(input, all)});
   }
-  // Time the kernel as a copy with the same memory traffic. A copy reads and writes each element,
-  // so its size is half the elements moved. The backward pass also reads the inputs again to
-  // compute the gradient of the mixing weights.
+  // Model the kernel as a copy with the same memory traffic. A copy of n elements moves 2n, so its
+  // size is half of the elements that this kernel reads and writes. The backward pass also reads
+  // the inputs again to compute the gradient of the mixing weights.
   const bool is_weighted = inputs.size() > 1;
   const std::int64_t moved = read + result.elements();
   graph.add({.name = name,
@@ -46,8 +47,9 @@ TensorId add_weighted_sum(GraphBuilder& graph, const std::string& name,
   return output;
 }
 
-/// Computes a block's input as a weighted sum of the residual `streams`. A linear layer produces
-/// `weights` mixing weights per token; `scales` is the number of their learned scale factors.
+/// Adds the operators that compute the input of an attention or MLP block as a weighted sum of the
+/// residual `streams`. A linear layer produces the mixing weights. `weights` is their number per
+/// token, and `scales` is the number of learned factors that scale them.
 Branch add_input_of_block(GraphBuilder& graph, const std::string& name, TensorId streams,
                           std::int64_t weights, std::int64_t scales) {
   const Model& model = graph.model();

@@ -16,7 +16,8 @@ namespace stepcast {
 struct Branch {
   TensorId streams = kNoTensor;
   TensorId input = kNoTensor;  ///< the block's input, (local_tokens, H)
-  TensorId mix = kNoTensor;    ///< per-token weights that mix the streams; none with one stream
+  /// The per-token weights that mix the residual streams, or kNoTensor if there is only one stream.
+  TensorId mix = kNoTensor;
 };
 
 Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId streams);
@@ -26,7 +27,7 @@ Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId strea
 TensorId end_branch(GraphBuilder& graph, const std::string& name, const Branch& branch,
                     TensorId result);
 
-/// Copies the embedding into each stream.
+/// Initializes each of the parallel residual streams with a copy of the embedding.
 TensorId expand_streams(GraphBuilder& graph, TensorId embedding);
 
 /// Combines the residual streams into one by a weighted sum, and returns it as the input of the

@@ -17,14 +17,15 @@ class LatentProjections {
         tokens_(graph.shape().tokens()),
         packed_(heads.projection()) {}
 
-  /// Returns the packed QKV tensor in the layout of Heads. Within each query and key head, the RoPE
-  /// elements come first.
+  /// Adds the QKV projections of latent attention, and returns their packed output. Each row holds
+  /// the queries of all heads, then the keys, then the values. Within each query and key head, the
+  /// RoPE elements come first.
   TensorId add(TensorId input) {
     const std::int64_t still = latent_.head_dim, turning = latent_.rotary_head_dim;
     const std::size_t first = graph_.num_operators();
-    // Add the KV down-projection before the query projection, so that it runs later in the backward
-    // pass. The collective of a sharded query projection overwrites the gradient of `input`, so all
-    // other contributions must be accumulated after it.
+    // Add the KV down-projection before the query projection, so that the backward pass runs the
+    // query projection first. If that projection is sharded, its collective overwrites the gradient
+    // of `input`, which would erase any earlier contribution.
     const TensorId down = add_down("attention.latent", Projection::Kind::kKeyValueDown, input,
                                    latent_.key_value_rank + turning);
     const TensorId queries = add_rotary(
@@ -90,9 +91,9 @@ class LatentProjections {
          .projection = Projection::Kind::kKeyValueUp});
   }
 
-  /// Extracts from `down` the RoPE part of the key, which all heads share, and returns it. Its
-  /// gradient is summed across tensor-parallel ranks, because each rank computes only the
-  /// contribution of its own heads.
+  /// Returns the RoPE part of the key, which all heads share. It is a slice of `down`, the output
+  /// of the KV down-projection. Its gradient is summed across tensor-parallel ranks, because each
+  /// rank computes only the contribution of its own heads.
   TensorId add_shared_keys(TensorId down) {
     using enum SlotExchange::When;
     using enum CollectiveKind;

@@ -20,7 +20,8 @@ std::size_t result_of(const KernelCall& product) {
   return product.kernel.kind == KernelKind::kGemmForward ? 3 : 2;
 }
 
-/// Restricts a GEMM to the rows of the rank that is `places` positions after this one in the ring.
+/// Restricts a GEMM to one tensor-parallel rank's share of the rows. That rank is `places`
+/// positions after the current rank in a ring of `ranks` ranks.
 KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t ranks) {
   const std::int64_t rows = product.kernel.dims[0] /= ranks;
   for (OperandRef* ref : {&product.operands.front(), &product.operands[result_of(product)]}) {
@@ -31,8 +32,8 @@ KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t
 }
 
 /// Splits each rank's rows into kReducedParts chunks, and returns the GEMM restricted to chunk
-/// `part` of every rank. Its output is stored contiguously, so that one reduce-scatter delivers
-/// each rank's chunk to that rank.
+/// number `part` of every rank. The GEMM stores these chunks contiguously, so that a single
+/// reduce-scatter gives each rank its own chunk.
 KernelCall on_part_of_all_ranks(KernelCall product, std::int64_t part, std::int64_t ranks) {
   const std::int64_t rows = (product.kernel.dims[0] /= kReducedParts) / ranks;
   Layout &x = product.operands.front().layout, &y = product.operands[result_of(product)].layout;

@@ -41,8 +41,9 @@ class RecurrentMixer {
 
   TensorId add_kda(TensorId input) {
     const std::int64_t k = keys(held_), v = values(held_);
-    // Add the low-rank gates before the input projection. In the backward pass, that projection's
-    // collective overwrites the input's gradient, and the gates must accumulate into it afterwards.
+    // Add the low-rank gates before the input projection, so that their backward passes run after
+    // it. The projection's backward collective overwrites the input gradient, and would erase the
+    // gates' contributions.
     const TensorId decay = low_rank("mixer.decay", input, k, Kind::kDecayDown, Kind::kDecayUp);
     std::vector sections = {k, k, v, held_.value_heads};
     TensorId gate = kNoTensor;
@@ -74,7 +75,8 @@ class RecurrentMixer {
   using Kind = Projection::Kind;
   using Function = KernelArguments::Function;
 
-  /// A column range of a tensor that has one row per token of the unsharded sequences.
+  /// A range of columns in a tensor. The tensor has one row for each token of the microbatch,
+  /// counted before any sharding along the sequence.
   struct Columns {
     TensorId tensor = kNoTensor;
     Layout at = {};
@@ -129,8 +131,8 @@ class RecurrentMixer {
          .projection = kind});
   }
 
-  /// Adds a low-rank gate of KDA, whose inner dimension is the head size. Its down-projection is
-  /// replicated on all tensor-parallel ranks.
+  /// Adds a low-rank gate of Kimi Delta Attention (KDA): a down-projection to the head size,
+  /// followed by an up-projection. The down-projection is replicated on all tensor-parallel ranks.
   TensorId low_rank(const std::string& name, TensorId input, std::int64_t outputs, Kind down,
                     Kind up) {
     const TensorId narrow = graph_.linear({.name = name + ".down",
@@ -191,9 +193,9 @@ class RecurrentMixer {
   struct Vector {
     OperandRef value = {}, gradient = {};
   };
-  /// Adds a one-dimensional weight to `op`. `sections` lists the lengths of its consecutive
-  /// segments, each of which tensor parallelism shards by heads. The returned operands cover only
-  /// the elements that `used` selects.
+  /// Adds a one-dimensional weight to `op`. The weight is a concatenation of segments with the
+  /// lengths in `sections`, and tensor parallelism shards each segment separately, by heads. The
+  /// returned operands cover only the elements in the layout `used`.
   Vector add_vector(Operator& op, const char* name, std::vector<std::int64_t> sections,
                     const Layout& used, Initial initial, double deviation = 1) {
     WeightShape shape{.columns = std::reduce(sections.begin(), sections.end()),
@@ -221,8 +223,8 @@ class RecurrentMixer {
             .operands = std::move(operands)};
   }
 
-  /// Appends the causal convolution over the query columns `first` and the key and value columns
-  /// that follow them.
+  /// Appends the causal convolution of the queries, keys and values. They are adjacent column
+  /// ranges of one tensor, and `first` is the range of the queries.
   TensorId convolve(const Columns& first, bool biased) {
     const Model& model = graph_.model();
     const std::int64_t window = is_mamba() ? model.mamba.conv_window : model.delta_rule.conv_window;
@@ -328,9 +330,10 @@ class RecurrentMixer {
                                                              {absent(), states_written}));
   }
 
-  /// Appends the scan of the delta rule. Like the real GPU kernels, it saves two extra tensors for
-  /// the backward pass: the queries and keys, replicated to the number of value heads, and each
-  /// chunk's triangular matrix (one row per token and value head).
+  /// Appends the scan operator of delta-rule linear attention (DeltaNet). Like the real GPU
+  /// kernels, it saves extra data for the backward pass: the queries and keys, replicated to the
+  /// number of value heads, and a triangular matrix for each chunk of tokens (one row per token and
+  /// value head).
   TensorId delta_rule(TensorId convolved, const Columns& decay, const Columns& beta) {
     Operator op{.name = "mixer.scan"};
     const Vector a_log = per_head(op, ".a_log", 1, Initial::kZeros);

@@ -57,7 +57,7 @@ class RelativeAttention {
 
  private:
   /// Returns the layout of the keys (`section` = 1) or the values (`section` = 2) in the packed QKV
-  /// tensor. It includes the cached tokens of the previous segment.
+  /// tensor. The layout includes the tokens that Transformer-XL caches from the previous segment.
   Layout packed(std::int64_t section) const {
     return {.offset = section * width_,
             .rows = keys_,
@@ -106,8 +106,8 @@ class RelativeAttention {
     return joined;
   }
 
-  /// Adds a learned bias to the current segment's queries, implemented as a position embedding with
-  /// one row.
+  /// Adds Transformer-XL's learned query bias to the queries of the current segment. The addition
+  /// reuses the position embedding kernel, with a table of one row.
   TensorId add_vector(TensorId qkv, const std::string& name) {
     const std::int64_t rows = heads_.batch * heads_.tokens, elements = rows * width_;
     const TensorId output = graph_.activation(name, elements);
@@ -140,8 +140,9 @@ class RelativeAttention {
     return output;
   }
 
-  /// Projects the encodings of the relative distances and multiplies the queries by the result.
-  /// Returns the position scores: one (queries, distances) matrix per sequence and head.
+  /// Computes Transformer-XL's position scores: applies a linear layer to the encodings of the
+  /// query-key distances, and multiplies the queries by the result. Returns one (queries,
+  /// distances) matrix per sequence and head.
   TensorId score_distances(TensorId queries_moved) {
     using enum KernelKind;
     const TensorId codes = graph_.activation("attention.distance_codes", distances_ * hidden_);
@@ -189,10 +190,10 @@ class RelativeAttention {
             .inner = {.count = heads_.query, .stride = square}};
   }
 
-  /// Applies the relative shift, which converts scores indexed by distance to scores indexed by
-  /// key. Row i must be read starting i columns further left, so the source is read with a row
-  /// stride of one less than its row length. Frameworks pad the scores and then copy them, so the
-  /// forward pass runs two copy kernels.
+  /// Applies Transformer-XL's relative shift, which converts scores indexed by distance to scores
+  /// indexed by key. Row i must be read starting i columns further left, so the source is read with
+  /// a row stride of one less than its row length. Frameworks pad the scores and then copy them, so
+  /// the forward pass runs two copy kernels.
   TensorId shift(TensorId scores) {
     const std::int64_t elements = heads_.batch * heads_.query * heads_.tokens * keys_;
     const TensorId shifted = graph_.activation("attention.shifted", elements);
@@ -223,9 +224,10 @@ class RelativeAttention {
   const RelativePositions form_;
   const Heads heads_;
   const std::int64_t hidden_;
-  const std::int64_t width_;      ///< total query width of this rank's heads
-  const std::int64_t keys_;       ///< keys per sequence, including the segment memory
-  const std::int64_t distances_;  ///< number of encoded distances
+  const std::int64_t width_;  ///< total query width of this rank's heads
+  /// Keys per sequence, including those cached from earlier segments (Transformer-XL).
+  const std::int64_t keys_;
+  const std::int64_t distances_;  ///< number of query-key distances that have a position encoding
 };
 
 }  // namespace

@@ -59,9 +59,11 @@ class RingCore {
  private:
   /// The query and key chunks that take part in one step of the ring.
   struct Seen {
-    bool first_queries = true;  ///< whether the first query chunk is used; the second always is
-    bool second_keys = true;    ///< whether the second key chunk is used; the first always is
-    bool masked = false;        ///< the keys are this rank's own, so the causal mask applies
+    /// Whether the first of this rank's two query chunks is used. The second always is.
+    bool first_queries = true;
+    /// Whether the second of the two key chunks is used. The first always is.
+    bool second_keys = true;
+    bool masked = false;  ///< the keys are this rank's own, so the causal mask applies
   };
   Seen seen_of(std::int64_t rank) const {
     if (!causal_) return {};
@@ -88,8 +90,8 @@ class RingCore {
 
   // ---- Tensor layouts: this rank's two chunks of each sequence are stored consecutively ----
 
-  /// Returns the layout of the queries that `seen` selects, in a tensor with `held` tokens per
-  /// sequence and `side` columns per head.
+  /// Returns the layout of the query rows that take part in the ring step `seen`. The tensor has
+  /// `held` tokens per sequence, `width` columns in total and `side` columns per head.
   Layout of_heads(const Seen& seen, std::int64_t width, std::int64_t held,
                   std::int64_t side) const {
     return {.offset = (held - queries(seen)) * width,
@@ -317,7 +319,8 @@ class RingCore {
   bool causal_;
   Operator op_;
   TensorId context_ = kNoTensor, log_sum_ = kNoTensor;
-  TensorId kept_ = kNoTensor;  ///< the first keys and values received; saved for backward
+  /// The keys and values received in the first ring step. They are saved for the backward pass.
+  TensorId kept_ = kNoTensor;
   /// Temporaries for the query gradient and the key and value gradient of one ring step.
   TensorId query_gradient_ = kNoTensor, key_gradient_ = kNoTensor;
   TensorId second_sums_ = kNoTensor;

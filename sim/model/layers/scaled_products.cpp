@@ -64,8 +64,8 @@ struct Cast {
 
 /// Inserts the quantization kernels `cast` before the GEMMs in the forward or backward pass of
 /// `op`. The all-gather into `gathered`, if any, is moved between the quantization and the GEMMs.
-/// If its scale depends on the amax, the amax is all-reduced first, so that all ranks use the same
-/// scale.
+/// If the gathered tensor's scale is computed from its maximum absolute value (amax), the amax is
+/// all-reduced first, so that all ranks use the same scale.
 void put_first(Operator& op, bool forward, Cast cast, const Slot& gathered) {
   std::vector<KernelCall>& products = forward ? op.forward : op.backward;
   const When before = forward ? When::kBeforeForward : When::kBeforeBackward;

@@ -22,11 +22,11 @@ struct RelativePositions {
   /// The number of cached tokens from the previous text segment that a sequence also attends to
   /// (Transformer-XL).
   std::int64_t memory = 0;
-  /// Whether tokens also attend to later tokens, so that distances can be negative.
+  /// Whether tokens also attend to later tokens, so that relative positions can be negative.
   bool both_directions = false;
 };
 
-/// Options for the attention of a transformer layer that struct Model has no fields for, such as
+/// A transformer layer's attention options that the Model struct cannot express, such as
 /// cross-attention.
 struct LayerForm {
   /// The encoder output that the layer's cross-attention reads. If it is unset, the layer has only
@@ -39,16 +39,17 @@ struct LayerForm {
   bool has_packed_projection() const { return !unbiased_keys && !relative; }
 };
 
-/// Appends self-attention with separate query, key and value projections. Input and result are
-/// (local_tokens, H).
+/// Appends self-attention with separate query, key and value projections. The input and the result
+/// have the shape (tokens on this rank, hidden size).
 TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
-/// Appends unmasked cross-attention from `input` to the encoder output `form.asks`. Input and
-/// result are (local_tokens, H).
+/// Appends unmasked cross-attention from `input` to the encoder output `form.asks`. The input and
+/// the result have the shape (tokens on this rank, hidden size).
 TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerForm& form);
 
-/// Appends relative-position attention. Input and result have shape (local tokens, hidden size).
-/// The layer can be simulated but not executed, because the data provides no previous segment and
-/// the distance encodings are never computed.
+/// Appends relative-position attention, as in Transformer-XL. The input and the result have the
+/// shape (tokens on this rank, hidden size). The layer can be simulated but not executed, because
+/// the training data does not supply the previous text segment, and the relative position encodings
+/// are never computed.
 TensorId add_relative_attention(GraphBuilder& graph, TensorId input, const RelativePositions& form);
 
 }  // namespace stepcast

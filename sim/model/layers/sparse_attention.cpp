@@ -117,7 +117,9 @@ class SparseAttention {
                        std::int64_t outputs) {
     return gather_sequence(name, index_projection(name, input, inputs, outputs));
   }
-  /// Appends the indexer's keys. They use a LayerNorm with a bias, regardless of the model's norm.
+  /// Appends the key projection of the indexer, which selects the tokens that sparse attention
+  /// attends to. Its keys always use a LayerNorm with a bias, whatever norm the rest of the model
+  /// uses.
   TensorId add_index_keys(TensorId input) {
     Model with_layer_norm = graph_.model();
     with_layer_norm.norm = Norm::kLayerNorm;
@@ -129,7 +131,9 @@ class SparseAttention {
                     norm("attention.index.key_norm", keys, indexer_.head_dim), indexer_.head_dim);
   }
 
-  /// Returns the queries, projected to the width of the latent keys.
+  /// Appends the query projection and RoPE. Then applies the key up-projection to the queries
+  /// (weight absorption), so that they can attend directly to the latent KV vectors. Returns these
+  /// queries.
   TensorId add_queries(TensorId query_latent) {
     const std::size_t first = graph_.num_operators();
     const std::int64_t width = heads_.query * heads_.dim;

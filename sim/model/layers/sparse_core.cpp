@@ -11,8 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// The assumed maximum number of queries that the indexer scores at a time. It bounds the size of
-/// the temporary score buffer.
+/// The assumed maximum number of queries for which the sparse-attention indexer scores the keys at
+/// a time. It bounds the size of the temporary score buffer.
 constexpr std::int64_t kScoredQueries = 4096;
 
 /// Accounts for a document mask by shrinking the query and key counts in `dims`. The returned sizes
@@ -25,10 +25,10 @@ SparseDims within_documents(const Heads& heads, SparseDims dims) {
   return dims;
 }
 
-/// Adds tensor-parallel all-reduces of the indexer's training target and of the keys' gradient.
-/// Both are sums over all heads, and each rank has summed only its own heads. With sequence
-/// parallelism the keys' gradient is skipped here, because add_all_gather() already reduce-scatters
-/// it.
+/// Adds two tensor-parallel all-reduces: of the keys' gradient, and of `target`, the training
+/// target of the indexer that selects the keys in sparse attention. Both tensors are sums over all
+/// heads, and each rank has summed only its own heads. With sequence parallelism the keys' gradient
+/// is skipped here, because add_all_gather() already reduce-scatters it.
 void add_sums_over_heads(const LocalShape& shape, Operator& op, TensorId keys, TensorId target) {
   if (shape.tp == 1) return;
   using enum SlotExchange::When;
@@ -131,7 +131,8 @@ TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCo
     return graph.tensor(name, count, Dtype::kFp32);
   };
   const TensorId log_sum = words("attention.log_sum", tokens * heads.query);
-  // A layer without an indexer has no index tensor, so the keys serve as a placeholder operand.
+  // `indices` holds the keys that the sparse-attention indexer selected for each query. A layer
+  // without an indexer has no such tensor, so its keys fill that kernel operand as a placeholder.
   const TensorId indices =
       core.index ? words("attention.index.chosen", tokens * chosen) : core.keys;
   Operator op{.name = "attention.core",

@@ -1,5 +1,5 @@
-// The operators that sparse and compressed attention share. They can be simulated, but not
-// executed.
+// The operators that DeepSeek Sparse Attention and the compressed attention of DeepSeek-V4 have in
+// common. They can be simulated, but not executed.
 #pragma once
 
 #include <cstdint>
@@ -46,8 +46,8 @@ struct SparseCore {
   std::int64_t window = 0;  ///< number of recent tokens that each query also attends to
 };
 
-/// Appends the indexer's key selection and the attention to the selected keys. The result is
-/// (tokens, local heads x value_width).
+/// Appends the sparse attention operator: the indexer selects keys for each query, and the query
+/// attends to them. Returns the output tensor, of shape (tokens, local heads x value_width).
 TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCore& core);
 
 }  // namespace stepcast

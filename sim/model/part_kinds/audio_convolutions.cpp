@@ -17,7 +17,8 @@ constexpr IntegerRange kFrames = {.min = 1, .max = 100'000};
 enum class Residual : std::uint8_t {
   kNone,
   kInput,
-  /// Adds the inputs of this block and of the directly preceding blocks that also use kAllInputs.
+  /// Dense residual connections: adds this block's input, and every input that the previous block
+  /// added to its own output.
   kAllInputs,
 };
 
@@ -92,8 +93,8 @@ class AudioBlocks {
     const Flow flow = add_function(graph_, "relu", input, KernelArguments::Function::kRelu);
     return block.dropout ? add_dropout(graph_, "dropout", flow) : flow;
   }
-  /// Appends a copy that models zeroing the padding frames after the end of each audio clip. Clips
-  /// are padded because they differ in length.
+  /// Audio clips differ in length, so they are padded. Appends a copy operator that models the cost
+  /// of zeroing the padding frames.
   Flow masked(const Flow& input) {
     if (!masked_ || input.is_data()) return input;
     const std::int64_t elements = graph_.shape().batch * input.elements();

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Normalizes the rows of x (samples, width) to a common L2 norm. With `learns_scale`, that norm is
-/// a trained parameter.
+/// Appends an operator that scales every row of x (samples, width) to the same L2 norm. With
+/// `learns_scale`, the rows are also multiplied by CLIP's trained logit scale.
 TensorId add_unit_rows(GraphBuilder& graph, const std::string& name, TensorId x, std::int64_t width,
                        bool learns_scale) {
   const std::int64_t rows = graph.shape().batch;
@@ -56,8 +56,9 @@ TensorId add_rows_of_replicas(GraphBuilder& graph, const std::string& name, Tens
   return all;
 }
 
-/// Appends the contrastive loss for one direction, in which each row of `own` must identify its
-/// counterpart among `others`.
+/// Appends one direction of the contrastive loss, such as image-to-text. The logits are the dot
+/// products of this replica's embeddings, `own`, with the other encoder's embeddings from all
+/// replicas, `others`.
 void add_search_for_partners(GraphBuilder& graph, const std::string& name, TensorId own,
                              TensorId others, std::int64_t width) {
   using enum KernelKind;

@@ -22,9 +22,9 @@ using LayerBuild = std::function<Flow(GraphBuilder&, const Flow&, const Place&)>
 constexpr IntegerRange kChannels = {.min = 1, .max = 1'000'000};
 constexpr IntegerRange kWindow = {.min = 1, .max = 1'000};
 
-/// Appends the activation function that ends a block, and marks the point just before it as a place
-/// where the graph may be split. A split after it may be impossible, because ReLU saves the output
-/// that the next block reads.
+/// Appends the activation function that ends a block, and allows the model to be split into
+/// subgraphs just before it. A split after it may be impossible, because ReLU saves its output for
+/// the backward pass, and that tensor is also the next block's input.
 Flow add_activation(GraphBuilder& graph, const std::string& name, const Flow& input,
                     Function function) {
   graph.begin_stretch("block");

@@ -115,7 +115,8 @@ PartBuild read_dense(Fields& fields, Problems&) {
         flow = gated ? add_token_swiglu(graph, name + ".activation", flow)
                      : add_function(graph, name + ".activation", flow, function);
       const std::int64_t outputs = gated && i + 1 < widths.size() ? 2 * widths[i] : widths[i];
-      // LoRA and quantization can target this layer only if the component lists its module names.
+      // LoRA and quantization select layers by their PyTorch module names. They can target this
+      // layer only if the model file lists those names for the component.
       using enum Projection::Kind;
       const Projection::Kind kind = !graph.notes().modules ? kNone : i == 0 ? kUp : kDown;
       flow.tensor = graph.linear({.name = name,

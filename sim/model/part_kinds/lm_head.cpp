@@ -28,8 +28,9 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
     if (shape.padded_vocab == 0 || own.vocab_size != words)
       shape.padded_vocab = padded_vocabulary(own.vocab_size, 1, shape.tp);
     const GraphBuilder::Scope scope(graph, own, shape);
-    // If the tied embedding is in the middle of the model, as in a decoder after an encoder, remove
-    // the split point before the head. The embedding and the head must then be in one subgraph.
+    // A tied embedding in the middle of the model, such as that of a decoder after an encoder, must
+    // be in the same subgraph as the head. In that case, remove the subgraph boundary before the
+    // head.
     if (own.tied_embeddings && graph.notes().words_inside)
       graph.notes().stretches.pop_back();
     else

@@ -29,8 +29,8 @@ std::optional<Flow> read_image(Fields& fields);
 Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image = {});
 
-/// Reduces each sample to one feature vector. For tokens, selects the first token. For feature
-/// maps, applies global average pooling.
+/// Reduces each sample to one feature vector. If `flow` is a token sequence, selects its first
+/// token. If it is a convolutional feature map, applies global average pooling.
 Flow add_summary(GraphBuilder& graph, const Flow& flow);
 /// Appends the classification loss for `count` predictions per sample.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,

@@ -6,9 +6,9 @@
 namespace stepcast {
 namespace {
 
-/// Appends the mean squared error over `values` outputs per sample. The forward pass computes e = r
-/// (y - target), where r is the square root of one element's weight in the mean. The loss is then
-/// |e|^2, and its gradient with respect to y is 2 r e.
+/// Appends the mean squared error over `values` outputs per sample. With y = `results`, and r the
+/// square root of one element's weight in the mean:
+///   e = r * (y - target),  loss = |e|^2,  dloss/dy = 2 * r * e
 void add_squared_error(GraphBuilder& graph, TensorId results, std::int64_t values) {
   using enum KernelKind;
   const std::int64_t count = graph.shape().batch * values;

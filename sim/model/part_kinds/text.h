@@ -33,8 +33,8 @@ inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = tr
 /// Reads a model component's "audio" field (alias "sound"), which gives the input shape as
 /// [frequencies, frames]. Returns nullopt if the field is absent.
 std::optional<Flow> read_audio_shape(Fields& fields);
-/// Returns the single input of a model component: the output of another component, or else the raw
-/// audio clips of shape `audio`.
+/// Returns the input of a model component. If `audio` is set, the input is raw audio of that shape.
+/// Otherwise it is the only element of `inputs`, the output of another component.
 Flow begin_with_audio(GraphBuilder& graph, const std::vector<Flow>& inputs,
                       const std::optional<Flow>& audio);
 

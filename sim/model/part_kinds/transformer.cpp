@@ -11,8 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether the model has an attention feature that is implemented only for self-attention
-/// with a packed QKV projection.
+/// Returns whether the model uses a feature, such as MLA or a sliding window, that stepcast
+/// implements only for self-attention with a packed QKV projection.
 bool has_special_attention(const Model& model) {
   const auto is_special = [](const LayerRun& run) {
     return run.window > 0 || run.chunk > 0 || is_recurrent(run.mixer);
@@ -22,9 +22,10 @@ bool has_special_attention(const Model& model) {
          std::ranges::any_of(model.layer_runs, is_special);
 }
 
-/// Selects from `all` the two chunks of every sequence that belong to this context-parallel rank
-/// (LocalShape::piece). The other tokens get a zero gradient, so that summing over the
-/// context-parallel ranks gives the correct gradients for the preceding model components.
+/// Selects this context-parallel rank's tokens from `all`. To balance causal attention, rank i
+/// holds two chunks of every sequence: the i-th from the start and the i-th from the end. The other
+/// tokens get a zero gradient, so that summing over the context-parallel ranks gives the correct
+/// gradients for the preceding model components.
 TensorId keep_own_tokens(GraphBuilder& graph, TensorId all) {
   const LocalShape& shape = graph.shape();
   const std::int64_t width = graph.model().hidden_size, piece = shape.piece() * width;

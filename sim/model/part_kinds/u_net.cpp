@@ -19,8 +19,9 @@ struct UNet {
 };
 
 /// Appends one U-Net level: two 3 x 3 convolutions, each followed by a norm and a ReLU. The point
-/// before each ReLU is marked as a candidate for splitting the graph. Candidates that a skip
-/// connection crosses are discarded later, so only those at the highest resolution take effect.
+/// before each ReLU is marked as a possible boundary of a pipeline stage, checkpointed region or
+/// gradient bucket. Boundaries that a skip connection would cross are discarded later, so only
+/// those at the highest resolution remain.
 Flow add_level(GraphBuilder& graph, const std::string& name, Flow flow, std::int64_t width,
                std::int64_t stride) {
   for (const char* const number : {"1", "2"}) {
@@ -104,7 +105,8 @@ Flow add_joined(GraphBuilder& graph, const std::string& name, const Flow& first,
   return output;
 }
 
-/// Transposes feature maps of logits into one row per pixel, the layout that the loss expects.
+/// Transposes the logits from (batch, classes, pixels) to (batch, pixels, classes), because the
+/// loss expects one row per pixel.
 TensorId add_rows_of_pixels(GraphBuilder& graph, const Flow& planes) {
   const std::int64_t batch = graph.shape().batch, elements = batch * planes.elements();
   const TensorId rows = graph.activation("classes.rows", elements);

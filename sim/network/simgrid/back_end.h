@@ -7,6 +7,6 @@
 
 #include "sim/network/flow_shares.h"
 
-/// Returns a new back end, which the caller owns. SimGrid allows only one per process. Throws
-/// Error(kIo) if SimGrid cannot be loaded.
+/// Returns a new SimGrid solver for max-min fair bandwidth sharing. The caller owns it. SimGrid
+/// allows only one per process. Throws Error(kIo) if SimGrid cannot be loaded.
 extern "C" stepcast::MaxminBackEnd* stepcast_new_simgrid_back_end();

@@ -18,8 +18,8 @@ using simgrid::kernel::resource::ActionHeap;
 /// A payload so large that SimGrid never finishes a transfer before end() is called.
 constexpr std::uint64_t kEndlessPayload = std::uint64_t{1} << 62;
 
-/// Saves the handlers of SIGINT, SIGSEGV and SIGBUS, and restores them on destruction. This undoes
-/// SimGrid's engine installing its own handlers.
+/// Saves the handlers of SIGINT, SIGSEGV and SIGBUS, and restores them on destruction. This removes
+/// the handlers that SimGrid's engine installs.
 class KeptSignals {
  public:
   KeptSignals() {

@@ -10,8 +10,9 @@
 
 namespace stepcast {
 
-/// The topics that group a plan's expert-parallel and data-parallel fields into tables of the
-/// manual. Other fields have no topic.
+/// The values of a plan field's `topic`, which selects the table of the manual that lists the
+/// field. Expert-parallel and data-parallel fields each have their own table; other fields have no
+/// topic.
 inline constexpr std::string_view kExpertFields = "experts", kReplicaFields = "replicas";
 
 inline constexpr std::string_view kStageBalances[] = {"uniform", "ends_minus_one", "balanced",
@@ -31,14 +32,15 @@ enum PlanEffect : std::uint8_t {
   kEveryResult = 15,
 };
 using PlanKey = std::vector<std::int64_t>;
-/// Returns the cache key of `plan` for the result `effect`: the values of the fields on which that
-/// result depends, followed by `derived`.
+/// Returns the key under which a plan search caches an intermediate result of the kind `effect`.
+/// The key consists of the fields of `plan` that affect this result, followed by the values in
+/// `derived`.
 PlanKey plan_key(const Plan& plan, PlanEffect effect,
                  std::initializer_list<std::int64_t> derived = {});
 
-/// The FieldSpec::effects bit for a trait that is an ordinary option of the training framework. A
-/// stack file may also set such a trait at its top level, and doing so does not increase the
-/// prediction's uncertainty.
+/// A flag for FieldSpec::effects. It marks a trait (a behavior flag of a software stack) that
+/// corresponds to an ordinary option of the training framework. A stack file may also set such a
+/// trait at its top level, and doing so does not increase the prediction's uncertainty.
 inline constexpr unsigned kStackSwitch = 1;
 
 FieldTable<Plan> plan_fields();

@@ -1,4 +1,5 @@
-// The fields of "training" that describe its objective.
+// Declares the fields in a scenario's "training" section that select the training objective:
+// next-token prediction or DPO.
 #pragma once
 
 #include "sim/plan/fields/fields.h"

@@ -28,8 +28,8 @@ void check_gossip(Fields& fields, const BetweenSites& rule) {
 }
 
 void check_means(Fields& fields, const BetweenSites& rule) {
-  // Limits the number of training steps that a delayed exchange may overlap, because each of those
-  // steps is simulated separately.
+  // A delayed synchronization between sites (groups of replicas) overlaps with later training
+  // steps. Limit the number of those steps, because each is simulated separately.
   constexpr std::int64_t kMaxStepsBeside = 1000;
   const bool has_outer_step = rule.exchange == BetweenSites::Exchange::kWeightChanges;
   const std::int64_t most = std::min(rule.period, kMaxStepsBeside) / rule.fragments;

@@ -37,8 +37,8 @@ bool has_bf16_weights(const Training& training) {
   return training.precision == Dtype::kBf16 || has_low_precision(training);
 }
 
-/// Declares a field that names an integer format and is stored as a number of bits. A format's
-/// index in kIntegerFormats is its bits divided by 4.
+/// Declares a field whose JSON value is "none", "int4" or "int8", and which is stored as a number
+/// of bits. A format's index in kIntegerFormats is its number of bits divided by 4.
 template <auto kBits>
 constexpr FieldRow<Training> integer_format(std::string_view key, std::string_view description) {
   return text_field<Training>(

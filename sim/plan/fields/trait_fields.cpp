@@ -223,9 +223,9 @@ Traits traits_for(const Training& training, Traits traits) {
     const bool follows_model = !training.adapters->also_trained.empty() && !formats.master_weights;
     const bool in_fp32 =
         dtype ? dtype == StateDtype::kFp32 : *traits.fp32_adapters && !follows_model;
-    // Casting frozen fp32 weights to 16 bits is simulated only if `fp32_weights` is set, which also
-    // makes the adapters fp32. Set it whenever the casts are needed. The error is small, because
-    // the adapters are far smaller than the frozen weights.
+    // The simulation casts frozen fp32 weights to 16 bits only if `fp32_weights` is set, so set it
+    // whenever these casts are needed. As a side effect, 16-bit adapters are then simulated in
+    // fp32. That error is small, because the adapters are far smaller than the frozen weights.
     const bool casts_frozen = training.adapters->upcast_frozen && traits.fp32_weights;
     traits.fp32_weights = (in_fp32 || casts_frozen) && formats.gradients != StateDtype::kBf16;
     if (traits.fp32_weights) {

@@ -32,8 +32,8 @@ struct Feature {
 };
 
 enum class Verdict : std::uint8_t {
-  kInvalid,      ///< No software can run the pair.
-  kUnsupported,  ///< stepcast cannot model the pair.
+  kInvalid,      ///< No software can combine the two features.
+  kUnsupported,  ///< stepcast cannot model the two features together.
 };
 
 /// A rule that no feature in `features` can be combined with any feature in `others`. A violation

@@ -166,8 +166,9 @@ class PlanCheck {
   }
 
   /// Checks that tp * cp divides the head count of a Mamba or linear-attention layer, because
-  /// tensor and context parallelism both shard these heads. Mamba may have fewer groups than ranks:
-  /// as in Megatron-Core, context-parallel ranks then replicate the groups.
+  /// tensor and context parallelism both shard these heads. Mamba's number of head groups
+  /// (mamba_num_groups) may be less than tp * cp. As in Megatron-Core, context-parallel ranks then
+  /// replicate the groups.
   void check_recurrent_heads(const Model& layer, Mixer mixer) {
     const bool mamba = mixer == Mixer::kMamba2;
     const char* const name = mamba ? "mamba_num_heads" : "linear_num_key_heads";
@@ -184,7 +185,8 @@ class PlanCheck {
                          " or be a multiple of it; change one of them");
   }
 
-  /// Checks the distillation teacher, which is partitioned with the student's parallel sizes.
+  /// Checks the distillation teacher against the plan, because the teacher uses the same
+  /// parallelism degrees as the student.
   void check_teacher() {
     for (Problem& problem : stepcast::check_teacher(model_, plan_, training_))
       problems_.push_back(std::move(problem));

@@ -197,8 +197,9 @@ class Search {
   int asked_ = 0;
 };
 
-/// Returns whether the scenario has a problem that no plan can solve. It checks the simplest plan,
-/// with one GPU and a microbatch size of 1, and looks for errors outside the plan.
+/// Returns whether the scenario has a problem that no plan can solve. This validates the scenario
+/// with the simplest plan (one GPU, microbatch size 1), and looks for errors in fields other than
+/// the plan's.
 bool wrong_without_plan(const Model& model, const Training& training, const Topology& topology,
                         const Traits& traits) {
   for (const Problem& problem : check_plan(model, Plan{}, training, topology, 1, traits))
@@ -207,9 +208,9 @@ bool wrong_without_plan(const Model& model, const Training& training, const Topo
   return training.global_batch_size < 1;
 }
 
-/// Tries to reset each boolean or enum field of `plan` that `problems_of(plan)` reports as a
-/// problem. A field keeps its default value only if that reduces the number of problems. Returns
-/// whether `plan` changed.
+/// Tries to fix `plan` by resetting to its default each boolean or enum field that
+/// `problems_of(plan)` complains about. A reset is kept only if it reduces the number of problems.
+/// Returns whether `plan` changed.
 template <typename ProblemsOf>
 bool reset_rejected_switches(Plan& plan, const ProblemsOf& problems_of) {
   bool has_changed = false;

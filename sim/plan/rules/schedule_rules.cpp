@@ -61,8 +61,8 @@ class ScheduleCheck {
                                     : "* virtual_stages = " + digits(plan_.pp) + " * " +
                                           digits(plan_.virtual_stages) + " = " + digits(chunks);
     const std::string layers = "num_layers = " + digits(model_.num_layers);
-    // With ends_minus_one, allow fewer layers than stages. The first and last stages have one layer
-    // fewer than the others, so they may have no layers at all.
+    // With stage_balance = ends_minus_one, the model may have fewer layers than stages. The first
+    // and last stages get one layer fewer than the others, which may leave them with none.
     const bool bare_ends = traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
                            (model_.num_layers + 2) % chunks == 0;
     if (model_.num_layers < chunks && !bare_ends)
@@ -130,8 +130,8 @@ class ScheduleCheck {
   }
 
   /// Returns the number of microbatches that pass through a virtual stage together in the
-  /// interleaved schedule. 0 selects Megatron-LM's behavior until 2024, which requires full groups
-  /// of pp.
+  /// interleaved schedule. Returns 0 for the behavior of Megatron-LM until 2024: the group size is
+  /// pp, and the number of microbatches must be a multiple of it.
   std::int64_t group_size() const {
     const std::int64_t own = plan_.stages ? plan_.stages->microbatch_group_size : 0;
     return own > 0 || !traits_.interleaves_groups ? own : plan_.pp;

@@ -16,7 +16,9 @@ bool takes_chunks(std::string_view schedule);
 /// Returns whether the schedule uses two copies of the model that run through the pipeline in
 /// opposite directions, as DualPipe does.
 bool holds_two_copies(std::string_view schedule);
-/// Returns whether the schedule pairs a forward with a backward pass, as ep_overlap requires.
+/// Returns whether the pipeline schedule can run one microbatch's forward pass together with
+/// another's backward pass. plan.ep_overlap needs such pairs to overlap MoE dispatch and combine
+/// with compute.
 bool pairs_passes(std::string_view schedule);
 
 /// Returns the number of microbatches that a pipeline stage runs per training step, rounded down if

@@ -56,7 +56,8 @@ Topology with_servers(const Topology& topology, const ParameterServers& servers,
   std::int64_t used = 0;
   for (const NodeGroup& group : result.node_groups) used += group.num_nodes;
   result.node_groups.push_back(machines);
-  // Give the parameter servers the network positions that follow the last node of the full cluster.
+  // Attach the parameter servers to the fabric after the cluster's last node, even if the job uses
+  // only some of the nodes.
   const std::int64_t cabled =
       topology.cluster_nodes > 0 ? topology.cluster_nodes : topology.num_nodes;
   std::vector<std::int64_t>& places = result.place_of_node;

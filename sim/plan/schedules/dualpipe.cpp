@@ -47,8 +47,8 @@ std::vector<Action> eight_steps(std::uint32_t before, std::uint32_t behind,
   });
   repeat(microbatches - 2 * behind - before - 1, [&](std::uint32_t i) {
     if (i == 0 && behind == 0) {
-      // On the stage where chunk 0 ends, the first forward and backward passes are not paired,
-      // because each would only delay the other.
+      // On the last stage of model chunk 0, run the first forward and backward passes of this loop
+      // separately. If they were overlapped as a pair, each would only delay the other.
       list.add(kForward, 0);
       whole(1);
     } else {
@@ -86,7 +86,8 @@ std::vector<Action> dualpipe(const StagePosition& at) {
   const std::uint32_t half = at.microbatches / 2;
   const bool mirrored = at.stage >= at.stages / 2;
   const std::uint32_t before = mirrored ? at.stages - 1 - at.stage : at.stage;
-  // The second half of the microbatches begins at the last stage.
+  // DualPipe is bidirectional: half of the microbatches enter the pipeline at the first stage, and
+  // the other half at the last stage.
   return eight_steps(before, at.stages / 2 - before - 1, half,
                      PassList(half, {mirrored ? half : 0, mirrored ? 0 : half}));
 }

@@ -41,7 +41,8 @@ std::vector<Action> dualpipe_v(const StagePosition& at);
 /// weight-gradient times F, B and W, the bubble is (p/2 - 1)(F + B - 3W), and p + 1 microbatches
 /// are in flight. Requires even numbers of stages and microbatches, and at least 2p microbatches.
 std::vector<Action> dualpipe(const StagePosition& at);
-/// Returns the stage's passes as the plan's schedule file lists them.
+/// Returns the stage's actions for a custom schedule, in the order given by the plan's schedule
+/// file.
 std::vector<Action> listed(const StagePosition& at);
 
 }  // namespace stepcast

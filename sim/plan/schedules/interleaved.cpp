@@ -7,8 +7,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the stage's k-th forward or k-th backward pass. Each group of microbatches passes
-/// through the chunks in turn, in reverse order for backward passes. The last group may be smaller.
+/// Returns the stage's k-th forward or k-th backward pass. Microbatches run in groups of `group`;
+/// the last group may be smaller. Each group runs through all of the stage's model chunks (virtual
+/// stages) before the next group starts. Backward passes visit the chunks in reverse order.
 Action nth(const StagePosition& at, std::uint32_t group, Pass pass, std::uint32_t k) {
   const std::uint32_t first = k / (group * at.chunks) * group;
   const std::uint32_t size = std::min(group, at.microbatches - first),
@@ -19,10 +20,12 @@ Action nth(const StagePosition& at, std::uint32_t group, Pass pass, std::uint32_
           .microbatch = first + place % size};
 }
 
-/// Returns the number of forward passes before the first backward pass. With Megatron-LM's behavior
-/// until 2024 (at.group == 0) and only one group of microbatches, all forward passes run first.
-/// Overlapping forward and backward passes in pairs needs one more warm-up pass, so that the inputs
-/// of both passes are ready (Megatron-LM's combined_1f1b.py).
+/// Returns the number of warm-up forward passes that run before the first backward pass.
+///
+/// at.group == 0 selects Megatron-LM's behavior until 2024: if there are as many microbatches as
+/// stages, all forward passes run first. If each forward pass is overlapped with a backward pass,
+/// one more warm-up pass is needed, so that the inputs of both are ready (Megatron-LM's
+/// combined_1f1b.py).
 std::uint32_t warm_up_passes(const StagePosition& at, std::uint32_t group) {
   const std::uint32_t total = at.microbatches * at.chunks;
   if (at.group == 0 && at.microbatches == at.stages) return total;

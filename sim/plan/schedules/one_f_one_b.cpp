@@ -5,9 +5,9 @@
 namespace stepcast {
 
 std::vector<Action> one_f_one_b(const StagePosition& at) {
-  // The warm-up has one forward pass per later stage. If forward and backward passes overlap in
-  // pairs, a pair cannot start until both of its inputs have arrived, so the warm-up must put twice
-  // as many microbatches in flight.
+  // The warm-up has one forward pass per later stage. With `in_pairs`, one microbatch's forward
+  // pass overlaps with another's backward pass. Such a pair cannot start until both of its inputs
+  // have arrived, so the warm-up must put twice as many microbatches in flight.
   const std::uint32_t behind = at.stages - at.stage - 1;
   const std::uint32_t warm_up = std::min(at.in_pairs ? 2 * behind + 1 : behind, at.microbatches);
   std::vector<Action> actions;

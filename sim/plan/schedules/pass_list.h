@@ -17,8 +17,9 @@ class PassList {
   explicit PassList(std::uint32_t microbatches, std::array<std::uint32_t, 2> first = {0, 0})
       : microbatches_(microbatches), first_(first) {}
 
-  /// Appends a `pass` of virtual stage `chunk` for its next microbatch. `one_with_next` pairs it
-  /// with the pass that follows (Action::one_with_next).
+  /// Appends a `pass` of virtual stage `chunk` for its next microbatch. `one_with_next` pairs this
+  /// pass with the following one: the stage receives the inputs of both before it starts, and sends
+  /// their outputs after both have finished.
   void add(Pass pass, std::uint32_t chunk, bool one_with_next = false) {
     const std::uint32_t microbatch = next_[static_cast<std::size_t>(pass)][chunk]++;
     if (microbatch < microbatches_)

@@ -71,8 +71,9 @@ constexpr Schedule kTable[] = {
      .pairs_passes = true},
 };
 
-/// The Schedule entries for schedules that are read from a file. The index is 2 *
-/// ListedSchedule::splits_backward + ListedSchedule::turns_back.
+/// The four variants of a schedule that is read from a file. The index is the sum of 2 if the
+/// schedule splits backward passes (ListedSchedule::splits_backward), and 1 if it is V-shaped
+/// (ListedSchedule::turns_back).
 constexpr Schedule kListed[] = {
     {"file", listed, "", false, in_rounds},
     {"file", listed, "", false, there_and_back, 1, true},

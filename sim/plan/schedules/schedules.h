@@ -45,12 +45,12 @@ struct StagePosition {
   std::uint32_t chunks = 1;  ///< model chunks per stage
   std::uint32_t microbatches = 1;
   /// For the interleaved schedule: the number of microbatches that pass through one virtual stage
-  /// before the next virtual stage runs. 0 means the number of pipeline stages; in that case, if
-  /// there is only one group of microbatches, all forward passes run first.
+  /// before the next virtual stage runs. 0 means `stages`, with one special case: if `microbatches`
+  /// also equals `stages`, all forward passes run before any backward pass.
   std::uint32_t group = 0;
   const ListedSchedule* listed = nullptr;  ///< the order of passes from a schedule file
-  /// Whether 1F1B pairs one microbatch's forward pass with another's backward pass, which keeps one
-  /// more microbatch in flight.
+  /// Whether 1F1B overlaps one microbatch's forward pass with another's backward pass. This needs a
+  /// longer warm-up, so more microbatches are in flight.
   bool in_pairs = false;
 };
 
@@ -66,8 +66,9 @@ struct PartPlace {
 /// Returns the round-robin placement of virtual stage `part`: chunk c of pipeline stage s is
 /// virtual stage c * stages + s.
 PartPlace in_rounds(std::uint32_t part, std::uint32_t stages);
-/// Returns the placement of virtual stage `part` in a V: from the first pipeline stage to the last,
-/// and back. Consecutive virtual stages on one rank pass their tensors locally.
+/// Returns the placement of virtual stage `part` in a V-shaped schedule, in which the model runs
+/// from the first pipeline stage to the last, and back. Consecutive virtual stages on the same rank
+/// need no send or receive between them.
 PartPlace there_and_back(std::uint32_t part, std::uint32_t stages);
 /// Returns the placement of virtual stage `part` under DualPipe. One copy of the model runs from
 /// the first pipeline stage to the last, and a second copy runs in reverse. On each stage, chunk 0
@@ -110,10 +111,13 @@ struct Schedule {
   /// normally waits for every message. Blocking would deadlock neighboring stages that send to each
   /// other at the same time.
   bool sends_ahead = false;
-  std::int64_t chunks = 1;  ///< the required Plan::virtual_stages, or kAnyChunks
-  /// Whether microbatches pass through a chunk in groups of pp, or of plan.microbatch_group_size.
+  /// The number of virtual stages per rank that this schedule requires, or kAnyChunks for any
+  /// number above 1.
+  std::int64_t chunks = 1;
+  /// Whether microbatches pass through each virtual stage in groups, as in the interleaved
+  /// schedule. The group size is plan.microbatch_group_size if that is set, and otherwise pp.
   bool groups_microbatches = false;
-  /// A step needs at least this many microbatches for each pipeline stage.
+  /// The schedule needs at least min_microbatches_per_stage * pp microbatches per step.
   std::int64_t min_microbatches_per_stage = 0;
   /// Whether a forward pass can be paired with a backward pass, as plan.ep_overlap requires.
   bool pairs_passes = false;

@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns ZB-H1 (`depth` 1) or ZB-H2 (`depth` 2): 1F1B with `depth` times as many warm-up passes,
-/// in which stage s defers its weight gradients by depth * s backward passes.
+/// Returns a stage's passes in the zero-bubble schedule ZB-H1 (`depth` 1) or ZB-H2 (`depth` 2).
+/// These are 1F1B with `depth` times as many warm-up passes, and stage s defers its weight
+/// gradients by depth * s backward passes.
 std::vector<Action> zb_h(const StagePosition& at, std::uint32_t depth) {
   const std::uint32_t warm_up = std::min(depth * (at.stages - at.stage - 1), at.microbatches);
   std::vector<Action> actions;

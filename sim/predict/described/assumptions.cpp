@@ -14,7 +14,9 @@ namespace {
 
 struct AssumedSetting {
   std::string summary = {};  ///< the assumed setting, or empty if nothing is assumed
-  std::string remark = {};   ///< the alternative and the field that selects it, or a caveat
+  /// A hint for the user: either an alternative value with the field that selects it, such as
+  /// "bf16: training.adapters.upcast_frozen=false", or a caveat about the assumption.
+  std::string remark = {};
 };
 
 AssumedSetting assumed_weights(const Scenario& scenario) {
@@ -100,8 +102,9 @@ AssumedSetting assumed_accumulation(const Scenario& scenario) {
   return {"the Trainer's sync_each_batch", "without it: plan.defer_grad_sync=true"};
 }
 
-/// Returns the assumption about the caching allocator. The factor 1.7 below comes from axolotl's
-/// gpt-oss examples, and 1.8 from LLaMA-Factory's issue 4772.
+/// Returns the note that tells the user what the memory prediction assumes about PyTorch's caching
+/// allocator. In its text, the factor 1.7 comes from axolotl's gpt-oss examples, and 1.8 from
+/// LLaMA-Factory's issue 4772.
 AssumedSetting assumed_allocator(const Scenario& scenario) {
   if (scenario.traits.fsdp2 && scenario.plan.replicas.offload == Offload::kWeights)
     return {"the allocator reuses freed blocks",

@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// Adds the assumptions that apply to the scenario, and their summaries, to `facts`. Only stacks
-/// for fine-tuning have any.
+/// Adds the assumptions behind the scenario's memory estimate, and their summaries, to `facts`.
+/// Adds nothing unless the scenario uses a software stack for fine-tuning.
 void add_memory_assumptions(const Scenario& scenario, WorkloadFacts& facts);
 
 }  // namespace stepcast

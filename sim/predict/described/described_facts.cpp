@@ -61,8 +61,8 @@ void add_plan(const Scenario& scenario, StepFacts& facts) {
   facts.configuration = {{"plan", facts.plan}, {"tp", plan.tp}, {"pp", plan.pp}, {"dp", plan.dp}};
   if (plan.cp > 1) facts.configuration.push_back({"cp", plan.cp});
   facts.configuration.push_back({"micro_batch_size", plan.micro_batch_size});
-  // Report the MoE load imbalance, because the simulation times every rank with the expert load of
-  // the most loaded rank.
+  // Report the MoE load imbalance, because it affects the prediction: every rank is simulated as if
+  // its experts received as many tokens as those of the most loaded rank.
   const double load = fullest_rank(scenario.training.expert_load.get(), scenario.model.experts,
                                    ExpertGrid(plan).ranks, plan.experts.capacity_factor);
   if (load == 1) return;
@@ -76,9 +76,9 @@ std::vector<Note> plan_warnings(const Scenario& scenario) {
   if (std::string text = stack_warning(scenario); !text.empty())
     warnings.push_back(
         warning_note("stack_beyond_fit", std::move(text), {{"stack", scenario.stack.name}}));
-  // Warn that the prediction for top_k and sign may be optimistic. Their kernels are timed by
-  // memory traffic as if they were fused, but the only published measurement is many times slower
-  // (tools/manual/accuracy.md).
+  // Warn that the prediction for top_k and sign gradient compression may be optimistic. stepcast
+  // assumes fused, memory-bound compression kernels, but the only published measurement is many
+  // times slower (tools/manual/accuracy.md).
   if (const std::string& method = scenario.plan.gradient_compression.method;
       method == "top_k" || method == "sign")
     warnings.push_back(warning_note(
@@ -86,8 +86,9 @@ std::vector<Note> plan_warnings(const Scenario& scenario) {
         method + " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
                  "compression (Vogels et al. 2019): benchmark your implementation first",
         {{"method", method}}));
-  // Warn only about groups that are larger than a node. Smaller groups that straddle nodes are
-  // likely input errors, so input_warnings() reports them, and `stepcast check` shows them too.
+  // Warn about tensor- and expert-parallel groups that span nodes, but only if they are too large
+  // for one node. A smaller group that spans nodes is likely an input error, which input_warnings()
+  // and `stepcast check` report.
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (!groups.fits_a_node)
       warnings.push_back(warning_note(

@@ -7,10 +7,11 @@
 
 namespace stepcast {
 
-/// Returns the facts that do not depend on the plan. The scenario's plan may be missing or
-/// infeasible.
+/// Returns the facts about the workload that do not depend on the parallelism plan, such as its
+/// parameter count. The scenario's plan may be missing or infeasible.
 WorkloadFacts described_workload(const Scenario& scenario);
-/// Returns all facts of the step. The scenario's plan must be feasible.
+/// Returns the batch size, parameter count, FLOPs and other facts of a training step, including
+/// those that depend on the parallelism plan. The scenario's plan must be feasible.
 StepFacts described_step(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -26,7 +26,8 @@ std::string image_sizes_text(const Scenario& scenario) {
          " tokens, which count toward the sequence length";
 }
 
-/// Returns how the vision tower is trained: "encoder frozen, projector trained".
+/// Describes how the vision encoder and its projector are trained, such as "encoder frozen,
+/// projector trained".
 std::string tower_training_text(const Training& training) {
   const auto state = [&](bool frozen) -> std::string {
     if (frozen) return "frozen";

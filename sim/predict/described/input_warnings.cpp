@@ -160,9 +160,9 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& w
            .fields = {{"degree", std::to_string(groups.degree)}}});
 }
 
-/// Warns that optimizer or gradient offload switches the simulation from PyTorch's fp32 weights to
-/// DeepSpeed's 16-bit weights. The switch can save more time than offloading costs, which makes a
-/// comparison with no offload misleading.
+/// Warns that offloading only the optimizer state or gradients, which FSDP cannot do, is simulated
+/// as in DeepSpeed, with 16-bit instead of fp32 weights. The smaller dtype can save more time than
+/// offloading costs, so a comparison with a run without offloading is misleading.
 void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
   const Offload offload = scenario.plan.replicas.offload;
   if (!scenario.traits.fp32_weights || offload == Offload::kNone || offload == Offload::kWeights)

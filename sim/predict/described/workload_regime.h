@@ -6,7 +6,9 @@
 
 namespace stepcast {
 
-/// Returns the Regime of `scenario` under `plan`. Fields that require a simulation are left unset.
+/// Returns the properties of a run that its prediction error depends on, such as model size and
+/// parallel degrees, for `scenario` trained with `plan`. Fields that require a simulation are left
+/// unset.
 Regime workload_regime(const Scenario& scenario, const Plan& plan);
 
 }  // namespace stepcast

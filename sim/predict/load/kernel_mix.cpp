@@ -10,9 +10,10 @@
 namespace stepcast {
 namespace {
 
-/// Multipliers of the stack's relative error (sigma), which applies to a step that consists of
-/// GEMMs, FlashAttention and vectorized kernels. kOtherKernelsSigma is for the time spent in other
-/// kernels, and kLaunchBoundSigma for a launch-bound step (tools/manual/capture-timing.md).
+/// The stack's relative error (sigma) is valid for a step that consists of GEMMs, FlashAttention
+/// and vectorized kernels. It is multiplied by kOtherKernelsSigma for the time spent in other
+/// kernels, and by kLaunchBoundSigma if kernel launches limit the step
+/// (tools/manual/capture-timing.md).
 constexpr double kOtherKernelsSigma = 2, kLaunchBoundSigma = 2.2;
 
 struct KernelMix {
@@ -57,8 +58,9 @@ KernelMix kernel_mix_of(const Scenario& scenario, const Job& job) {
   return mix;
 }
 
-/// Returns the relative sigma of a step with this mix of kernels. The step counts as partly
-/// launch-bound once the CPU time is half of the kernel time, because the real host may be slower.
+/// Returns the relative uncertainty (one sigma) of the time of a step with this mix of kernels. The
+/// step counts as partly launch-bound once the CPU time exceeds half of the kernel time, because
+/// the real CPU may be slower than the modeled one.
 double sigma_of_mix(const KernelMix& mix, const Scenario& scenario) {
   const double sigma = scenario.stack.relative_sigma;
   if (mix.all == Seconds(0) || scenario.topology.device.generation == "cpu") return sigma;

@@ -11,9 +11,10 @@ namespace stepcast {
 /// kernel times come from cost models rather than from measurements.
 double modeled_sigma(const Scenario& scenario, const Job& job);
 
-/// Sets the tensor-core load of `step`, the uncertainty of its prediction (facts.stack_sigma), and
-/// the fractions of its kernel time with and without profiled operator timings. The uncertainty
-/// assumes modeled kernel times, so the caller must overwrite it if operators were profiled.
+/// Fills in three results of `step` from its kernel times: the tensor-core utilization, the
+/// uncertainty of the prediction (facts.stack_sigma), and the fractions of time with and without
+/// profiled timings. The uncertainty assumes that all kernel times come from cost models, so the
+/// caller must overwrite it if operators were profiled.
 void add_kernel_mix(const Scenario& scenario, RecordedStep& step);
 
 }  // namespace stepcast

@@ -60,9 +60,9 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
   const CaptureSettings& capture = scenario.capture;
   if (scenario.stack.attention_implementation.empty())
     scenario.stack.attention_implementation = captured_attention(record);
-  // Mark the regime as calibrated, so that the prediction is not corrected using published runs.
-  // Those corrections reflect the errors of workloads described by a model and a plan, and do not
-  // apply to captures.
+  // Set is_calibrated to disable the correction that is derived from prediction errors on published
+  // runs. Those runs are described by a model and a plan, so their errors do not carry over to
+  // captured scripts.
   Regime regime = cluster_regime(scenario, "");
   regime.is_calibrated = true;
   const ProfiledCalls profiled =

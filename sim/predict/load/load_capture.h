@@ -7,10 +7,11 @@
 
 namespace stepcast {
 
-/// Returns whether `device` is a CUDA GPU or a CPU core.
+/// Returns whether `stepcast capture` supports `device`, which requires a CUDA GPU or a CPU core.
 bool can_capture_for(const Device& device);
 
-/// Reads the record in `file`. Throws what parse_record() throws.
+/// Reads the capture record in `file`. Throws Error(kInput) if it is malformed, and
+/// Error(kUnsupported) if it has a newer format version.
 Record load_record(const std::string& file);
 
 /// Returns a copy of the captured `scenario` in which `record` replaces the recorded step. `record`

@@ -49,8 +49,8 @@ std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
                                 ? ""
                                 : "; with num_gpus = " + std::to_string(plan.world_size()));
   };
-  // Skip the memory check for very deep models. It lowers dozens of plans, which would take minutes
-  // if a typo made num_layers huge.
+  // For very deep models, suggest a plan without checking that it fits in memory. That check builds
+  // the programs of dozens of plans, which would take minutes if a typo made num_layers huge.
   constexpr std::int64_t kMaxLoweredLayers = 1000;
   if (scenario.model.num_layers > kMaxLoweredLayers) {
     const std::optional<Plan> plan = nearest({});
@@ -108,7 +108,8 @@ bool is_another_run(std::span<const std::string> changes) {
          !touch("published");
 }
 
-/// Applies the changes to the scenario, and returns the result of calling `read` on it.
+/// Loads the scenario `name_or_path` as JSON, applies the overrides `changes`, and returns the
+/// result of calling `read` on that JSON.
 template <typename Read>
 auto read_changed(const std::string& name_or_path, const Library& library,
                   std::span<const std::string> changes, Read read) {

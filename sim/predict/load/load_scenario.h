@@ -22,10 +22,12 @@ Scenario load_scenario(const std::string& name_or_path, const Library& library);
 /// paths in the text are resolved against its directory.
 Scenario parse_scenario(std::string text, const Library& library,
                         const std::string& file = "scenario");
-/// Loads a scenario from a parsed document. The caller checks that the GPUs of `placement` exist.
+/// Loads a scenario from a parsed document. If `placement` is given, it overrides the scenario's
+/// topology and selects the GPUs to run on. The caller must check that those GPUs exist.
 Scenario read_scenario(const JsonValue& root, const Library& library,
                        const std::optional<Placement>& placement = std::nullopt);
-/// Loads a scenario with the overrides `changes` (scenario/written_out.h).
+/// Loads a scenario and applies `changes`, which are overrides such as "plan.tp=4".
+/// scenario/written_out.h describes their syntax.
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 
@@ -46,7 +48,8 @@ OpenScenario read_open_scenario(const JsonValue& root, const Library& library,
 /// valid only for its original cluster.
 OpenScenario load_open_scenario_on(const std::string& topology, const std::string& name_or_path,
                                    const Library& library, std::int64_t num_gpus = 0);
-/// Like load_open_scenario(), but first applies the overrides `changes`.
+/// Loads a scenario whose plan may be missing or infeasible, like load_open_scenario(), after
+/// applying `changes`, which are overrides such as "plan.tp=4".
 OpenScenario load_changed_open_scenario(const std::string& name_or_path, const Library& library,
                                         std::span<const std::string> changes,
                                         std::int64_t num_gpus = 0);

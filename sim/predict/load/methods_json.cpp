@@ -15,8 +15,10 @@ namespace {
 
 constexpr std::array<std::string_view, 2> kChanged = {"plan", "training"};
 
-/// A method's overrides, as JSON objects. `both` is applied first, to both scenarios. Then
-/// `trained` is applied to Method::trained, and `asked` to Method::asked.
+/// The scenario overrides of one training method, as JSON objects. A method has two scenarios: a
+/// small one that is really trained on this machine, and one on the target cluster that is
+/// predicted. `both` is applied to both of them first. Then `trained` is applied to the small
+/// scenario, and `asked` to the predicted scenario.
 struct MethodChanges {
   std::string name;
   std::optional<double> learning_rate;
@@ -78,8 +80,8 @@ class MethodsReader {
     return changes;
   }
 
-  /// Appends the JSON object that `fields` reads to `list` if it has a "plan" or "training" member.
-  /// The members are validated later, when the merged scenario is parsed.
+  /// If the JSON object in `fields` has a "plan" or "training" member, appends that object to
+  /// `list`. The members are validated later, when the merged scenario is parsed.
   static void add_changes(Fields& fields, std::vector<JsonValue>& list) {
     bool changes = false;
     for (const std::string_view key : kChanged) changes = fields.child(key).has_value() || changes;
@@ -109,8 +111,9 @@ class MethodsReader {
 
 namespace {
 
-/// Resolves `name` to a comparison file. A path or an existing file is returned unchanged, and any
-/// other name is looked up in the library's scenarios/methods folders.
+/// Resolves `name` to a JSON file that defines a comparison of training methods. A path or an
+/// existing file is returned unchanged. Any other name is looked up in the library's
+/// scenarios/methods folders.
 std::string methods_file(const std::string& name, const Library& library) {
   std::error_code failed;
   if (is_path(name) || std::filesystem::exists(name, failed)) return name;

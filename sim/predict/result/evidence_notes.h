@@ -10,7 +10,8 @@
 namespace stepcast {
 
 struct EvidenceNotes {
-  /// Describes the basis of the interval; shown if no measured run applies.
+  /// Explains what the uncertainty interval is based on. It is shown if no measured run applies to
+  /// the scenario.
   std::string without_runs;
   LabeledLines lines = {};
   std::vector<Fact> facts = {};  ///< the numbers in `lines`, for JSON output

@@ -9,17 +9,18 @@
 namespace stepcast {
 namespace {
 
-/// Returns the field of `regime` (attention, gemm or memory_bound) to which the kernel time `share`
-/// should be added. Fused attention kernels and the batched GEMMs of unfused attention both count
-/// as attention.
+/// Returns the field of `regime` (attention, gemm or memory_bound) that accumulates the time of the
+/// kernel class `share.name`. Fused attention kernels and the batched GEMMs of unfused attention
+/// both count as attention.
 double& kernel_share_in(Regime& regime, const Share& share) {
   if (share.name == "attention") return regime.attention;
   const auto row = std::ranges::find(all_kernel_rows(), share.name, &KernelInfo::report_class);
   return row->family == KernelFamily::kMemoryBound ? regime.memory_bound : regime.gemm;
 }
 
-/// Sets the regime's network load, and splits the exposed communication into intra-node and
-/// inter-node waits, in proportion to the utilization of the busiest link of each kind.
+/// Sets regime.network_load to the utilization of the busiest inter-node link. Also splits the
+/// exposed communication time into intra-node and inter-node waits, in proportion to the
+/// utilization of the busiest link of each kind.
 void add_link_loads(const Report& report, Regime& regime) {
   double node_load = 0;
   for (const HotLink& link : report.hot_links) {
@@ -79,7 +80,8 @@ void add_distribution(Report& report) {
   report.step_time_high = report.step_time_at(kNormalPercentiles[3]);
   const Correction& time = report.evidence.time;
   report.relative_sigma = time.sigma;
-  // If a lower bound on the step time has narrowed the interval, reduce the sigma in proportion.
+  // The prediction interval may have been clipped at a lower bound on the step time. If so, shrink
+  // sigma by the same factor as the interval's width on a log scale.
   if (time.sigma > 0 && report.step_time_low > report.busy_time * time.range.front())
     report.relative_sigma *= natural_log(report.step_time_high / report.step_time_low) /
                              natural_log(time.range.back() / time.range.front());

@@ -12,8 +12,9 @@ namespace stepcast {
 /// (the correction derived from those runs). `report` must already contain all simulation results,
 /// but not yet the wait for the data loader.
 void add_evidence(const Scenario& scenario, Report& report);
-/// Sets the expected step time and its intervals from the evidence and from the lower bounds
-/// Report::loader_time and Report::least_busy_time.
+/// Sets the expected step time and its prediction intervals, using the correction from measured
+/// runs in `report.evidence`. Report::loader_time and Report::least_busy_time are lower bounds on
+/// these times.
 void add_distribution(Report& report);
 
 /// Returns the predicted memory use to compare with a measurement of `kind`. If the scenario
@@ -21,9 +22,10 @@ void add_distribution(Report& report);
 /// all pipeline stages.
 Bytes comparable_memory(const Report& report, MemoryKind kind);
 
-/// Returns the ratios of the measurements in `scenario` to the predictions in `report`. `report`
-/// must have been made without the user's measured runs. The time ratio is omitted if the data
-/// loader is the bottleneck, because the measured time then says nothing about the GPU work.
+/// Returns the ratios of the measurements in `scenario` to the predictions in `report`. These
+/// predictions must not already be corrected by the user's measured runs (software.measured_runs).
+/// The time ratio is omitted if the data loader is the bottleneck, because the measured time then
+/// says nothing about the GPU work.
 Observation observation_of(std::string name, const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

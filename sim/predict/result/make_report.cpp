@@ -48,9 +48,9 @@ std::vector<Share> compute_shares(const Simulation& simulation) {
   return shares;
 }
 
-/// Returns the idle time by cause, with one entry for each ChannelRow::report_key. For channels
-/// between pipeline stages, the entry has only the transfer time, and the rest of the wait counts
-/// as pipeline bubble.
+/// Returns the idle time by cause, with one entry for each kind of communication
+/// (ChannelRow::report_key). For communication between pipeline stages, the entry has only the
+/// transfer time, and the rest of the wait counts as pipeline bubble.
 std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
                                const Simulation& simulation) {
   std::vector<Share> shares;
@@ -79,8 +79,8 @@ std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
     return mean_over_ranks(simulation, [&](const RankReport& rank) { return rank.time.*member; });
   };
   shares.push_back({"waiting for the CPU", mean(&TimeByCause::wait_host)});
-  // The wait for the last rank is a difference of two sums, so ignore a value that is only rounding
-  // error.
+  // `tail` is computed by subtraction, so rounding can leave a tiny value even if no rank waits. Do
+  // not report such a value.
   if (const Seconds tail = mean(&TimeByCause::tail); tail > simulation.step_time * 1e-9)
     shares.push_back({"waiting for the last rank", tail});
   sort_shares(shares);
@@ -109,8 +109,8 @@ double communication_share(const Simulation& simulation) {
 
 /// Returns the relative standard deviation of the step time. Errors from the same calibration
 /// profile are treated as fully correlated. Errors from different profiles are independent, so
-/// their variances add. The stack's sigma covers only kernels that were measured on the device, so
-/// unmeasured kernels contribute a separate term.
+/// their variances add. The software stack's uncertainty (stack_sigma) covers only kernels that
+/// were measured on the device, so unmeasured kernels contribute a separate term.
 double step_sigma(const Scenario& scenario, const Simulation& simulation, const Report& report) {
   const double share = report.communication_share;
   const double compute = (1 - share) * report.facts->stack_sigma;
@@ -186,8 +186,9 @@ std::vector<DeviceUse> device_uses(const Scenario& scenario, const Job& job) {
   return devices;
 }
 
-/// Sets the mean compute time per GPU for each device type. If ranks share a GPU, it sums their
-/// kernel work rather than their elapsed compute times, which overlap and would be counted twice.
+/// Sets the mean compute time per GPU for each device type. For ranks that share a GPU, sums their
+/// kernel times (RankReport::work) instead of their elapsed compute times, because the elapsed
+/// times overlap and would be counted twice.
 void add_compute_by_device(const Scenario& scenario, const Job& job, const Simulation& simulation,
                            Report& report) {
   const bool shared = scenario.topology.ranks_per_gpu > 1;
@@ -232,8 +233,8 @@ Report memory_report(const Scenario& scenario, const Job& job) {
 
 namespace {
 
-/// Extends `report.step_time` to `step_time` if it is shorter, and records the added time as idle
-/// time with the label `name`.
+/// Raises `report.step_time` to at least `step_time`, and records any added time as idle time with
+/// the label `name`.
 void wait_until(Seconds step_time, const std::string& name, Report& report) {
   if (step_time <= report.step_time) return;
   auto share = std::ranges::find(report.idle, name, &Share::name);

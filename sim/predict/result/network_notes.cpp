@@ -12,8 +12,9 @@ namespace stepcast {
 namespace {
 
 /// Returns a note if NCCL's buffer size, rather than bandwidth, limits transfers over the WAN, and
-/// "" otherwise. This is the case if the WAN is less than half busy and a ring's two connections
-/// can saturate neither the NIC nor the WAN link.
+/// "" otherwise. An NCCL connection sends at most one buffer per round trip. The buffers count as
+/// the limit if the WAN is less than half busy, and a ring's two connections at that rate saturate
+/// neither the NIC nor the WAN link.
 std::string wan_buffer_note(const Scenario& scenario, const Report& report) {
   constexpr double kBusyWan = 0.5;
   const auto wan = std::ranges::find(report.hot_links, place_of(LinkKind::kWan), &HotLink::place);

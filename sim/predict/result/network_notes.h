@@ -22,7 +22,8 @@ bool assumes_lossless_ethernet(const Topology& topology);
 /// network_notes() then includes the profile's note, so that even a short report shows it.
 bool warns_of_slow_fabric(const Scenario& scenario, const Report& report);
 
-/// Returns the network notes for `report`. Its `num_nodes` and `hot_links` must already be set.
+/// Returns the notes about the network's modeling assumptions, faults and bottlenecks.
+/// `report.num_nodes` and `report.hot_links` must already be set.
 std::vector<Note> network_notes(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

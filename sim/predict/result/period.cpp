@@ -40,8 +40,9 @@ class Mean {
   double count_ = 0;
 };
 
-/// Returns the bytes that a rank sends to other sites in the op `what`. For an all-reduce over n
-/// sites, uses the lower bound of 2 (n - 1) / n times the tensor size.
+/// Returns the bytes that a rank sends to other sites (groups of replicas, as in DiLoCo) when it
+/// executes the op `what`. For an all-reduce over n sites, uses the lower bound of 2 (n - 1) / n
+/// times the tensor size.
 double sent(const What& what, double sites) {
   if (const auto* collective = std::get_if<Collective>(&what))
     return 2 * (sites - 1) / sites * static_cast<double>(collective->size.value());

@@ -1,5 +1,6 @@
-// Reports for plans whose steps differ periodically, as when sites (groups of replicas) synchronize
-// only every few steps: means over one period, and the traffic between sites.
+// Builds reports for plans whose training steps differ periodically, as when sites (groups of
+// replicas) synchronize only every few steps. Computes the means over one period, and the traffic
+// between sites.
 #pragma once
 
 #include <vector>

@@ -39,11 +39,12 @@ inline constexpr double kSigmasOf90Percent = 1.645;
 /// The cost of synchronizing several sites (groups of replicas). If the steps differ periodically
 /// (program/step_kinds.h), the other values in the Report are averages over one period.
 struct SitesReport {
-  std::int64_t period = 1;  ///< the number of steps after which the pattern repeats
+  std::int64_t period = 1;  ///< the length in steps of one synchronization cycle
   Seconds usual_step;       ///< the time of the most frequent kind of step
   Seconds slowest_step;     ///< the time of the slowest kind of step
   Bytes sent;               ///< bytes from one site to the others in a period
-  /// How fast the weights converge if each site averages with only a few peers.
+  /// How fast gossip averaging, in which each site averages with only a few peers, brings the
+  /// sites' weights into agreement.
   std::optional<GossipSpeed> gossip = {};
   std::int64_t count = 1;  ///< the number of sites
 };
@@ -61,9 +62,9 @@ struct Report {
   /// The simulated step time, before the correction from measured runs. The time breakdowns,
   /// throughput and utilization below are based on this value.
   Seconds step_time;
-  /// The median of the predicted real step time: `busy_time` corrected using measured runs, but at
-  /// least `loader_time` and `least_busy_time`. Run duration, cost and energy are based on this
-  /// value.
+  /// The median of the predicted distribution of the real step time. It is `busy_time` with the
+  /// correction from measured runs, but never less than `loader_time` or `least_busy_time`. Run
+  /// duration, cost and energy are based on this value.
   Seconds expected_step_time;
   Seconds step_time_low, step_time_high;  ///< 90 % interval
   Seconds step_time_p25, step_time_p75;   ///< 50 % interval
@@ -72,10 +73,11 @@ struct Report {
   /// applies to this time.
   Seconds busy_time;
   Seconds loader_time;  ///< the time to load one batch, which is a lower bound on the step time
-  /// A lower bound on the corrected step time, such as the step's FLOPs divided by the GPUs' peak.
+  /// A lower bound on the step time, such as the step's FLOPs divided by the GPUs' peak FLOP/s. The
+  /// correction from measured runs never goes below it.
   Seconds least_busy_time;
-  /// The relative uncertainty from the inputs alone: profiles, unset framework options and ECMP
-  /// routes.
+  /// The relative standard deviation of the step time before measured runs are considered. It comes
+  /// from the calibration profiles, unspecified framework options and ECMP routes.
   double input_sigma = 0;
   Regime regime;
   Evidence evidence;
@@ -89,8 +91,11 @@ struct Report {
   /// percentiles of their step times.
   int route_draws = 1;
   Seconds draws_from, draws_to;
-  std::vector<std::string> network_notes;  ///< see sim/predict/result/network_notes.h
-  /// All warnings about the result: Scenario::input_warnings, `limits` and StepFacts::doubts.
+  /// The network's modeling assumptions, configured faults and hidden bottlenecks
+  /// (sim/predict/result/network_notes.h).
+  std::vector<std::string> network_notes;
+  /// All warnings about the result: those from reading the input (Scenario::input_warnings),
+  /// `limits`, and inputs that are probably mistakes (StepFacts::doubts).
   std::vector<std::string> warnings;
   std::vector<std::string> limits;  ///< the warnings about what the prediction does not cover
   std::string warning;              ///< the entries of `limits`, joined by "; "
@@ -129,7 +134,8 @@ struct Report {
   double causal_flops_share = 1;
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
-  std::string network_profile_note = {};  ///< NetworkProfile::note; empty for a job on one GPU
+  /// The network profile's caveat for the user, if any; empty for a job on one GPU.
+  std::string network_profile_note = {};
   /// The same messages as `warnings`, `limits` and `network_notes`, with machine-readable codes.
   std::vector<Note> coded_warnings = {}, coded_limits = {}, coded_network_notes = {};
 
@@ -139,15 +145,16 @@ struct Report {
     coded_warnings.push_back(note);
   }
 
-  /// Returns the percentile of the predicted real step time that corresponds to the z-score
-  /// `score`. All reported intervals and probabilities come from this distribution.
+  /// Returns the step time at the z-score `score` of the predicted distribution, where 0 gives the
+  /// median. All reported intervals and probabilities come from this distribution.
   Seconds step_time_at(double score) const;
-  /// Applies this report's correction and lower bounds to a variant of the step, such as the same
-  /// step on a faster network, and returns its expected time. `busy` is the variant's simulated
-  /// time without the wait for the data loader.
+  /// Returns the expected time of a variant of this step, such as the same step on a faster
+  /// network. `busy` is the variant's simulated time without the wait for the data loader. This
+  /// report's correction from measured runs and its lower bounds are applied to `busy`.
   Seconds expected_time_of(Seconds busy) const;
   bool is_limited_by_loader() const { return loader_time >= expected_step_time; }
-  /// Returns the factor that turns a simulated throughput or utilization into the expected one.
+  /// Returns the factor that corrects a simulated throughput or utilization to
+  /// `expected_step_time`, which takes measured runs into account.
   double expected_speed() const { return step_time / expected_step_time; }
   /// These return the MFU and the FLOP/s per GPU as Megatron-LM logs them, counting only half of
   /// the FLOPs of causal attention.

@@ -16,9 +16,9 @@ namespace {
 /// Maps a device name to the contents of its JSON file.
 using DeviceTexts = std::map<std::string, std::string>;
 
-/// Returns the contents of `file`, or "" if it is missing or too large. read_text_file() is avoided
-/// because it registers the file as an input, which protects it from being overwritten. A command
-/// that only looks up a GPU name must still be able to write a device file.
+/// Returns the contents of `file`, or "" if it is missing or too large. Does not use
+/// read_text_file(), because stepcast refuses to overwrite any file that was read with that
+/// function. A command that only looks up a GPU name must still be able to overwrite a device file.
 std::string peek_at_device_file(const std::string& file) {
   std::error_code failed;
   const std::uintmax_t size = std::filesystem::file_size(file, failed);

@@ -82,8 +82,8 @@ std::vector<std::string> gpu_name_words(const std::string& text, const GpuCatalo
   return words;
 }
 
-/// Records `piece` in `name` if it is a model, form factor, memory size, count or known word.
-/// Returns false if it is none of these.
+/// Parses `piece`, a fragment of a GPU description, into `name`. Accepts a GPU model, form factor,
+/// memory size, count, machine type or brand name, and returns false for anything else.
 bool read_piece(std::string_view piece, DescribedGpu& name, const GpuCatalog& catalog) {
   const std::size_t digits = std::min(piece.find_first_not_of("0123456789"), piece.size());
   const std::int64_t number = whole_number(piece.substr(0, digits));
@@ -173,7 +173,7 @@ bool matches_variant(const DescribedGpu& name, const DeviceNaming& variant, std:
          (name.form.empty() || forms.empty() || std::ranges::count(forms, name.form) > 0);
 }
 
-/// Returns the variant's first form factor as vendors print it, followed by a space, or "".
+/// Returns "SXM ", "PCIe " or "NVL " for the GPU variant's first form factor, or "" if it has none.
 std::string form_factor_prefix(const DeviceNaming& variant) {
   if (variant.form_factors.empty()) return "";
   const std::string& form = variant.form_factors.front();
@@ -231,8 +231,8 @@ std::string machine_of(const DescribedGpu& name, std::int64_t gpus) {
   const DeviceNaming* const variant = variant_of(name);
   if (variant == nullptr) return "";
   if (!variant->desktop.empty()) return machine_of_cards(*variant, gpus);
-  // If the topology name of a PCIe card's server ends in a GPU count, replacing that suffix selects
-  // the variant with 1 or 8 GPUs.
+  // The topology names of PCIe servers may end in a GPU count, such as "l40s-8". Change that suffix
+  // to 1 for a single GPU, or to 8 if the default server has too few GPUs.
   const std::string& cluster = variant->usual_cluster;
   const std::size_t suffix = cluster.rfind('-') + 1;
   const std::int64_t server_gpus = whole_number(cluster.substr(suffix));

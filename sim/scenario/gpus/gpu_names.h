@@ -42,7 +42,8 @@ bool is_card(const DescribedGpu& name);
 /// `gpus` is 1, and a machine with up to 8 cards if the default server has fewer than `gpus`.
 std::string machine_of(const DescribedGpu& name, std::int64_t gpus);
 
-/// Returns the known variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".
+/// Lists the known data-center variants of the GPU model, such as "SXM 80 GB, PCIe 80 GB". Returns
+/// "" if there are none.
 std::string variants_of(const DescribedGpu& name);
 
 }  // namespace stepcast

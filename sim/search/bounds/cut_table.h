@@ -21,7 +21,7 @@ struct ModelCut {
     bool embedding = false, head = false;
     /// The kinds of the first and last layer, as indices into `layers`.
     std::size_t first_layer = 0, last_layer = 0;
-    std::vector<double> layers;  ///< number of layers, by module kind
+    std::vector<double> layers;  ///< the number of layers of each kind, such as dense or MoE
   };
 
   std::vector<Part> parts;

@@ -15,7 +15,8 @@ struct IdleCosts {
   std::vector<std::vector<double>> kernels, issue;
 };
 
-/// Returns the lowest kernel time and launch time of each op over the cost models. Throws
+/// Returns each op's kernel time and launch time. Each is the minimum over `models`, the cost
+/// models of the job's device types, so it is a lower bound on every GPU. Throws
 /// Error(kUnsupported) if a kernel can't be timed.
 IdleCosts idle_costs(const Program& program, const std::vector<CostModel>& models);
 

@@ -20,8 +20,9 @@ bool IdleNetwork::set_grid(const Plan& plan) {
       grids_.try_emplace(plan_key(plan, kRankGroups, {plan.experts.node_gpus}));
   if (std::exchange(grid_, &at->second) == &at->second) return false;
   plan_ = plan;
-  // Use the 1F1B schedule so that the communicator numbers match those of the programs in
-  // PassTable. DualPipe would add a process group that connects its two copies of a stage.
+  // Build the process groups for the 1F1B schedule, so that their numbers match the ones that
+  // PassTable's programs refer to. DualPipe would add a process group, which connects its two
+  // copies of a stage.
   plan_.schedule = "one_f_one_b";
   if (is_new) grid_->rows = groups_of(scenario_.model, plan_, {});
   return true;
@@ -37,8 +38,9 @@ bool IdleNetwork::joins_replicas(Channel channel) const {
   return false;
 }
 
-/// If all nodes are identical, a group within one node is cached by its node-local ranks, so that
-/// equivalent groups on different nodes share one entry.
+/// Returns the cache entry for the process group `ranks`, creating it if needed. If all nodes are
+/// identical, a group within one node is keyed by its node-local ranks, so that equivalent groups
+/// on different nodes share one entry.
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
@@ -125,8 +127,9 @@ double IdleNetwork::message(std::int64_t from_stage, std::int64_t to_stage, Byte
   return least;
 }
 
-/// A link of capacity C that carries the fractions w1 and w2 of messages of S1 and S2 bytes needs
-/// at least (w1 S1 + w2 S2) / C for both, however it divides its bandwidth.
+/// Suppose that a link of bandwidth C carries the fraction w1 of a message of S1 bytes, and the
+/// fraction w2 of a message of S2 bytes. It then needs at least (w1 S1 + w2 S2) / C seconds for
+/// both, regardless of how they share the bandwidth.
 double IdleNetwork::both_messages(std::int64_t stage, Bytes to_next, Bytes to_previous) const {
   if (fabric_.num_route_draws() > 1) return 0;
   const PairGeometry next = way(stage, stage + 1), previous = way(stage, stage - 1);

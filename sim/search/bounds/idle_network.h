@@ -55,12 +55,14 @@ class IdleNetwork {
   /// The process groups of one combination of parallel degrees.
   struct Grid {
     std::vector<GroupRow> rows;
-    std::map<std::pair<Channel, bool>, std::vector<Group*>> groups;  ///< the results of groups_on()
+    /// Caches the process groups on which a channel's collectives are timed. The key is the pair of
+    /// arguments of groups_on().
+    std::map<std::pair<Channel, bool>, std::vector<Group*>> groups;
   };
 
   /// Returns the cached process group of `ranks`. Set `exchanges` if the group will be used to time
-  /// all-to-alls or ring shifts. Their link loads are expensive to compute, and are omitted
-  /// otherwise.
+  /// all-to-alls or ring shifts. The link loads of those two collectives are expensive to compute,
+  /// so they are computed only if `exchanges` is set.
   Group& group_of(std::vector<std::uint32_t> ranks, bool exchanges);
   const std::vector<Group*>& groups_on(Channel channel, bool exchanges);
   PairGeometry way(std::int64_t from_stage, std::int64_t to_stage) const;

@@ -113,7 +113,8 @@ class IdlePipeline {
     return stage.next > before;
   }
 
-  /// Sends the outputs of all passes since the last send (a round), at the end of the latest pass.
+  /// Sends the outputs of all passes that `stage` has run since its previous send. The messages
+  /// start together, when the last of these passes ends.
   void send(Stage& stage) {
     int messages = 0;
     for (; stage.first_of_round <= stage.next; ++stage.first_of_round) {

@@ -31,7 +31,7 @@ struct PipelineTimes {
   /// to_both[s] is the time for stage s to send to the next and the previous stage simultaneously.
   /// It accounts for links that the two messages share.
   std::vector<double> to_both;
-  /// Whether passes after a message exchange wait until the send has completed.
+  /// Whether a stage waits for its pipeline sends to complete before it starts the following pass.
   bool awaits_sends = false;
   /// The CPU seconds of each forward or backward pass, indexed by virtual stage and Pass. `issue`
   /// is the time until the pass's last kernel is launched, and `issue_behind` the CPU time after
@@ -41,8 +41,8 @@ struct PipelineTimes {
   bool host_waits = false;
 };
 
-/// `passes` is the time at which a pipeline stage finishes its last pass, and `cpu` is the time at
-/// which its CPU finishes launching that pass.
+/// The end times of one pipeline stage. `passes` is when the stage finishes its last forward or
+/// backward pass, and `cpu` is when its CPU finishes launching that pass.
 struct StageEnd {
   double passes = 0, cpu = 0;
 };

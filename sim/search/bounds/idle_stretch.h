@@ -42,12 +42,12 @@ class IdleStretch {
   IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
               std::span<const std::uint32_t> numbers, std::vector<ChannelTransfer>& transfers);
 
-  /// Sets the kernels' durations, which are 0 until then. `seconds` is indexed by the constructor's
-  /// `numbers`. Call it only once.
+  /// Sets the kernels' durations, which are initially 0. Op i takes seconds[numbers[i]], where
+  /// `numbers` was passed to the constructor. Call this function only once.
   void set_kernel_times(std::span<const double> seconds);
 
-  /// Returns the seconds until the compute stream finishes these ops without contention, given the
-  /// time of each transfer by index.
+  /// Returns the seconds until the compute stream finishes these ops, assuming no network
+  /// contention. `transfer_seconds[i]` is the duration of the constructor's `transfers[i]`.
   double compute_time(std::span<const double> transfer_seconds) const;
   /// Returns the seconds until all streams finish these ops without contention.
   double time_of_all(std::span<const double> transfer_seconds) const;

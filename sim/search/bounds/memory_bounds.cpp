@@ -34,8 +34,9 @@ double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole
   const auto stages = static_cast<double>(plan.pp);
   std::int64_t optimizer = whole.optimizer / (plan.zero_stage == 1 ? plan.sharers() * plan.tp : 1);
   if (plan.replicas.offload != Offload::kNone) optimizer = 0;
-  // The sizes in `whole` are for whole.dp replicas. With ZeRO-2 or ZeRO-3, scale them to plan.dp
-  // assuming perfect sharding, so that the result remains a lower bound.
+  // The weight and optimizer sizes in `whole` assume a data-parallel size of whole.dp. With ZeRO-2
+  // or ZeRO-3, rescale them to plan.dp. Assume perfectly even sharding, so that the result remains
+  // a lower bound.
   const double shards =
       plan.zero_stage > 1 ? static_cast<double>(plan.dp) / static_cast<double>(whole.dp) : 1;
   return share_of(plan, static_cast<double>(whole.weights + optimizer) / stages / shards,
@@ -48,8 +49,8 @@ double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole
 const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uint32_t stage,
                                                       std::int64_t count) {
   const Schedule& schedule = find_schedule(plan);
-  // The number of microbatches to replay per pipeline stage. It is enough to get past a schedule's
-  // warm-up phase, with an arbitrary margin.
+  // Replay this many microbatches times the number of pipeline stages. That covers a schedule's
+  // warm-up phase, plus an arbitrary margin.
   constexpr std::int64_t kReplayedPerStage = 4;
   const std::int64_t replayed = plan.pp * kReplayedPerStage;
   if (!schedule.forward_passes_first && count > replayed) {
@@ -99,15 +100,16 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
   double fullest = 0;
   const std::size_t head = passes.kinds.size() - 1;
   const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
-  // Also check the stage that holds the first virtual stage with the most layers, because the
-  // memory peak is often there when stages are uneven.
+  // Besides the first and last stages, check the one that holds the virtual stage with the most
+  // layers (the first, if several tie). With uneven stages, the memory peak is often there.
   const std::uint32_t longer =
       std::ranges::max_element(cut.parts, {}, [](const ModelCut::Part& part) {
         return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
       })->stage;
   for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
-    // Use UpdateTable's entry for the last stage only if this stage holds the LM head, because that
-    // entry includes the head. A V-shaped schedule puts the head on the first stage instead.
+    // Treat the final stage as `last` only if it holds the LM head, because the memory that
+    // UpdateTable lists for a last stage includes the head. A V-shaped schedule puts the head on
+    // the first stage instead.
     const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
     const InFlight& most = in_flight(plan, stage, count);
     double layers = 0, moving = 0;
@@ -141,9 +143,9 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
   return fullest;
 }
 
-/// Converts resident and transient (`moving`) bytes to a fraction of GPU memory. To remain a lower
-/// bound, it takes the minimum over the scenario's GPU types, and applies the smallest correction
-/// factor that measured runs could give.
+/// Returns a lower bound on the fraction of GPU memory that `resident` and transient (`moving`)
+/// bytes need. It is the minimum over the scenario's GPU types. Measured runs can rescale a memory
+/// prediction, so the smallest possible scale factor is applied too.
 double MemoryBounds::share_of(const Plan& plan, double resident, double moving) const {
   double least = std::numeric_limits<double>::infinity(), transient_share = 1;
   for (std::uint32_t device = 0; device <= scenario_.further_devices.size(); ++device) {

@@ -40,9 +40,11 @@ std::vector<std::size_t> starts_of_parts(const Block& block, bool is_forward) {
 }
 
 /// Returns the index of the first GPU-to-host copy after the last kernel of a backward pass, or the
-/// block's size if there is none. The caller ends the last layer's ops there, so that one layer is
-/// not charged for two layers' copies. Gradients are offloaded after the next module's kernels, so
-/// with a frozen embedding the copies of both layers follow the last kernel.
+/// number of ops if there is none.
+///
+/// A layer's gradients are offloaded after the kernels of the next module. If the embedding is
+/// frozen, the copies of both layers therefore follow the last kernel. The caller ends the last
+/// layer's ops at the returned index, so that this layer is not charged for both copies.
 std::size_t start_of_last_offload(const Block& block) {
   std::size_t start = block.ops.size();
   for (std::size_t op = start; op-- > 0 && !std::holds_alternative<Compute>(block.ops[op].what);)
@@ -79,11 +81,12 @@ class Reader {
       starts[kLayers + 1] = std::min(starts[kLayers + 1], start_of_last_offload(block));
     PartPasses& first = is_forward ? embedding : head;
     PartPasses& last = is_forward ? head : embedding;
-    // Choose which of the two layers represents every layer of the model. Normally this is the
-    // layer that runs first, because another layer follows it. A backward pass uses the layer that
-    // runs second (layer 0) in two cases. With sharded gradients, a layer's gradient reduction
-    // overlaps with the next module. With adapters, layer 0 is the cheapest layer because it
-    // computes no input gradient.
+    // Choose which of the two layers represents every layer of the model. Normally it is the layer
+    // that runs first, because another layer follows it.
+    //
+    // A backward pass instead uses the layer that runs second (layer 0) if gradients are sharded,
+    // because the other layer's gradient reduction overlaps with it. It also does so with LoRA,
+    // because layer 0 then computes no input gradient and is the cheapest layer.
     const bool is_second = !is_forward && (shares_weights_ || has_adapters_);
     PartPasses* const parts[] = {&first, is_second ? nullptr : &layer, is_second ? &layer : nullptr,
                                  &last};
@@ -91,9 +94,9 @@ class Reader {
       if (!parts[i] || starts[i] >= starts[i + 1]) continue;
       PassStretches& stretches = parts[i]->passes[static_cast<std::size_t>(pass)];
       stretches.last = stretch(id, starts[i], starts[i + 1], true);
-      // For layer 0 with sharded gradients, reuse the `last` variant, which excludes the wait for
-      // the next module. That module is the embedding, which has dependencies that a layer would
-      // not have, so the wait must not be charged to every layer.
+      // With sharded gradients, layer 0's backward pass represents that of every layer. The
+      // embedding runs next, and waits for ops that a following layer would not wait for. To avoid
+      // charging every layer for this wait, treat layer 0 as if no module followed it.
       stretches.followed = is_second && shares_weights_ && parts[i] == &layer
                                ? stretches.last
                                : stretch(id, starts[i], starts[i + 1], false);
@@ -103,8 +106,8 @@ class Reader {
       if (pass == Pass::kBackward && !shares_weights_)
         parts[i]->extra = memory_of(block, starts[i], starts[i + 1]).height;
     }
-    // With adapters, the first layer saves different activations than later layers. Take the
-    // smaller size, so that it is a lower bound for every layer.
+    // With LoRA, the first layer saves different activations than later layers. Take the smaller of
+    // the two sizes, so that it is a lower bound for every layer.
     if (is_forward && has_adapters_)
       layer.kept = std::min(layer.kept, kept_by(block, starts[2], starts[3]));
   }
@@ -144,8 +147,9 @@ class Reader {
     return memory;
   }
 
-  /// Returns the size of a buffer if it is transient, or else 0. With ZeRO-2 or ZeRO-3, only
-  /// activations are counted, because a weight buffer may be a prefetch for another module.
+  /// Returns the size of a temporary buffer, or 0 for a buffer that is allocated for the whole
+  /// step. With ZeRO-2 or ZeRO-3, only activations count, because a temporary weight buffer may
+  /// have been prefetched for another module.
   std::int64_t size_of(BufferId id) const {
     const Buffer& buffer = program_.buffers[id];
     const bool counts = !shares_weights_ || buffer.category == BufferCategory::kActivations;
@@ -169,8 +173,8 @@ std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
   const ExpertGrid grid(plan);
   if (plan.sharers() == 1 || (plan.zero_stage > 1 && grid.sharers == 1)) return plan.dp;
   if (scenario.traits.fsdp2 && plan.zero_stage == 3)
-    // Keep the plan's dp: FSDP2's padding grows with dp, so a larger dp would not give a lower
-    // bound.
+    // Keep the plan's dp. FSDP2's padding grows with dp, so costs computed with a larger dp could
+    // exceed the real ones.
     return plan.dp;
   if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
   if (plan.replicas.shard_group > 0) return plan.dp;
@@ -199,24 +203,29 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
     small.replicas.defer_grad_sync = plan.replicas.defer_grad_sync.value_or(true);
     small.replicas.reshard_after_backward = plan.replicas.reshard_after_backward.value_or(false);
   }
-  // Disable all-gather overlap, which would add a second variant of the forward pass.
+  // Disable the overlap of the parameter all-gather. With it, the program would contain two
+  // different forward passes, and the bound reads only one.
   small.replicas.overlap_param_gather = false;
-  // Disable EP overlap, because IdleNetwork::joins_replicas() already accounts for it.
+  // Disable expert-parallel overlap in the reduced plan. The lower bound accounts for it
+  // separately, by assuming that token dispatch overlaps with compute
+  // (IdleNetwork::joins_replicas()).
   small.experts.overlap = false;
   small.dp = small_dp(scenario, plan);
   return small;
 }
 
-/// Returns whether the bounds must omit the dtype casts of torch.autocast. Plans with ZeRO-1 or
-/// offloading have no such casts. In plans with a pipeline, the residual stream is smaller than in
-/// the single-stage program with autocast, so that program would not be a lower bound.
+/// Returns whether the lower bounds must be computed without the dtype casts of torch.autocast.
+/// Plans with ZeRO-1 or offloading have no such casts. Plans with a pipeline have a smaller
+/// residual stream than a single-stage program with autocast, so bounds from such a program would
+/// be too high.
 bool ignores_autocast(const Plan& plan) {
   return plan.zero_stage < 2 && ((plan.zero_stage == 1 && plan.sharers() > 1) ||
                                  plan.replicas.offload != Offload::kNone || plan.pp > 1);
 }
 
-/// Subtracts the largest possible padding from the data-parallel collectives. The small program
-/// pads its weights for `copies` ranks, and the real plan may have fewer ranks and less padding.
+/// Subtracts the largest possible padding from the sizes of the data-parallel collectives, so that
+/// they remain lower bounds. The two-layer program pads its weights for `copies` ranks, whereas the
+/// real plan may have fewer ranks and thus less padding.
 void allow_for_padding(std::vector<ChannelTransfer>& transfers, std::int64_t copies) {
   // Weights are laid out in up to three contiguous ranges (weight_placement.h). Each range is
   // padded by less than one element per rank, and an element has at most 4 bytes.
@@ -319,11 +328,12 @@ Program PassTable::small_program(const Model& model, const Plan& small, const Pl
   Traits traits = scenario_.traits;
   traits.stage_balance = StageBalance::kBalanced;
   traits.fp32_weights &= !ignores_autocast(plan);
-  // Keep no layers in 16 bits. CutTable does not count such layers, so only the low-precision
-  // layers need to be timed.
+  // Run both layers of the reduced model in FP8 or FP4, even if the real model keeps its first and
+  // last layers in 16 bits. The lower bound (CutTable) omits those 16-bit layers, so they need no
+  // timing.
   if (is_layer_stack(model)) training.formats.full_precision_layers = 0;
-  // Make the gradients resident, so that they are not counted in the transient memory of the
-  // passes. UpdateTable accounts for resident gradients.
+  // Keep the gradients allocated for the whole step, so that they do not count as temporary memory
+  // of the forward and backward passes. UpdateTable counts their memory separately.
   traits.set_grads_to_none = false;
   return lower_stage(model, small, training, traits, 0);
 }
@@ -369,8 +379,9 @@ SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) const {
     entry.kinds.push_back(std::move(layer));
   }
   if (plan.zero_stage > 1) {
-    // The ops of the embedding's backward pass include the gradient reduction of a layer. Each
-    // layer is already charged one reduction, so omit the embedding rather than count it twice.
+    // With ZeRO-2 or ZeRO-3, the ops of the embedding's backward pass include one layer's gradient
+    // reduction. The bound already counts a reduction for every layer, so omit the embedding's
+    // backward pass to avoid counting that reduction twice.
     for (const Pass pass : {Pass::kBackward, Pass::kWeights}) {
       const auto of_pass = static_cast<std::size_t>(pass);
       embedding.passes[of_pass] = {};

@@ -22,8 +22,8 @@
 
 namespace stepcast {
 
-/// The ops of one forward or backward pass of a module. `followed` applies if another module of the
-/// same virtual stage runs next, and `last` applies if the module ends the virtual stage's pass.
+/// Two versions of the op dependency graph of a module's forward or backward pass. `followed` is
+/// used if another module of the same virtual stage runs next, and `last` if this module runs last.
 struct PassStretches {
   IdleStretch followed, last;
 };
@@ -50,15 +50,16 @@ struct ModelPasses {
   std::vector<ChannelTransfer> transfers;
 };
 
-/// The GPU-independent data extracted from a plan's two-layer programs, which can be reused across
-/// GPU types.
+/// The ops and memory sizes of a two-layer copy of the model under one parallelism plan. They
+/// include no timings, so they can be reused across GPU types.
 struct SmallPasses {
   ModelPasses passes;  ///< the passes, with kernel and launch times not yet set
   /// A program with one block that holds each distinct op once, so that no op is timed twice.
   Program distinct;
   std::int64_t lowered_ops = 0;
 };
-/// A cache of SmallPasses. The key is PassTable's key and the text of the reduced plan.
+/// Caches the GPU-independent data of the programs for a two-layer copy of the model. The key
+/// consists of the original plan's PlanKey and the JSON text of the plan that is used for the copy.
 using UntimedPasses = std::map<std::pair<PlanKey, std::string>, SmallPasses>;
 
 /// Kernel times and memory of one microbatch with the entire model on one stage. Used for models

@@ -12,11 +12,14 @@
 namespace stepcast {
 namespace {
 
-/// Removes the forward passes of a distillation teacher and of DPO's reference model. PassTable
-/// would otherwise mistake their layers for those of the trained model.
+/// Returns `scenario` without the forward passes of a distillation teacher or of DPO's reference
+/// model. The per-layer costs for the lower bounds (PassTable) would otherwise count those layers
+/// as layers of the trained model.
 Scenario without_teacher(Scenario scenario) {
   Training& training = scenario.training;
-  // The distillation (KL) loss ignores eager_loss, so disable it for the loss that replaces it too.
+  // Removing the teacher replaces the distillation (KL) loss with cross-entropy. The eager_loss
+  // trait has no effect on the KL loss, so turn it off to keep it from adding cost to the
+  // replacement.
   if (training.teacher) scenario.traits.eager_loss = false;
   training.teacher = nullptr;
   if (!runs_dpo_reference(training)) return scenario;
@@ -84,9 +87,10 @@ PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
           std::max(weights.memory_share, memory_.of(plan, passes_.of(plan), cut, has_update))};
 }
 
-/// Returns the bounds for a plan that recomputes only some layers. The time bound is that of no
-/// recomputation, and the memory bound is that of full recomputation. likely_delay and
-/// likely_growth interpolate between these two cases by the fraction of recomputed layers.
+/// Returns the bounds for a plan that recomputes only some layers. The time bound assumes no
+/// recomputation, and the memory bound assumes full recomputation. likely_delay and likely_growth
+/// estimate how far the real time and memory exceed these bounds, by interpolating with the
+/// fraction of recomputed layers.
 PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   const Recompute mode = plan.recompute;
   const auto layers = static_cast<double>(plan.recompute_detail.layers);
@@ -100,8 +104,8 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   if (mode == Recompute::kEvery) share = 1 / layers;
   bound.likely_delay += std::max(full.step_time - bound.step_time, Seconds(0)) * share;
   bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
-  // Take the minimum, because on a stage with one layer, full recomputation needs more memory than
-  // no recomputation.
+  // Bound the memory by the smaller of the bounds for full and for no recomputation. Full
+  // recomputation is not always smaller: on a stage with one layer, it needs more memory.
   bound.memory_share = std::min(bound.memory_share, full.memory_share);
   // Uniform recomputation in groups of N layers saves one input per group instead of one per layer,
   // so divide the bound by N.
@@ -125,10 +129,10 @@ std::optional<Plan> PlanBounds::with_layers_recomputed(Plan plan, double memory_
   return plan;
 }
 
-/// Returns the bounds for a model composed of several components. They come from WholeModel, which
-/// has kernel times and memory sizes but no communication or CPU times. For a vision-language
-/// model, the text model's memory bound applies too, and its communication and CPU waits are used
-/// as the estimated delay.
+/// Returns the bounds for a model composed of several components. They are based on kernel times
+/// and memory sizes only (WholeModel), and ignore communication and CPU time. For a vision-language
+/// model, two results for the language model alone are used as well: its memory bound, and its
+/// communication and CPU waits, which become `likely_delay`.
 PlanBound PlanBounds::of_composed_model(const Plan& plan, bool has_update) {
   Plan uniform = plan;
   if (differs_by_layer(plan.recompute)) uniform.recompute = Recompute::kNone;

@@ -34,8 +34,8 @@ class PlanBounds {
   PlanBounds(const PlanBounds&) = delete;
 
   /// Returns lower bounds on the step time and memory of `plan`, which must be canonical() and pass
-  /// check_plan(). The time is 0 if the weights alone do not fit. It is fastest when consecutive
-  /// calls have the same parallel degrees.
+  /// check_plan(). The time bound is 0 if the weights alone do not fit in memory. This function
+  /// runs fastest when consecutive calls have the same parallel degrees.
   PlanBound of(const Plan& plan);
 
   /// Tightens `bound`, the lower bound that of() returned for `plan`. Adds the optimizer step, and
@@ -63,9 +63,9 @@ class PlanBounds {
   const Scenario scenario_;
   const std::vector<CostModel> models_;
   CutTable cuts_;
-  /// Set only if microbatches differ in sequence length. Memory bounds then use `scenario_`, whose
-  /// programs are built for the largest microbatch. Time bounds use this copy, whose microbatches
-  /// are shorter than the mean.
+  /// A copy of `scenario_` with shorter-than-average microbatches, used for the time bounds. It is
+  /// set only if microbatches differ in sequence length. The memory bounds still use `scenario_`,
+  /// whose programs are built for the largest microbatch.
   const std::optional<Scenario> shorter_;
   PassTable passes_;
   std::optional<PassTable> shorter_passes_;

@@ -11,7 +11,8 @@ namespace stepcast {
 ResidentFloor::ResidentFloor(const Scenario& scenario) : kinds_(1) {
   const Model& model = scenario.model;
   const Training& training = scenario.training;
-  // Frozen, sparse or quantized weights may need fewer bytes than the formula, so the bound is 0.
+  // Frozen, sparse or quantized weights may need fewer bytes per parameter than assumed below, so
+  // leave the lower bound on memory at 0.
   if (training.smaller_weights || training.adapters) return;
   for (const LayerKind& kind : layer_kinds(model)) {
     const auto total = [&](std::int64_t layers) {

@@ -6,8 +6,8 @@ namespace stepcast {
 
 UntimedPasses& SharedPasses::of(const Scenario& scenario, bool is_shorter) {
   if (!first_) first_ = scenario;
-  // Exclude the plan from the comparison below, because the entries within each cache are already
-  // keyed by plan.
+  // Copy the plan so that settings_between() ignores it. Scenarios that differ only in their plans
+  // can share a cache, because its entries are keyed by plan.
   first_->plan = scenario.plan;
   return passes_[{settings_between(*first_, scenario), is_shorter}];
 }

@@ -1,6 +1,6 @@
-// A cache that lets searches for one model on several clusters share the two-layer programs from
-// which lower bounds are read (pass_table.h). The programs do not depend on the GPU type; only
-// their times do.
+// A cache that is shared by searches for one model on several clusters. It holds the programs of a
+// two-layer copy of the model, from which the search derives lower bounds (pass_table.h). The
+// programs do not depend on the GPU type; only their times do.
 #pragma once
 
 #include <map>
@@ -16,14 +16,14 @@ namespace stepcast {
 class SharedPasses {
  public:
   /// Returns the cache for scenarios with the settings of `scenario`. All scenarios must be
-  /// variants of one job. `is_shorter` selects the cache for the shortened microbatches of
-  /// with_lower_bound_shapes().
+  /// variants of one job. Set `is_shorter` if the microbatches were shortened to compute a lower
+  /// bound (with_lower_bound_shapes()); such scenarios have a separate cache.
   UntimedPasses& of(const Scenario& scenario, bool is_shorter);
 
  private:
   std::optional<Scenario> first_;
-  /// One cache per scenario variant. The key is the list of settings in which the scenario differs
-  /// from `first_`, and the `is_shorter` flag.
+  /// One cache per scenario variant. The key holds the settings in which the scenario differs from
+  /// the first scenario seen, and whether its microbatches were shortened to compute a lower bound.
   std::map<std::pair<std::vector<std::string>, bool>, UntimedPasses> passes_;
 };
 

@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns each pipeline stage's relative speed according to `figure`, a function that returns a
-/// device property such as peak FLOP/s. A stage gets the speed of the slowest node group between
-/// its first and its last rank.
+/// Returns each pipeline stage's relative speed in a cluster with several GPU models. `figure`
+/// returns the device property to compare, such as peak FLOP/s. A stage gets the speed of the
+/// slowest GPU model in the range from its first to its last rank.
 template <typename Figure>
 std::vector<double> speeds_by(const Topology& topology, const RankGrid& grid, Figure figure) {
   const std::int64_t stages = grid.size(Axis::kPipeline);

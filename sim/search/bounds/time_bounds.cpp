@@ -13,13 +13,13 @@
 namespace stepcast {
 namespace {
 
-/// Converts replayed pipeline passes to the unit of work(): replaying this many passes takes as
-/// long as generating one program op.
+/// The plan search measures its own running time in generated program ops (see work()). Replaying
+/// this many pipeline passes takes as long as generating one op.
 constexpr std::int64_t kPassesPerOp = 8;
 
-/// The fractions of overlapped data-parallel and token-dispatch communication that likely_delay
-/// assumes to be exposed. These tuning constants only affect the order in which plans are examined,
-/// not any bound or prediction.
+/// The fractions of overlapped data-parallel and token-dispatch communication that are assumed not
+/// to be hidden by compute, for the estimate TimeBound::likely_delay. These tuning constants only
+/// affect the order in which plans are examined, not any bound or prediction.
 constexpr double kExposedData = 0.1, kExposedDispatch = 0.5;
 
 double least_per_microbatch(const std::vector<CostModel>& models) {
@@ -97,7 +97,8 @@ const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
     for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
       times.followed[pass] = kind.passes[pass].followed.compute_time(awaited);
       times.last[pass] = kind.passes[pass].last.compute_time(awaited);
-      // A module may have less work if it is the last of its pass, so take the smaller variant.
+      // A module's kernel time depends on whether it runs last in its pass. Take the smaller of the
+      // two times to keep a lower bound.
       times.busy += std::min(kind.passes[pass].followed.busy(Stream::kCompute, awaited),
                              kind.passes[pass].last.busy(Stream::kCompute, awaited));
       times.data += kind.passes[pass].followed.busy(Stream::kData, transfers);
@@ -134,8 +135,8 @@ TimeBounds::UpdateTime TimeBounds::time_of_update(const Plan& plan, bool last_st
   return at->second = least;
 }
 
-/// Sums the pass times of a virtual stage's modules. The module that ends a pass counts with its
-/// `last` time, and all others with their `followed` time.
+/// Sums the pass times of a virtual stage's modules. A module's time depends on its position in the
+/// pass: Times::last applies to the module that runs last, and Times::followed to all others.
 TimeBounds::PartTimes TimeBounds::times_of(const ModelCut::Part& part, const OfPasses& of) {
   const std::vector<Times>& kinds = of.kinds;
   const std::size_t head = kinds.size() - 1;
@@ -165,8 +166,9 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   auto count = static_cast<double>(microbatches(plan, scenario_.training));
   const OfPasses& times = times_of(passes);
   const auto stages = static_cast<std::size_t>(plan.pp);
-  // One pipeline stage's seconds per microbatch (f, b, w, d, e and h in time_bounds.h), and its
-  // layer count. The CPU time `issue` excludes the fixed overhead per_microbatch_.
+  // One pipeline stage's layer count, and its seconds per microbatch for the three passes,
+  // data-parallel communication, token dispatch and CPU work (f, b, w, d, e and h in
+  // time_bounds.h). The CPU time `issue` excludes the fixed overhead per_microbatch_.
   struct Stage {
     double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
@@ -206,8 +208,9 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   const bool steps_overlap = plan.stages && plan.stages->post_validation;
   const UpdateTime update =
       has_update ? time_of_update(plan, false, work.front().layers) : UpdateTime{};
-  // Evaluate the inequalities in time_bounds.h: `pipeline` is the maximum of (1) and (2), `data` is
-  // the maximum of (3) and (4), and `host` is (5).
+  // Evaluate the lower bounds that are numbered in time_bounds.h. `pipeline` covers the compute
+  // stream, (1) and (2). `data` covers the communication streams, (3) and (4). `host` covers the
+  // CPU, (5).
   double pipeline = 0, host = 0, data = count * work.front().data;
   for (std::size_t s = 0; s < stages; ++s) {
     const std::uint32_t first = cut.first_part[s];
@@ -232,7 +235,8 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   if (data > bound.step_time.value()) bound = {Seconds(data), BoundLine::kData};
   if (host > bound.step_time.value()) bound = {Seconds(host), BoundLine::kHost};
   bound.compute = Seconds(count * busy / static_cast<double>(stages));
-  // The rest computes likely_delay, which is an estimate and not a bound.
+  // The rest of this function estimates by how much the step time will exceed the lower bound. That
+  // estimate, likely_delay, is not itself a bound.
   const auto exposed = [&](double share, double seconds) {
     return Seconds(share * std::min(seconds, pipeline));
   };
@@ -252,10 +256,10 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   return bound;
 }
 
-/// Appends the CPU times of a virtual stage's passes to `times`, split into the time before and
-/// after each pass's last kernel launch. For the time after, it uses the maximum over the modules
-/// instead of the last module's value. This can only move the launch earlier, so the result remains
-/// a lower bound.
+/// Appends the CPU time of each pass of a virtual stage to `times`, in two parts: before and after
+/// the pass's last kernel launch. The second part is the maximum over the stage's modules, although
+/// only the last module determines it. That can only make the last launch earlier, so the step time
+/// remains a lower bound.
 void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
                            PipelineTimes& times) const {
   const std::size_t head = of.kinds.size() - 1;
@@ -277,8 +281,9 @@ void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
 }
 
 Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
-  // Skip the replay if there is no pipeline, or if consecutive steps overlap (post_validation). The
-  // replay starts with an empty pipeline, so it could exceed the time of an overlapped step.
+  // This bound replays the pipeline schedule, starting from an empty pipeline. Skip it if pp = 1.
+  // Also skip it with post_validation, which lets consecutive steps overlap, so that a real step
+  // could be shorter than the replay.
   if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return Seconds(0);
   const Schedule& schedule = find_schedule(plan);
   // Skip a V-shaped schedule with split backward passes (zb_v). It can run faster than this replay,
@@ -298,9 +303,9 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
   const Traits& traits = scenario_.traits;
   const auto count = static_cast<std::uint32_t>(microbatches(plan, scenario_.training));
   const StagePosition position = position_of(plan, traits, schedule, 0, count);
-  // Assume that messages overlap with compute whenever the schedule uses microbatch groups. The
-  // real program does so only if it also has virtual stages, but assuming more overlap can only
-  // lower the bound.
+  // Assume that pipeline messages overlap with compute whenever the interleaved schedule's
+  // microbatch group size is set. The simulated program also needs virtual stages for that overlap.
+  // Ignoring this condition is safe, because more overlap can only reduce the lower bound.
   const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || position.group > 0,
                                            scenario_.model, plan, scenario_.training, traits);
   times.awaits_sends = messages.awaited && !overlaps;
@@ -326,8 +331,9 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
     step = std::max({step, end.passes + update.kernels, end.cpu + update.issue});
   };
   add_update(ends.front(), time_of_update(plan, false, first_layers));
-  // Add the last stage's optimizer step only if that stage holds the LM head, because UpdateTable's
-  // entry includes the head. A V-shaped schedule puts the head on the first stage instead.
+  // Add the last stage's optimizer step only if that stage holds the LM head, because the time that
+  // time_of_update() returns for it includes the head. A V-shaped schedule puts the head on the
+  // first stage instead.
   if (cut.parts.back().stage + 1 == plan.pp)
     add_update(ends.back(), time_of_update(plan, true, last_layers));
   walked_ += count * std::ssize(cut.parts) / kPassesPerOp;

@@ -45,7 +45,7 @@ namespace stepcast {
 
 /// The bottleneck resource that determines the lower bound on a plan's step time.
 enum class BoundLine : std::uint8_t {
-  kPipeline,  ///< kernels, and collectives that they wait for, along the pipeline
+  kPipeline,  ///< the pipeline's kernels, plus the collectives that block them
   kData,      ///< data-parallel collectives or token dispatches, run back to back
   kHost,      ///< the CPU that issues all ops
 };
@@ -73,17 +73,17 @@ class TimeBounds {
   /// Returns the closed-form lower bound on the step time: the maximum of inequalities (1) to (5)
   /// at the top of this file. If `has_update` is true, the bound includes the optimizer step.
   TimeBound of(const Plan& plan, const ModelCut& cut, bool has_update);
-  /// Returns a tighter bound that replays the schedule's passes and messages (idle_pipeline.h), or
-  /// 0 if the replay is not valid for the plan. The last call of of() must have had the same
-  /// parallel degrees.
+  /// Returns a tighter lower bound on the step time by replaying the pipeline schedule's passes and
+  /// messages (idle_pipeline.h). Returns 0 if the replay does not give a bound for this plan. The
+  /// most recent call to TimeBounds::of() must have been for a plan with the same parallel sizes.
   Seconds traced_step(const Plan& plan, const ModelCut& cut);
   /// Returns a lower bound for a model composed of several components, from kernel times alone. It
   /// uses inequality (1) at the top of this file without the optimizer step, or inequality (2) if
   /// the schedule splits backward passes.
   TimeBound of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
-  /// Returns the work done by traced_step() so far, expressed as the number of program ops that
-  /// could be generated in the same time.
+  /// Returns an estimate of the CPU cost of all traced_step() calls so far. The unit is the time
+  /// needed to generate one op of a program.
   std::int64_t work() const { return walked_; }
 
  private:

@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns a no-op that records the last backward kernel's event, so that the optimizer step can be
-/// timed alone.
+/// Returns a no-op that signals the event of the last backward kernel. It replaces the forward and
+/// backward passes, so that the optimizer step, which waits for that event, can be simulated alone.
 Op end_of_passes(const Program& program) {
   Op end;
   end.stream = Stream::kCompute;
@@ -101,8 +101,9 @@ const std::vector<UpdateTable::Small>& UpdateTable::small(const PlanKey& key, co
   for (const LayerKind& kind : layer_kinds(scenario_.model)) {
     const auto lowered = [&](std::int64_t layers) {
       Model model = with_layers(scenario_.model, kind, layers * small.pp);
-      // A V-shaped schedule has the embedding and the head on the first stage, and needs no
-      // all-reduce for tied weights. Untie them, so that the bound holds for every schedule.
+      // Untie the embedding and the head, so that the lower bound holds for every pipeline
+      // schedule. A V-shaped schedule places both on the first stage, and so needs no all-reduce
+      // for tied weights.
       if (small.pp > 1 && !last_stage) model.tied_embeddings = false;
       return lower_stage(model, small, training, traits, last_stage ? small.pp - 1 : 0);
     };

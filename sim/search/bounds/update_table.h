@@ -38,15 +38,16 @@ class UpdateTable {
   /// the minimum over the entries is a lower bound. The reference is valid for the lifetime of this
   /// table.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
-  /// Returns the total number of ops in the programs that this cache has generated, a measure of
-  /// its work.
+  /// Returns the total number of ops in the programs that this cache has generated, which is a
+  /// measure of the CPU time spent filling it.
   std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:
-  /// The optimizer-step cost and the persistent bytes of a pipeline stage with one layer and with
-  /// two, from which those of larger stages are extrapolated.
+  /// The optimizer steps and the permanently allocated bytes of two small pipeline stages, with one
+  /// layer and with two layers. The values for larger stages are extrapolated from these.
   struct Small {
-    Program one, two;  ///< optimizer step only, with one layer and with two
+    /// Programs with only the optimizer step, for a stage with one layer and with two.
+    Program one, two;
     std::int64_t resident_one = 0, resident_two = 0;
   };
 

@@ -61,10 +61,10 @@ bool connects_at(const FabricSwitches& switches, BytesPerSec speed) {
   return ports_at(switches.leaf, speed) > 0 && ports_at(switches.spine, speed) > 0;
 }
 
-/// Converts the configured number of uplinks per leaf into a bandwidth per uplink, in both `before`
-/// and `after`, because the bandwidth stays valid when the leaf is resized. Returns false and
-/// changes nothing if the uplinks are not specified by their number alone, or if the user has set
-/// or varied that number.
+/// Derives the bandwidth per uplink from the number of uplinks per leaf switch, for the fabric both
+/// `before` and `after` resizing. Unlike the number, the bandwidth stays valid when the leaf size
+/// changes. Returns false and changes nothing if a fabric has no uplink count or already has a
+/// bandwidth, or if the user has set or swept the count.
 bool size_uplinks_by_speed(const NetworkEdit& edit, SizedFabric& before, SizedFabric& after) {
   const auto counts_uplinks = [](const FabricSpec& fabric) {
     return fabric.uplinks > 0 && fabric.uplink_bandwidth == BytesPerSec{};
@@ -88,9 +88,9 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
   // Do not resize a leaf that already needed more ports than its switch has in the original
   // topology. The parts list warns about such a leaf.
   if (before.leaf_size() > max_before || most == 0) return;
-  // A leaf that used all its ports grows only if fewer leaves are then needed, because a larger
-  // leaf needs more uplinks. It does not grow if the fabric has faults, because a fault could then
-  // name a leaf index that no longer exists.
+  // A leaf switch that used all its ports gets more NICs only if that reduces the number of leaves,
+  // because a larger leaf needs more uplinks. It never grows if the fabric lists faults, because
+  // they could refer to a leaf index that no longer exists.
   const std::int64_t per_node = after.leaf_map().nics_per_rail(), on_rail = nodes * per_node;
   const bool grows = before.leaf_size() == max_before && before.fabric.faults.empty() &&
                      divided_up(on_rail, most) < divided_up(on_rail, after.leaf_size());
@@ -120,8 +120,8 @@ void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric&
   if (after.leaf_size() != before.leaf_size())
     leaves = after.in_whole_rails(static_cast<double>(old * before.leaf_size()) /
                                   static_cast<double>(after.leaf_size()));
-  // Skip the port limit for Dragonfly+, where the ports that a spine needs also depend on the
-  // number of groups.
+  // Limit the number of leaves per pod to what the spines' ports can connect. Skip this for
+  // Dragonfly+, where the ports that a spine needs also depend on the number of groups.
   if (!has_groups && old <= before.max_pod_size()) {
     const std::int64_t most = after.max_pod_size(), all = after.leaf_map().count_leaves(nodes);
     const bool is_full = old == before.max_pod_size() && before.fabric.faults.empty();

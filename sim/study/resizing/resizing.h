@@ -18,9 +18,10 @@ struct NetworkVariant {
   std::int64_t num_gpus = 0;          ///< the job's GPUs; 0: all GPUs of the topology
 };
 
-/// Applies `variant`, and adapts the switches, user-specified prices, leaf sizes and server price
-/// to it. Throws Error(kUsage) if the node cannot be scaled to the requested NVLink domain size.
-/// Also throws the errors of network_changes() and NetworkEdit::current().
+/// Applies the network technology and NVLink domain size of `variant` to the topology in `edit`,
+/// and adjusts the switches, user-specified prices, leaf sizes and server price to match. Throws
+/// Error(kUsage) if the node cannot be scaled to the requested NVLink domain size. Also throws the
+/// errors of network_changes() and NetworkEdit::current().
 VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant);
 
 }  // namespace stepcast

@@ -13,12 +13,13 @@ double nic_speed_ratio(NetworkEdit& edit);
 /// network technology other than `kind`. The catalog's default switch then applies.
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind);
 
-/// Adapts the switch, and the prices quoted for all switches or cables, to the new NIC speed and
-/// number of planes.
+/// Adapts the switch model and its ports to the new NIC speed and number of network planes. Also
+/// scales the prices that the topology specifies for switches or cables.
 void follow_port_speed(NetworkEdit& edit);
 
-/// Selects ECMP Ethernet switches for a kind of fabric that has no `routing` field. A rail-only
-/// fabric also gets leaves with ECMP routing if a rail of `nodes` nodes does not fit on one switch.
+/// Selects ECMP Ethernet switches if the network type `kind` uses ECMP but the fabric does not
+/// specify that routing. In a rail-only fabric, one rail of `nodes` nodes may not fit on a single
+/// switch. Each rail then gets leaves and spines, with ECMP between them.
 void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64_t nodes);
 
 /// Adds a note if the price quoted for the original topology's switch is still applied although the
@@ -29,7 +30,8 @@ void note_kept_quote(NetworkEdit& edit);
 /// bandwidth.
 void follow_link_speeds(NetworkEdit& edit);
 
-/// Gives each leaf or router `nics` NICs, unless the sweep varies that size itself.
+/// Sets the number of NICs per leaf switch, or per router in a dragonfly, to `nics`. Does nothing
+/// if the user varies the number of nodes per leaf or router.
 void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics);
 
 /// Adjusts the number of NICs per leaf switch, and resizes the uplinks, pods and spines to match. A
@@ -41,9 +43,9 @@ void follow_leaves(NetworkEdit& edit, std::int64_t nodes);
 /// Also accepts a topology without NICs. Throws Error(kUsage) if the node cannot be scaled.
 void regroup_nodes(NetworkEdit& edit, const std::string& value);
 
-/// Sets the server price again after an override of the node has removed it. The price is adjusted
-/// for the number of GPUs and for the catalog prices of the NICs. Also accepts a topology without
-/// NICs.
+/// Restores the server's purchase price if overriding the node's hardware has cleared it. The
+/// original price is scaled by the number of GPUs, and adjusted by the difference in the NICs'
+/// catalog prices. Unlike most functions here, this one also accepts a topology without NICs.
 void follow_server_price(NetworkEdit& edit);
 
 }  // namespace stepcast

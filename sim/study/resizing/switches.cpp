@@ -124,8 +124,8 @@ void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
                                                             : find_part(hardware, name)->network);
   };
   bool is_dropped = false;
-  // Keep an unnamed switch with an hourly price: it is one term of the network's total hourly
-  // charge.
+  // Replace a leaf switch of another network technology with the default. Keep it if it has an
+  // hourly price but no model name, because that price is part of the network's total hourly cost.
   if (is_foreign(hardware.leaf_switch) &&
       (!hardware.leaf_switch.empty() || hardware.price_per_switch_hour == DollarsPerHour{}))
     is_dropped = use_usual_switch(edit, hardware);
@@ -145,7 +145,8 @@ void follow_port_speed(NetworkEdit& edit) {
   const NetworkHardware& hardware = topology.hardware;
   const FabricSwitches switches = first_switches(topology);
   const double speed = switches.port / first_switches(base).port;
-  // More planes divide the capacity of the same switch among more ports.
+  // With k times as many network planes, each switch port is split into k slower ports, so the
+  // switch's total bandwidth stays the same. An explicit port_bandwidth disables this.
   const double split =
       hardware.port_bandwidth > BytesPerSec{}
           ? 1
@@ -170,8 +171,8 @@ void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64
     edit.set("fabric.queue_pairs", kind.queue_pairs);
     edit.note("rail_with_spines", "a rail needs leaves and spines, with ECMP between them");
   } else if (switches.is_usual) {
-    // Name the ECMP switch explicitly. The topology does not specify hashed routing, so it would
-    // otherwise default to an Ethernet switch with adaptive routing.
+    // Write the name of the switch model that was chosen for ECMP. The topology itself does not
+    // specify ECMP routing, so its default would be an Ethernet switch with adaptive routing.
     edit.set(hardware_path("switch"), switches.leaf.name);
   }
 }

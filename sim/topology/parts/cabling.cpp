@@ -18,8 +18,9 @@ struct LinkNeed {
   std::int64_t links = 1;
 };
 
-/// Returns the catalog's best match for `need`: first by reach, then by the closest bandwidth, then
-/// by ports. Ties go to the first part in the catalog.
+/// Returns the cable or transceiver in the catalog that best matches `need`. Parts are ranked by
+/// how far their reach falls short, then by how close their bandwidth is, then by their port count.
+/// For copper cables, bandwidth comes first. Ties go to the first part in the catalog.
 const NetworkPart& nearest_link_part(const NetworkHardware& hardware, const LinkNeed& need) {
   std::vector<const NetworkPart*> parts = parts_of_type(
       hardware, need.medium == Medium::kCopper ? PartType::kCable : PartType::kTransceiver);
@@ -69,9 +70,10 @@ NetworkPart cable_of(const NetworkHardware& hardware, const LinkNeed& need) {
                                      " cable of the catalog; give your parts other names");
 }
 
-/// Returns the first medium that covers the link's length, trying copper, multimode and single-mode
-/// fiber in this order from `first` on. Prefers a medium for which the catalog has an exact match:
-/// a copper cable for one link, or a transceiver for `links_per_cage` links.
+/// Chooses a medium that can span the link's length. The candidates are, in order, copper,
+/// multimode fiber and single-mode fiber; those before `first` are skipped. Prefers a medium for
+/// which the catalog has an exact match: a copper cable for one link, or a transceiver for
+/// `links_per_cage` links.
 Medium medium_that_reaches(const NetworkHardware& hardware, const LinkNeed& link,
                            std::int64_t links_per_cage, Medium first) {
   for (const bool needs_part : {true, false})

@@ -19,7 +19,7 @@ struct Cabling {
 /// fiber and single-mode fiber that covers the configured length, or fiber if no length is
 /// configured.
 ///
-/// A fiber type is preferred if the catalog has a matching transceiver that carries
+/// Among the fiber types, it prefers those for which the catalog has a transceiver that carries
 /// `links_per_cage` links, the number of links in one switch connector (cage).
 Cabling choose_cable(const NetworkHardware& hardware, CableRun run, BytesPerSec speed,
                      std::int64_t links_per_cage, bool is_near);

@@ -24,7 +24,7 @@ const NetworkPart* find_part(const NetworkHardware& hardware, std::string_view n
 /// Returns the first NIC with this bandwidth, or null.
 const NetworkPart* find_nic(const NetworkHardware& hardware, BytesPerSec bandwidth);
 
-/// Replaces a part's price with the user's.
+/// Replaces the catalog price of a hardware component with the user's `price`.
 void set_quote(NetworkPart& part, Dollars price);
 
 /// Reads a topology's `network_hardware`.

@@ -14,8 +14,9 @@
 namespace stepcast {
 namespace {
 
-/// Counts the parts of one fabric. They are counted for one plane, and multiplied by the number of
-/// planes.
+/// Counts the hardware of one network fabric, such as switches and cables. A fabric may consist of
+/// several identical parallel networks (planes), so one plane is counted and then multiplied by the
+/// number of planes.
 class FabricParts {
  public:
   FabricParts(const FabricSite& site, PartsCounter& counter)
@@ -168,11 +169,11 @@ class FabricParts {
                                 .are_leaves = false});
   }
 
-  /// Adds the spines of `networks` separate networks in which the spines are the top level.
+  /// Adds the spine switches of `networks` separate two-tier (leaf-spine) networks.
   void add_top_spines(std::int64_t leaves, std::int64_t networks, CableBundle uplinks,
                       std::size_t tier) {
     const TierEnds ends{tier, leaves * uplinks.count};
-    // A pod with only some of its leaves gets a proportional share of the specified spines.
+    // A partly filled pod gets a share of `fabric_.spines` in proportion to its number of leaves.
     const std::int64_t stated = fabric_.leaves_per_pod > 0
                                     ? divided_up(fabric_.spines * leaves, fabric_.leaves_per_pod)
                                     : fabric_.spines;
@@ -190,7 +191,8 @@ class FabricParts {
                                           .rails = leaf_map_.rails() / networks});
   }
 
-  /// A pod, or a group of a dragonfly+.
+  /// A set of leaf switches that share their spines: a pod of a fat tree, or a group of a
+  /// Dragonfly+ network.
   struct Pod {
     std::int64_t leaves = 0;
     CableBundle leaf_uplinks;
@@ -278,8 +280,8 @@ class FabricParts {
   std::int64_t global_links(std::int64_t router, std::int64_t groups) const {
     const std::int64_t routers = fabric_.routers_per_group, bundle = global_bundle().count;
     const auto share = [&](std::int64_t all) { return (all + routers - 1 - router) / routers; };
-    // With minimal routing, all cables to another group attach to the same router, so distribute
-    // whole bundles over the routers instead of single cables.
+    // With minimal routing, all cables from this dragonfly group to a given other group attach to
+    // one router. Distribute these bundles over the routers, instead of single cables.
     return fabric_.routing == FabricRouting::kMinimal ? share(groups - 1) * bundle
                                                       : share((groups - 1) * bundle);
   }

@@ -87,7 +87,8 @@ struct NetworkHardware {
   /// The user's custom parts, and copies of built-in parts with the user's prices. Each overrides
   /// the built-in part of the same name.
   std::vector<NetworkPart> parts{};
-  /// The switches that the network designer may choose; empty for all.
+  /// The names of the switch models that the search for a network design may use. If empty, it
+  /// chooses from the parts catalog.
   std::vector<std::string> switches_on_offer{};
 
   // The following prices and power values apply uniformly to every switch, every cable, and each

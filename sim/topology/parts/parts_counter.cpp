@@ -21,8 +21,9 @@ struct EqualSwitches {
   std::vector<TierEnds> ends;
 };
 
-/// Divides the cable ends among `count` switches. The remainders of all tiers are assigned in one
-/// round-robin pass, so that any two switches differ by at most one link.
+/// Divides the cable ends of each cable tier evenly among `count` switches. Leftover links are
+/// assigned round-robin, continuing from one tier to the next, so that any two switches differ by
+/// at most one link in total.
 std::vector<EqualSwitches> divide_ends(std::int64_t count, const std::vector<TierEnds>& ends) {
   std::vector<std::int64_t> starts = {0};
   for (const TierEnds& of_tier : ends) starts.push_back((starts.back() + of_tier.links) % count);
@@ -111,7 +112,7 @@ void PartsCounter::add_ends(TierEnds added, std::optional<std::size_t> switches,
 }
 
 void PartsCounter::add_nodes(std::int64_t nodes, TierEnds ends) {
-  // Twin-port NICs have the same transceivers as their leaf.
+  // Twin-port NICs use the same transceiver model as the leaf switch that they connect to.
   const NetworkPart* const cages = hardware_.twin_port_nics ? &switches_->leaf : nullptr;
   add_ends({ends.tier, nodes * ends.links}, std::nullopt, cages,
            nodes * divided_up(ends.links, links_per_transceiver(cages, ends.tier)));

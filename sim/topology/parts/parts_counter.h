@@ -11,11 +11,12 @@ namespace stepcast {
 
 /// A number of cable ends that belong to one CableTier.
 struct TierEnds {
-  std::size_t tier = 0;  ///< an index into PartsList::cables
+  std::size_t tier = 0;  ///< the CableTier of these cable ends, as an index into PartsList::cables
   std::int64_t links = 0;
 };
 
-/// The position in the network and the model of a group of switches to add to the parts list.
+/// Describes a group of switches to add to the parts list: their level in the network and their
+/// switch model.
 struct SwitchPlace {
   int level = 1;
   std::string name;
@@ -89,8 +90,9 @@ class PartsCounter {
 
  private:
   std::size_t switch_tier(const SwitchPlace& place);
-  /// Adds cable ends and their transceivers. The transceiver model is chosen to fit the connectors
-  /// of the switch model `cages`. If `cages` is null, single-port transceivers are used.
+  /// Adds the cable ends `added` and their transceivers to the parts list. `cages` is the switch
+  /// model whose sockets the transceivers must fit. If it is null, single-port transceivers are
+  /// used.
   void add_ends(TierEnds added, std::optional<std::size_t> switches, const NetworkPart* cages,
                 std::int64_t transceivers);
   void add_one_switch(std::size_t switches, std::int64_t copies, const std::vector<TierEnds>& ends);

@@ -1,5 +1,6 @@
-// The parts list of a network: each level's switches, cables and optics. It is counted from the
-// same description as the simulated links, without building or analyzing their graph.
+// The parts list of a network: each level's switches, cables and optics. The parts are counted from
+// the same topology description that the simulator uses, without building or analyzing the graph of
+// links.
 #pragma once
 
 #include <optional>
@@ -32,7 +33,8 @@ struct CableEnds {
   std::int64_t transceivers = 0;
 };
 
-/// The cables of one speed between two levels, in all planes.
+/// All cables of one speed between two levels of the network, such as leaf to spine, counted over
+/// all network planes.
 struct CableTier {
   CableRun run = CableRun::kNic;
   std::string name;   ///< the tier's label, such as "NIC to leaf"
@@ -60,15 +62,17 @@ struct PartsLine {
 struct PartsList {
   std::vector<SwitchTier> switches;
   std::vector<CableTier> cables;
-  /// The switches, cables and optics as lines of a quote, from the NICs upwards.
+  /// The line items for the switches, cables and optics, ordered from the NICs to the top level of
+  /// switches.
   std::vector<PartsLine> lines;
   /// The line items for the servers (if their price is known) and their NICs. The server price
   /// includes the NICs. price() and power() do not count these lines.
   std::vector<PartsLine> node_lines;
-  /// Each warning names a part of the topology that cannot be built as described, its substitute in
-  /// the list, and a setting that would fit.
+  /// One warning for each element of the topology that cannot be built as described. It names the
+  /// element, what the parts list contains instead, and a setting that would make it buildable.
   std::vector<Note> warnings;
-  bool lacks_ports = false;  ///< whether a warning is about a switch with too few ports
+  /// Whether any entry of `warnings` reports a switch with too few ports.
+  bool lacks_ports = false;
   std::vector<std::string>
       notes;  ///< remarks on a network that can be built, but may not be what the user meant
 

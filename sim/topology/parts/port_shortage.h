@@ -26,8 +26,8 @@ struct PortShortage {
 
 std::string shortage_text(const PortShortage& shortage, const NetworkHardware& hardware);
 
-/// Returns the setting for the largest leaf size that fits on one switch, such as
-/// "fabric.nodes_per_leaf = 32". Returns "" if no size fits.
+/// Returns the setting with the most nodes per leaf that one physical switch has ports for, such as
+/// "fabric.nodes_per_leaf = 32". Returns "" if there is none.
 std::string fitting_leaf_text(const FabricSite& site);
 
 }  // namespace stepcast

@@ -31,7 +31,8 @@ BytesPerSec capacity_of(const NetworkPart& part) {
   return capacity;
 }
 
-/// Returns the catalog's default switch of `network` for the NIC speed that is nearest to `speed`.
+/// Returns the catalog's default switch for the network technology `network`. Defaults are defined
+/// per NIC speed, and the one for the speed nearest to `speed` is chosen.
 const NetworkPart& nearest_usual_switch(const NetworkHardware& hardware, std::string_view network,
                                         BytesPerSec speed) {
   const NetworkPart* nearest = nullptr;
@@ -73,7 +74,8 @@ NetworkPart with_stated_figures(NetworkPart part, const NetworkHardware& hardwar
   return part;
 }
 
-/// Returns whether a leaf with all the NICs that the fabric assigns to it has enough ports.
+/// Returns whether a leaf switch has enough ports for its uplinks and for all the NICs that
+/// `fabric` assigns to it.
 bool leaf_has_ports(const FabricSpec& fabric, NodeNics nics, const FabricSwitches& switches) {
   const CableBundle up = leaf_uplinks(fabric, nics, switches);
   const std::int64_t down = LeafMap(fabric, nics.count).nics_per_leaf() *
@@ -126,8 +128,8 @@ FabricSwitches switches_of(const Topology& topology, const FabricSpec& fabric) {
   const NetworkHardware& hardware = topology.hardware;
   const bool states_port = hardware.port_bandwidth > BytesPerSec{};
   const NodeNics nics = nics_of(topology);
-  // The switch is chosen for the NIC's full speed. With several planes, its ports are split into
-  // slower ones.
+  // Choose the switch model for the NIC's full speed. If the network has several planes, each
+  // switch port is split into one slower port per plane.
   const BytesPerSec native = states_port ? hardware.port_bandwidth : nics.bandwidth;
   const BytesPerSec port = states_port ? native : native / static_cast<double>(fabric.planes);
   const auto with_leaf = [&](const NetworkPart& leaf) {

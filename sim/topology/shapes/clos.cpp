@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns whether ECMP can be simulated with explicit hash seeds. That model supports only one
-/// flow for each pair of NICs, in one plane without faults.
+/// Returns whether this fabric's ECMP routing can be simulated with explicit hash seeds. That
+/// requires a fault-free, single-plane fat tree with one flow for each pair of NICs.
 bool supports_seeds(const FabricSpec& fabric) {
   constexpr std::int64_t kMaxSeededUplinks = 256;
   return fabric.kind == FabricKind::kFatTree && fabric.hashed && fabric.uplinks > 1 &&

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the relative speed of each spine of a pod. A two-level fabric is a single pod.
+/// Returns the speed of each spine switch of a pod, as a fraction of its speed without faults. A
+/// two-level fabric counts as a single pod.
 std::vector<double> spine_speeds(const FabricSpec& fabric, std::int64_t spines, std::int64_t pod,
                                  std::int64_t plane) {
   std::vector<double> speeds(static_cast<std::size_t>(spines), 1.0);
@@ -34,9 +35,9 @@ double rounding_of(double exact, std::int64_t count) {
   return exact < 1 || exact > kMaxUplinks ? 1 : static_cast<double>(count) / exact;
 }
 
-/// Appends the link `up` and its reverse, with the capacity of the working cables.
-/// `speeds_of(plane)` returns the relative speeds of a plane's cables; each entry represents
-/// `times` cables.
+/// Appends the uplink `up` and the matching downlink to `cables`. Each link bundles parallel
+/// cables, and only those that work count toward its capacity. `speeds_of(plane)` returns the
+/// relative speeds of the cables in one network plane; each entry represents `times` cables.
 template <typename SpeedsOf>
 void add_uplinks(const FabricSpec& fabric, Cable up, LinkKind down_kind, std::int64_t times,
                  double rounding, SpeedsOf speeds_of, std::vector<Cable>& cables) {
@@ -152,7 +153,8 @@ std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, s
                                   std::int64_t plane) {
   const std::int64_t pod = pod_of_leaf(fabric, nics, leaf);
   std::vector<double> speeds = spine_speeds(fabric, uplinks_per_leaf(fabric, nics), pod, plane);
-  // Faults are assigned to distinct uplinks, from the last uplink backwards.
+  // A fault specifies how many uplinks it affects, but not which. Give each fault different
+  // uplinks, starting from the last.
   auto next = speeds.rbegin();
   for (const Fault& fault : fabric.faults) {
     if (fault.index != leaf || fault.plane.value_or(0) != plane) continue;

@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Which leaf or router each NIC is plugged into. The NICs of a rail fill its leaves in the order
-/// of their nodes. Leaf i of rail r has the number i * rails() + r.
+/// Maps each NIC to the leaf switch or router that it is plugged into. Within a rail, the NICs fill
+/// one leaf after another, in node order. Leaf i of rail r has the number i * rails() + r.
 class LeafMap {
  public:
   /// `nics` is the maximum number of NICs per node.

@@ -149,7 +149,8 @@ class SpreadDragonflyWiring final : public SwitchWiring {
   std::int64_t with_nodes_ = 0;  ///< the number of groups that have nodes of the job
   std::int64_t groups_ = 0;
   Detours detours_ = Detours::kNone;
-  bool straight_on_ = false;  ///< whether flows use the direct bundle besides their detours
+  /// Whether flows use the direct cables between two groups, besides detours through other groups.
+  bool straight_on_ = false;
   std::int64_t parts_ = 1;
 };
 

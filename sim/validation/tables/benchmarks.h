@@ -16,11 +16,13 @@ struct Benchmark {
   std::string stack;  ///< name of the built-in software stack
   std::string optimizer;
   std::int64_t seq_len = 1;  ///< tokens per sequence; 1 if samples are images or audio
-  /// Maximum and mean sequence length, padded to a multiple of 64, in a later training phase with
-  /// longer sequences; 0 if the benchmark has none.
+  /// Some benchmarks have a later training phase with longer sequences. These are that phase's
+  /// maximum and mean sequence length, padded to a multiple of 64. Both are 0 if there is no such
+  /// phase.
   std::int64_t longest = 0, mean_of_longest = 0;
-  /// Fraction of the tokens for which logits are computed. BERT masks 15 % [Devlin et al. 2018],
-  /// and these scripts compute no logits for the others; question answering computes none.
+  /// The fraction of the tokens for which vocabulary logits are computed. BERT masks 15 % of the
+  /// tokens [Devlin et al. 2018], and the benchmark scripts compute logits only for those.
+  /// Question-answering benchmarks compute none.
   double predicted_tokens = 1;
   /// Samples packed into one sequence, without padding.
   std::int64_t packed = 1;
@@ -35,8 +37,8 @@ struct Benchmark {
 
 /// Returns the benchmark settings for a row of a throughput table, or nothing if it is unknown.
 std::optional<Benchmark> find_benchmark(const ThroughputRow& row);
-/// For a row that find_benchmark() does not know, returns the unsupported feature that its model
-/// needs, such as "recurrent layers". Returns an empty string if the model is not recognized.
+/// Explains why find_benchmark() has no benchmark for `row`: returns the unsupported feature that
+/// the row's model needs, such as "recurrent layers". Returns "" if the model is not recognized.
 std::string missing_for(const ThroughputRow& row);
 
 }  // namespace stepcast

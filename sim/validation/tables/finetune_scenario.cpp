@@ -112,8 +112,8 @@ class FinetuneChanges {
     if (is_megatron_) return;
     if (is_one_of(row_.kernels, {"fused", "compiled"}) && !stack_.traits.fused_norm)
       set_switch("compile", "true");
-    // Assume that the loss shifts the logits, as Transformers did before 4.49, because most
-    // published runs predate that version.
+    // Assume that the loss copies the logits to shift them by one token, which takes extra memory.
+    // Transformers did this before 4.49, and most published runs predate that version.
     if (stack_.software.framework == Framework::kAccelerate && row_.loss != "chunked")
       set_switch("shifted_logits", assume("shifted_logits", "true"));
     // Assume that recomputation does not stop early. Before Transformers 5, activation

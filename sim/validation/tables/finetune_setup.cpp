@@ -47,9 +47,9 @@ std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
   }
   std::string name = library.stack_name(software);
   const Stack* const own = library.stack(name, "");
-  // Ignore the stack of the same name if it contradicts the row's `kernels` column. For example,
-  // the stack "deepspeed" is Megatron-DeepSpeed, but in a fine-tuning row that name usually means
-  // Transformers with ZeRO.
+  // Do not use the stack named after the row's framework if it contradicts the row's `kernels`
+  // column. For example, the stack "deepspeed" is Megatron-DeepSpeed, but in a fine-tuning row
+  // "deepspeed" usually means Transformers with ZeRO.
   const bool is_megatron = own && own->software.framework == Framework::kMegatron;
   const bool has_other_kernels = own && !row.kernels.empty() &&
                                  (is_megatron != (row.kernels == "megatron") ||

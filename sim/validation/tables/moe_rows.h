@@ -10,14 +10,15 @@
 
 namespace stepcast {
 
-/// Returns the graph of a layer with the row's `hidden_size`, `num_experts` and
-/// `experts_per_token`, for `tokens` on each rank. Throws Error(kInput) for invalid sizes.
+/// Returns the operator graph of an MoE layer with `tokens` tokens per rank. Reads `hidden_size`,
+/// `num_experts` and `experts_per_token` from the CSV row `cells`. Throws Error(kInput) for invalid
+/// sizes.
 OperatorGraph moe_layer_of(const CsvCells& cells, std::int64_t tokens, Dtype dtype,
                            const ExpertShape& place, std::int64_t router_groups = 1);
 
 /// Returns the forward kernels of one rank's routed experts, from the token permutation to the
-/// weighted sum of the experts' outputs. The row's `tokens` column is the total over all `ep`
-/// ranks.
+/// weighted sum of the experts' outputs. `cells` is a row of a measurement table, whose `tokens`
+/// column is the total over all expert-parallel ranks.
 TimedKernels expert_kernels(const CsvCells& cells);
 
 }  // namespace stepcast

@@ -27,8 +27,8 @@ NoteWords words_before_phrase(std::string_view before) {
   // Without a separator, npos + 1 wraps to 0 and nothing is removed.
   before.remove_prefix(before.find_last_of(";,()\n") + 1);
   NoteWords words = split_at(lower_case(before), " \t-\"`");
-  // Keep the preposition of "replaced with Muon", "reverted to Muon" and "second try with Muon",
-  // which all select Muon.
+  // "replaced with Muon", "reverted to Muon" and "second try with Muon" all mean that the run used
+  // Muon. Keep their preposition, because "replaced Muon" would be read as a negation.
   const auto selects = [&] {
     return words.size() > 1 && is_listed(words[words.size() - 2] + "_" + words.back(),
                                          "replaced_with reverted_to dropped_to stopped_with "
@@ -38,8 +38,9 @@ NoteWords words_before_phrase(std::string_view before) {
   return words;
 }
 
-/// Returns the lowercase words of the first clause of `after`, without filler words and without
-/// the number that completes a phrase such as "NeMo 26.04".
+/// Returns the lowercase words of the first clause of `after`, the text that follows a matched
+/// phrase. Skips filler words and a number that belongs to the phrase, such as the version in "NeMo
+/// 26.04".
 NoteWords words_after_phrase(std::string_view after) {
   constexpr std::string_view kFillerMark =
       "is was are were has been turned switched optimizer back mb -";
@@ -51,8 +52,9 @@ NoteWords words_after_phrase(std::string_view after) {
   return words;
 }
 
-/// Returns whether the `words` before a phrase end in a negation, a comparison, a plan or a
-/// reference to the past. Only the end counts, so "no dropout with Muon" does not negate "Muon".
+/// Returns whether the `words` before a mention of a setting show that the run did not use it. That
+/// is the case if they end in a negation, a comparison, an intention ("will") or a reference to the
+/// past. Only the end counts, so "no dropout with Muon" does not negate "Muon".
 bool is_denied_before(NoteWords words) {
   constexpr std::string_view kDenialMark =
       "no not non never neither nor without w/o *n't cannot except instead unlike than vs vs. "
@@ -76,10 +78,12 @@ bool is_denied_before(NoteWords words) {
          is_listed(nearest, kPastMark);
 }
 
-/// Returns whether the `words` after a phrase negate or postpone it, as in "Muon was disabled".
+/// Returns whether the `words` after a mention of a setting show that the run did not use it, as in
+/// "Muon was disabled" or "Muon planned".
 bool is_denied_after(const NoteWords& words) {
   constexpr std::string_view kOffMark = "off disabled false unused unavailable unsupported would";
-  // These count only at the end of a clause, since "Muon: no weight decay" does use Muon.
+  // These words negate a setting only at the end of a clause: "Muon: no" does, but "Muon: no weight
+  // decay" does not.
   constexpr std::string_view kFinalMark =
       "no none never n/a todo planned dropped removed abandoned reverted";
   constexpr std::string_view kNotMark = "no not never *n't";
@@ -93,16 +97,18 @@ bool is_denied_after(const NoteWords& words) {
          (is_listed(words[1], kOnMark) || (words.size() == 2 && words[1] == "yet"));
 }
 
-/// Returns whether the phrase between the texts `before` and `after` describes the measured run.
+/// Returns whether a setting that a run's notes mention, such as "Muon", was really used in that
+/// run. `before` and `after` are the text around the mention, which may negate it ("without Muon").
 bool is_affirmed(std::string_view before, std::string_view after) {
   constexpr std::string_view kFailureMark = "diverged failed crashed hung unstable oom*";
   constexpr std::string_view kReversalMark = "back reverted switched instead";
   const NoteWords preceding = words_before_phrase(before), following = words_after_phrase(after);
   if (is_denied_before(preceding) || is_denied_after(following)) return false;
   if (following.empty()) return true;
-  // Detect "from Muon to AdamW".
+  // "from Muon to AdamW" means that the run no longer uses Muon.
   if (!preceding.empty() && preceding.back() == "from" && following[0] == "to") return false;
-  // A failure alone does not deny the setting, because a run that diverged still has a step time.
+  // "Muon diverged" still means that Muon was used, since a run that diverged has a step time.
+  // Treat a failure as a negation only if a word such as "reverted" follows.
   return !is_listed(following[0], kFailureMark) ||
          !has_listed_word(split_at(lower_case(after), " \t\n;,.()"), kReversalMark);
 }

@@ -46,8 +46,8 @@ std::string tensor_word(std::size_t storage, const JsonValue& dtype, const JsonV
          (order.empty() ? "" : ":" + order);
 }
 
-/// Formats the integer and boolean arguments in the JSON object `text` in the syntax of a capture
-/// record: " key=1,2".
+/// Converts the integer and boolean operator arguments in the JSON object `text` to the syntax of a
+/// capture record, such as " key=1,2".
 std::string argument_words(const std::string& text) {
   const JsonValue arguments = parse_json(text.empty() ? "{}" : text, "arguments").root();
   std::string words;
@@ -63,8 +63,8 @@ std::string argument_words(const std::string& text) {
   return words;
 }
 
-/// Returns a capture record whose step is the row's single operator, so that it is predicted by the
-/// same code as any capture.
+/// Converts one row of a table of operator timings to a capture record whose step runs only that
+/// operator. The operator's time is then predicted by the same code as for a captured script.
 std::string record_of_row(const CsvCells& cells, const Device& device) {
   const auto shapes = list_in(cells, "input_shapes"), dtypes = list_in(cells, "input_dtypes");
   const auto layouts = list_in(cells, "input_layouts"), strides = list_in(cells, "input_strides");

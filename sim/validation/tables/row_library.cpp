@@ -43,7 +43,8 @@ std::string without_sizes(std::string name) {
   return name;
 }
 
-/// Returns the cached result of `load` for `name`, and loads the file on the first call.
+/// Returns the entry `name` of the cache `parts`. The first request for a name loads the entry from
+/// `file`. If `file` is empty then, the result is null.
 template <typename Part, typename Load>
 const Part* found(std::map<std::string, std::optional<Part>>& parts, const std::string& name,
                   const std::string& file, const Library& library, Load load) {

@@ -1,6 +1,6 @@
-// Converts a row of a table of measurements into a scenario. The converters only write JSON, as a
-// user would; the scenario parser reads it, so `predict` gives the same result for the written
-// file.
+// Converts a row of a measurement table into a scenario. Each converter writes scenario JSON, as a
+// user would, and passes it to the regular parser. Running `stepcast predict` on that JSON
+// therefore gives the same result.
 #pragma once
 
 #include <string>

@@ -15,9 +15,10 @@
 
 namespace stepcast {
 
-/// Returns the model that a row of a table of step times describes. The row must have passed
-/// objections_to(). Each default used for a missing value is recorded in `assumptions`. `like` is a
-/// built-in MoE model of the same hidden size that supplies missing sizes, or null.
+/// Builds the model that a row of a table of step times describes. objections_to() must have found
+/// no missing or unsupported setting in the row. `like` is null, or a built-in MoE model with the
+/// same hidden size, from which missing sizes are copied. Each default that is used is recorded in
+/// `assumptions`.
 Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions);
 
 }  // namespace stepcast

@@ -105,7 +105,8 @@ std::vector<Note> PhraseWarnings::notes() const {
     if (use.rows > 1) text += " in " + counted(use.rows, "row") + ", first";
     text += " to " + use.first.value + " on line " + line;
     text += "; if that is wrong, reword or remove the phrase";
-    // No column overrides the phrases of these settings.
+    // Suggest filling in a column only if the table has one that overrides the phrase in the notes.
+    // The settings listed here have no such column.
     if (!is_listed(use.first.column, "optimizer power_limit_watts dense_layers micro_batch_size"))
       text += ", or fill in the column " + use.first.column;
     warnings.push_back({.code = "setting_from_notes",

@@ -13,9 +13,10 @@
 
 namespace stepcast {
 
-/// Fills in the settings of a row of a table of step times from phrases in its notes, such as
-/// "FlashAttention 2", and lists them in StepRow::from_notes. A cell that the table gives takes
-/// precedence, except for `dense_layers` and `micro_batch_size`, whose phrases correct the column.
+/// Fills in the settings of `row`, a row of a measurement table, from phrases in its notes, such as
+/// "FlashAttention 2". Lists those settings in StepRow::from_notes. A value in a table cell takes
+/// precedence over a phrase, except for `dense_layers` and `micro_batch_size`, where the phrase
+/// wins.
 void fill_cells_from_notes(StepRow& row);
 
 /// Warns the user about settings that were taken from a table's notes. Produces one warning per

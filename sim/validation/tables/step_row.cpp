@@ -22,8 +22,8 @@ MemoryKind read_memory_kind(const CsvTable& table, const CsvRecord& record,
   // Treat PyTorch's "active" memory as allocated memory. It differs only by freed tensors that
   // another stream still reads.
   if (cell == "active") return MemoryKind::kAllocated;
-  // "capacity" means that the run is the largest that fits on a GPU with the given memory, so treat
-  // the value as total device memory use.
+  // "capacity" means that the source reports this run as the largest that fits on a GPU, and the
+  // row's memory value is that GPU's capacity. Treat the value as the total device memory in use.
   if (cell == "capacity") return MemoryKind::kDevice;
   const auto* const found = std::ranges::find(kMemoryKindNames, cell);
   if (found != std::end(kMemoryKindNames)) return static_cast<MemoryKind>(found - kMemoryKindNames);
@@ -90,7 +90,7 @@ void read_software_cells(const CsvTable& table, const CsvRecord& record, StepRow
   row.attention = cells.keyword("attention");
   row.overlap = cells.keyword("overlap");
   row.scatter_gather_p2p = cells.flag("scatter_gather_p2p");
-  // Parse the release as a number and reformat it, because spreadsheets turn "25.10" into "25.1" or
+  // Restore the two decimals of a release such as "25.10", which spreadsheets turn into "25.1" or
   // "25,1".
   const std::optional<double> release = cells.number("release");
   if (!release) return;

@@ -13,7 +13,8 @@
 
 namespace stepcast {
 
-/// A cell that a phrase in `notes` has filled in (step_notes.h).
+/// A cell of a measurement table whose value was inferred from a phrase in the free-text `notes`
+/// column (step_notes.h).
 struct NotedCell {
   /// For example, the phrase "FlashAttention 2" gives the column "attention" the value "flash2".
   std::string phrase, column, value;
@@ -70,7 +71,7 @@ T published_or(const std::optional<T>& cell, T rule, const std::string& what,
   return cell.value_or(rule);
 }
 
-/// Returns whether the text is a release as year and month, such as "26.04".
+/// Returns whether `text` is a software version of the form year.month, such as "26.04".
 bool is_release(std::string_view text);
 
 /// Returns a key that groups runs for ranking. Runs with the same model, cluster and number of GPUs

@@ -16,8 +16,8 @@
 namespace stepcast {
 namespace {
 
-/// Software from this year on uses FP8 current scaling, as Megatron Bridge's recipes do. Older
-/// software uses delayed scaling.
+/// Software released in this year or later is assumed to use the FP8 recipe "current scaling", as
+/// Megatron Bridge does. Older software is assumed to use "delayed scaling".
 constexpr std::int64_t kYearOfCurrentScales = 2026;
 
 /// Settings that Megatron Bridge's training recipe uses for a model, but that its published
@@ -26,18 +26,18 @@ struct BridgeRecipe {
   std::string_view model;  ///< a prefix of a shipped model's name
   std::int64_t mtp_num_layers;
 };
-/// The recipes of the Nemotron models (src/megatron/bridge/recipes/nemotronh and
-/// scripts/performance). In every release they capture at most single layers as CUDA graphs, never
-/// the whole step. Nemotron Lightning is assumed to repeat its multi-token prediction (MTP) module
-/// as Super and Ultra do.
+/// Megatron Bridge's recipes for the Nemotron models (src/megatron/bridge/recipes/nemotronh and
+/// scripts/performance). In all releases, their CUDA graphs cover at most one layer each, never the
+/// whole step. Nemotron Lightning is assumed to repeat its multi-token prediction (MTP) module, as
+/// Nemotron Super and Ultra do.
 constexpr BridgeRecipe kBridgeRecipes[] = {{"nemotron-3-nano", 0},
                                            {"nemotron-3-super", 2},
                                            {"nemotron-3-ultra", 2},
                                            {"nemotron-3.5-lightning", 2}};
 
 /// Returns `row` adjusted to the Megatron Bridge recipe of `model`, if there is one. Fills in the
-/// number of MTP layers, and clears the release so that no stack with whole-step CUDA graphs is
-/// selected.
+/// number of multi-token prediction layers. Also clears the framework version (`release`), which
+/// could select a stack that captures the whole step as a CUDA graph. These recipes never do that.
 StepRow with_recipe(StepRow row, const std::string& model, std::vector<std::string>& assumptions) {
   const auto* const recipe = std::ranges::find_if(
       kBridgeRecipes, [&](const BridgeRecipe& known) { return model.starts_with(known.model); });
@@ -51,7 +51,8 @@ StepRow with_recipe(StepRow row, const std::string& model, std::vector<std::stri
   return row;
 }
 
-/// Writes the members `plan` and `training` of a row's scenario.
+/// Writes the JSON objects "plan" and "training" of the scenario for one row of a table of measured
+/// step times.
 class PlanWriter {
  public:
   PlanWriter(const StepRow& row, const Model& model, const Stack& stack, JsonWriter& json,
@@ -171,9 +172,9 @@ class PlanWriter {
     json_.member("bucket_size", number_text(*row_.ddp_bucket_mb * (doubled ? 2 : 1)) + " MB");
   }
 
-  /// Returns the microbatch size of a row that omits it. Megatron-LM's scripts for the SC21 table
-  /// (examples/sc21/run_table_1.sh) use 16 for the smallest models, and less for wider ones. Other
-  /// sources are assumed to use 1.
+  /// Returns the microbatch size to assume for a measurement that does not state one. For the table
+  /// in Megatron-LM's SC21 paper, the scripts (examples/sc21/run_table_1.sh) use 16 for the
+  /// smallest models and less for wider ones. Other sources are assumed to use 1.
   std::int64_t assumed_micro_batch_size() const {
     if (row_.framework != "megatron-lm-2021") return 1;
     const std::int64_t hidden = model_.hidden_size;
@@ -195,8 +196,8 @@ class PlanWriter {
     };
     if (own == StageBalance::kByComputeCost || divide_evenly(model_.num_layers)) return own;
     const bool short_ends = divide_evenly(model_.num_layers + 2);
-    // Assume uneven stages only for software that supports them. That is the case for recent
-    // Megatron-LM, which `interleaves_groups` identifies.
+    // Assume uneven pipeline stages only for recent Megatron-LM, which supports them. The trait
+    // `interleaves_groups` serves as the test for that version.
     if (!short_ends && !stack_.traits.interleaves_groups) return own;
     if (short_ends)
       assumptions_.emplace_back("first and last stage hold one layer less");

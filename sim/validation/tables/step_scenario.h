@@ -26,9 +26,10 @@
 
 namespace stepcast {
 
-/// Converts a row of a table of step times into a scenario, or the reason to skip it. A non-empty
-/// `stack_name` replaces the row's framework. In a row without `num_layers`, `model` names a file.
-/// Throws Error if the row names an invalid file.
+/// Converts a row of a table of measured step times into a scenario, or returns the reason to skip
+/// the row. A non-empty `stack_name` replaces the row's framework. If the row has no `num_layers`,
+/// the architecture comes from the model file that its `model` column names. Throws Error if the
+/// row names an invalid file.
 RowOutcome to_scenario(const StepRow& cells, RowLibrary& library,
                        const std::string& stack_name = "");
 

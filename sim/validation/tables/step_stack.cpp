@@ -13,7 +13,7 @@ namespace {
 /// same plan change by 6 % between consecutive releases of a framework.
 constexpr double kSigmaOfAYear = 0.03;
 
-/// Megatron-LM has FP8 GEMMs, through Transformer Engine, from this year on.
+/// The first year in which Megatron-LM is taken to have FP8 GEMMs (through Transformer Engine).
 constexpr std::int64_t kYearOfFp8 = 2024;
 
 struct BaseStack {
@@ -90,8 +90,8 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   } catch (const Error& error) {
     return SkipReason{error.what()};
   }
-  // With a capacity factor, the experts' shapes are static, so tuned recipes run their layers as
-  // CUDA graphs.
+  // An MoE capacity factor makes the experts' tensor shapes static, which CUDA graphs require.
+  // Assume that NVIDIA's tuned recipes then run the layers as CUDA graphs.
   if (row.capacity_factor && is_tuned_recipe(result.stack.traits) &&
       !result.stack.profile.captured) {
     add_choice("launch", "captured_layers");

@@ -22,7 +22,8 @@ bool is_tuned_recipe(const Traits& traits);
 
 /// Returns the description of the training software for a row of a table of step times, or the
 /// reason to skip the row. A non-empty `stack_name` replaces the row's framework. `generation` is
-/// that of the row's GPUs. The row must have passed objections_to().
+/// the architecture of the row's GPUs. The caller must have checked with objections_to() that the
+/// row has no missing or unsupported settings.
 std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
                                             const std::string& generation, RowLibrary& library,
                                             std::vector<std::string>& assumptions);

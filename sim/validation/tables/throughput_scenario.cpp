@@ -13,10 +13,10 @@
 namespace stepcast {
 namespace {
 
-/// The relative standard deviation of the speeds of identical GPUs. Values from 0.02 to 0.025
-/// predict published scaling from one GPU to 2 to 256 without bias, for image and text models in
-/// every precision. Data centers measured 0.02 to 0.05 [Sinha et al. 2022, Not All GPUs Are Created
-/// Equal].
+/// The relative standard deviation of speed among GPUs of the same model. With values from 0.02 to
+/// 0.025, the published speedups of 2 to 256 GPUs over one GPU are predicted without bias, for
+/// image and text models in every precision. Measurements in data centers found 0.02 to 0.05 [Sinha
+/// et al. 2022, Not All GPUs Are Created Equal].
 constexpr double kGpuSpeedVariation = 0.02;
 
 /// Returns why the row cannot be predicted, or an empty string if it can.
@@ -71,8 +71,9 @@ class ReplicaScenario {
   }
 
  private:
-  /// Returns the sequence length of a row that omits it. Benchmarks fill their GPUs' memory, so
-  /// assume the training phase with the longest sequences that fit.
+  /// Returns the sequence length to assume for a row that omits it. Some benchmarks have a later
+  /// training phase with longer sequences. Benchmarks fill their GPUs' memory, so that phase is
+  /// assumed if it fits.
   std::int64_t assumed_seq_len() const {
     if (benchmark_.longest == 0) return benchmark_.seq_len;
     const RowOutcome longest = parse_row(text(benchmark_.longest), {}, library_);

@@ -36,8 +36,8 @@ struct CaptureArguments : FormatArguments {
   bool closes_network = false;
 };
 
-/// Returns the JSON of the capture's scenario. `measured` is the JSON of its field "measured", or
-/// empty.
+/// Returns the JSON text of the scenario file for a capture. `measured` is the JSON value for the
+/// scenario's "measured" field, or empty if there are no measurements.
 std::string captured_scenario(const CaptureArguments& arguments,
                               const std::filesystem::path& record, const std::string& measured) {
   JsonWriter json;
@@ -96,9 +96,9 @@ CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& librar
   return recipe;
 }
 
-/// Throws Error(kUsage) if writing `output` would overwrite one of `files`, the inputs of the
-/// user's command. The scenario of an earlier capture is exempt, because a script may read it
-/// merely by copying its own folder.
+/// Throws Error(kUsage) if writing `output` would overwrite one of `files`, which the user's
+/// command has read. The scenario file of an earlier capture may be overwritten anyway: a script
+/// that copies its own folder reads that file without depending on it.
 void require_other_output(const std::string& output, const std::vector<std::string>& files) {
   if (!std::filesystem::exists(output) || std::ranges::none_of(files, [&](const std::string& file) {
         return is_same_file(output, file);

@@ -39,8 +39,8 @@ std::string request_of(const RecordProfileArguments& arguments, const Scenario& 
   json.member("memory_bytes", scenario.topology.device.memory_capacity.value());
   json.member("power_limit", power_limit_of(scenario.topology.device, scenario.stack).value());
   json.member("gpu", runs_on_cpus(scenario) ? -1 : arguments.gpu);
-  // On CPUs, replay all ranks at the same time, because they share the host's memory and execute
-  // their collectives on the CPU. On a GPU, replay one rank.
+  // On CPUs, time the operators of all ranks concurrently, because the ranks share the host's
+  // memory and execute their collectives on the CPU. On a GPU, time only one rank.
   json.member("ranks", runs_on_cpus(scenario) ? origin.ranks : 1);
   json.member("rounds", arguments.rounds);
   json.member("budget", arguments.budget.value_or(kDefaultBudget));
@@ -120,8 +120,9 @@ Conditions settings_of_record(const Record& record, const Scenario& scenario) {
   return settings;
 }
 
-/// Returns the measurement conditions to store when new operator times are added to the profile
-/// `earlier`: only those that both measurements record. Throws Error(kInput) if a value differs.
+/// Returns the entries of `conditions`, the settings of a new measurement, that the profile
+/// `earlier` also records. Only these are known to hold for both the old and the new operator
+/// times. Throws Error(kInput) if a value differs.
 Conditions shared_conditions(Conditions conditions, const DeviceProfile& earlier) {
   if (earlier.operators.empty()) return conditions;
   std::erase_if(conditions,
@@ -141,8 +142,8 @@ Conditions texts_by_key(const JsonValue& object) {
   return texts;
 }
 
-/// Reads the operator times that timing/request.py has measured, and checks them with
-/// review_replay().
+/// Reads the operator times that timing/request.py has measured, and rejects those that are faster
+/// than the hardware allows.
 ReplayReview reviewed_result(const JsonValue& result, const Record& record,
                              const Scenario& scenario) {
   Problems problems;

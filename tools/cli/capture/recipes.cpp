@@ -21,9 +21,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// The two cache files of a recipe. `of_this_file` is keyed by the record's contents and path,
-/// since two commands may give equal records. `of_any_copy` is keyed by the contents alone, for a
-/// record that was moved or copied.
+/// The two cache files that store the command line and options (the recipe) that produced a capture
+/// record. `of_this_file` is keyed by the record's contents and path, since two commands may
+/// produce identical records. `of_any_copy` is keyed by the contents alone, so that it is found
+/// after the record was moved or copied.
 struct RecipeFiles {
   fs::path of_this_file, of_any_copy;
 };
@@ -46,7 +47,8 @@ std::vector<std::string> texts_of(const JsonValue& root, std::string_view key) {
 
 std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
   if (std::error_code absent; !fs::exists(file, absent)) return {};
-  // Do not register the recipe file as an input, because a new capture may overwrite it.
+  // stepcast refuses to overwrite a file that the command has read. Exempt the recipe file from
+  // this protection, because a new capture may replace it.
   const InputGuard not_an_input;
   const JsonValue root = read_json_file(file).root();
   Problems problems;
@@ -86,8 +88,8 @@ void require_utf8(const UserCommand& command) {
 }  // namespace
 
 std::uint64_t fingerprint_of_record(const std::string& file) {
-  // Do not register the record as an input, because `capture` may have just written it as an
-  // output.
+  // The check that a command never overwrites its inputs must ignore this read, because `stepcast
+  // capture` may have just written the file.
   const InputGuard not_an_input;
   return fingerprint(read_file_bytes(file, kMaxRecordBytes));
 }

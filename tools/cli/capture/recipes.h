@@ -13,14 +13,16 @@
 
 namespace stepcast::cli {
 
-/// Saves `recipe` in the user's cache for the record in `file`. On failure, prints the reason to
-/// stderr instead of throwing.
+/// Saves `recipe`, the command and options that produced the capture record in `file`, in the
+/// user's cache. On failure, prints the reason to stderr instead of throwing.
 void remember_recipe(CaptureRecipe recipe, const std::string& file);
 
-/// Returns the recipe of the record in `file` if this user has captured it on this machine.
+/// Returns the command and options that produced the capture record in `file`. Returns nullopt
+/// unless this user made the capture on this machine.
 std::optional<CaptureRecipe> remembered_recipe(const std::string& file);
 
-/// Prints a warning if `scenario` was captured here, and its script has changed since.
+/// Prints a warning if `scenario` was captured on this machine and its training script has changed
+/// since.
 void warn_if_outdated(const Scenario& scenario);
 
 std::string recipe_json(const CaptureRecipe& recipe);

@@ -22,7 +22,8 @@ struct Run {
   CaptureRecipe& recipe;
   const Topology& topology;
   std::int64_t gpus = 0, measured_steps = 0;
-  std::string record = {};  ///< for --measure, the file of the script's capture
+  /// For --measure, the path of the record that capturing the script produced.
+  std::string record = {};
 };
 
 void require_capturable(const Topology& topology, std::int64_t gpus) {

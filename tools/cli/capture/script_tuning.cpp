@@ -97,7 +97,8 @@ class ScriptVariants {
   const std::optional<CaptureRecipe> recipe_;
 };
 
-/// Searches the range of one argument, such as the batch size, with as few captures as it can.
+/// Searches for the best value of one script argument, such as the batch size, within a range. Each
+/// value needs a new capture of the script, so it tries as few values as possible.
 class RangeSearch {
  public:
   RangeSearch(const ScriptVariants& variants, TunedValues values, std::size_t field)
@@ -128,9 +129,9 @@ class RangeSearch {
     return largest;
   }
 
-  /// Starting from `largest`, lowers the argument's value by linear interpolation until the job
-  /// needs at most the fraction kTightFrom of GPU memory, and returns that value. Returns 0 if even
-  /// the smallest value tried so far needs more memory.
+  /// Returns a value of the script's argument with which the job safely fits, that is, needs at
+  /// most the fraction kTightFrom of GPU memory. Starts at `largest`, and lowers the value by
+  /// linear interpolation. Returns 0 if even the smallest value tried so far needs more memory.
   std::int64_t find_safe(std::int64_t largest) {
     const std::int64_t least = shares_.begin()->first;
     const double low = shares_.begin()->second;
@@ -143,7 +144,8 @@ class RangeSearch {
     return largest;
   }
 
-  /// Bisects the powers of two for the smallest value that is nearly as fast as `largest`.
+  /// Finds the smallest power-of-two value of the script's argument that performs nearly as well as
+  /// the value `largest`. Uses bisection.
   void try_smaller(std::int64_t largest, const TuningOptions& options) {
     const double enough = variants_.figure(with(largest), options.goal) * (1 + options.within);
     const auto exponent = [](std::int64_t value) {

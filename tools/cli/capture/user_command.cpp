@@ -94,8 +94,8 @@ bool is_plain_path(std::string_view word) {
   return has_only(word, {kLowerCase, kUpperCase, kDigits, "-_./"});
 }
 
-/// Returns whether `word` names an existing script or configuration file, and is therefore no
-/// secret.
+/// Returns whether the command-line argument `word` names an existing script or configuration file.
+/// Such an argument is not a secret, so it need not be redacted.
 bool is_source_file(const std::string& word, const UserCommand& command) {
   std::error_code ignored;
   return is_plain_path(word) && is_listed(word, "*.py *.sh *.yaml *.yml *.json *.toml") &&
@@ -161,9 +161,9 @@ std::string shown_command(const UserCommand& command) {
                            before.ends_with('m');
     const bool is_python_option =
         !has_program && word.starts_with('-') && has_only(word.substr(1), {"bBEIOqsSucm"});
-    // After an option that names a secret, treat this argument as the secret unless it clearly is
-    // another option (two dashes and a lower-case name). Flags such as --use-auth take no value,
-    // but a secret may also begin with dashes.
+    // The argument after an option such as --api-key is treated as a secret, even if it begins with
+    // dashes. The exception is an argument with two dashes and a lower-case name. It is taken to be
+    // the next option, because some flags, such as --use-auth, have no value.
     const bool is_no_value =
         !names_a_secret(before) || (name.starts_with("--") && has_only(name, {kLowerCase, "-_."}));
     text += text.empty() ? "" : " ";

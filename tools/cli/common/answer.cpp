@@ -83,8 +83,9 @@ std::string answer_text(const Document& document, const Notes& notes) {
 }
 
 std::string answer_text(const Document& document, std::size_t used_lines) {
-  // Count at most this many earlier lines against the screen height, so that a long list of notes
-  // (such as for a folder of logs) does not crowd out the result.
+  // `used_lines` lines were already printed, which leaves less of the screen for the result. Cap
+  // that number, so that a long list of notes (such as for a folder of logs) does not crowd out the
+  // result.
   constexpr std::size_t kMaxUsedLines = 8;
   if (document.shows(Detail::kVerbose)) return to_text(document);
   return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));

@@ -41,8 +41,9 @@ class TypedWords {
     return std::nullopt;
   }
 
-  /// Like text_of(), but returns a mutable pointer to the value, or null if there is none. Splits
-  /// "--flag=value" into two arguments, so that the value is a separate string.
+  /// Returns a mutable pointer to the value given for any of the space-separated `flags`, or null
+  /// if there is none. Splits "--flag=value" into two arguments, so that the value is a separate
+  /// string.
   std::string* value_of(std::string_view flags) {
     for (auto word = words_.begin() + 2; word != end(); ++word) {
       const std::size_t equals = word->find('=');
@@ -113,8 +114,9 @@ void spell_out_cluster(std::vector<std::string>& words, const Command& command) 
   const Library library = find_library();
   const auto [cluster, count] = counted_cluster(*name, library);
   if (count == 0) {
-    // Choose a single-GPU machine only for the `topology` subcommand. Subcommands that load a
-    // scenario choose the machine later, once they know the parallelism plan.
+    // Resolve a GPU name such as "4090" to a single-GPU machine only for the `topology` subcommand.
+    // Subcommands that load a scenario choose the machine later, once they know the parallelism
+    // plan.
     const bool shows_one = command.name == "topology" && gpus <= 1 && !has_changes;
     *name = shows_one ? machine_for(*name, 1, library) : cluster_with_room(*name, gpus, library);
   } else if (!has_gpus && !has_nodes) {

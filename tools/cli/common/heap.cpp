@@ -16,8 +16,8 @@ void prepare_heap() {
   cache_small_blocks();
   mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the largest threshold that glibc accepts
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
-  // Allocating one untouched block grows the heap. The madvise() request for huge pages stays in
-  // effect after the block is freed.
+  // Back the heap with huge pages: grow it by allocating one large block, call madvise() on the
+  // block, and free it untouched. The advice stays in effect for later allocations in that range.
   constexpr std::size_t kSize = 120 << 20, kHugePage = 2 << 20;
   constexpr int kDefaultMappings = 65536;
   mallopt(M_MMAP_MAX, 0);

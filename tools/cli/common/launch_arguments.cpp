@@ -75,9 +75,8 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);
   if (framework != Framework::kAccelerate) {
-    // Frameworks other than Accelerate use only constants from the model's file, not the weights
-    // next to it. A run with mock data and no checkpoint does not need these constants, so skip the
-    // file in that case.
+    // Frameworks other than Accelerate use only the model's config file, not the weights next to
+    // it. A run with mock data and no checkpoint does not need that file either, so skip it.
     if (options.dataset.empty() && options.checkpoint.empty()) return options;
     LaunchOptions of_model;
     use_model_file(source, library, of_model);

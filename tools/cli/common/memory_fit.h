@@ -16,12 +16,12 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
 
 struct FittingJob {
   Job job;
-  Report memory;  ///< the result of predict_memory()
+  Report memory;  ///< the predicted memory use, from predict_memory()
 };
 
 /// Builds the per-rank programs of a scenario and, unless `ignore_memory` is set, checks that they
-/// fit in memory. Throws the errors of build_programs() and require_fit(). The commands `check` and
-/// `predict` both start with it.
+/// fit in memory. Throws the errors of build_programs() and require_fit(). Both `stepcast check`
+/// and `stepcast predict` call this function first.
 FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory = false,
                        const ScenarioArguments* arguments = nullptr);
 

@@ -59,8 +59,8 @@ class Option {
   Option& or_command(std::vector<std::string>& words) { return command = &words, *this; }
   /// Lists the option under the heading `title` in --help.
   Option& in_group(std::string title) { return group = std::move(title), *this; }
-  /// Declares that the option changes the scenario, so every mode that lists kScenarioFlags
-  /// (modes.h) accepts it.
+  /// Declares that the option changes the scenario. Any mode of a command that accepts scenario
+  /// flags (kScenarioFlags in modes.h) then accepts this option.
   Option& changes_scenario() { return sets_scenario = true, *this; }
   Option& needs(const Option& other) { return needed.push_back(&other), *this; }
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
@@ -103,7 +103,7 @@ class Options {
     return options_.emplace_back(std::move(names), Target(&value), std::move(help));
   }
 
-  /// Calls in_group() on the options in `names`, a list separated by spaces.
+  /// Lists the options `names` under the heading `title` in --help. `names` is separated by spaces.
   void group(const std::string& title, const std::string& names);
 
   /// Sets the content of the command's short --help. `examples` consists of use cases, each

@@ -122,12 +122,11 @@ std::string one_line(std::string text) {
   return text;
 }
 
-/// If the subcommand has an option declared with or_command(), moves the arguments after `--` to
-/// that option. Returns the number of arguments left for CLI11 to parse.
+/// If the subcommand accepts another program's command line after `--` (Option::or_command()),
+/// stores those arguments unparsed. Returns the number of arguments left for CLI11 to parse.
 ///
-/// As an exception, if the subcommand has several positional arguments and `--` is followed by at
-/// most two arguments, neither of them a long option, they are left to be parsed as positional
-/// arguments.
+/// `--` keeps its usual meaning if the subcommand has several positional arguments, at most two
+/// arguments follow, and neither is a long option. They are then parsed as positional arguments.
 int take_command_line(std::deque<Command>& commands, int argc, char** argv) {
   const std::vector<std::string> words(argv, argv + argc);
   const auto dashes = std::ranges::find(words, "--");

@@ -30,7 +30,7 @@ struct FieldFlag {
   const char* names;
   const char* path;
   const char* help;
-  /// The `stepcast list` category whose names shell completion offers as values.
+  /// The `stepcast list` category from which shell completion takes this flag's possible values.
   const char* category = "";
   /// The field value that a boolean flag sets, or null if the flag takes an argument.
   const char* value = nullptr;
@@ -312,7 +312,8 @@ void ScenarioArguments::declare_fixed_plan(Options& options) {
   fixes_plan_ = true;
   declare_flags(std::span(kPlanFlags).subspan(1), kPlanGroup, options);
   declare_accumulation(options);
-  // Only some search modes read the plan flags, so they do not count as scenario flags.
+  // A search mode accepts or rejects all `sets_scenario` flags together. Exclude the plan flags
+  // from that group, because only some modes read them.
   for (Option& option : options.all())
     if (option.group == kPlanGroup) option.sets_scenario = false;
 }
@@ -439,8 +440,8 @@ ResizedNodes ScenarioArguments::resized(const Library& library) const {
   if (gpus_per_node_ == 0) return {};
   const std::string topology = topology_for("--gpus-per-node", library);
   ResizedNodes nodes = resized_nodes(topology, gpus_per_node_, library);
-  // The overrides are valid only for the topology that the name resolves to now. Set that topology
-  // explicitly, so that a GPU name such as "h100" cannot resolve to a different one later.
+  // A GPU name such as "h100" may resolve to a different topology later, but `nodes.changes` is
+  // valid only for the current one. So set that topology explicitly.
   if (const std::string machine = library_name(topology, library, &Library::topology_file);
       machine != topology)
     nodes.changes.insert(nodes.changes.begin(), "topology=" + machine);

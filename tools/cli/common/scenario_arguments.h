@@ -75,8 +75,8 @@ class ScenarioArguments {
   Workload workload(const Library& library, std::int64_t num_gpus = 0) const {
     return {source(library, num_gpus), library};
   }
-  /// Returns whether the workload is a model with a parallel plan, a captured training script or an
-  /// RL job. Reads the scenario file, but not the files that it references.
+  /// Returns the kind of workload: a model with a parallelism plan, a captured training script or
+  /// an RL job. Reads the scenario file, but not the files that it references.
   WorkloadKind kind(const Library& library) const;
   Scenario load(const Library& library) const { return source(library).load(library); }
 
@@ -116,7 +116,8 @@ class ScenarioArguments {
   /// Declares that several clusters are compared, so that --measured does not assume that a run
   /// used the first of them.
   void compare_several_clusters() { question_.has_several_clusters = true; }
-  /// Makes the default batch independent of the GPU count.
+  /// Declares that a search will choose the GPU count, so that the default batch size does not
+  /// depend on that count.
   void leave_size_open(OpenSize size) { question_.open_size = size; }
 
   /// Returns whether a flag or --set gives the field `path`.
@@ -125,8 +126,8 @@ class ScenarioArguments {
   /// Returns true if no scenario file is given and neither a flag nor --set specifies the field
   /// `path`.
   bool leaves_open(const std::string& path) const;
-  /// Returns the memory-saving settings that a search may adopt, since the user has not set their
-  /// fields.
+  /// Returns the memory-saving settings that a search may enable: those that the user has not set
+  /// explicitly.
   std::vector<Economy> open_economies() const;
   const std::string& name() const { return question_.scenario; }
   /// Returns whether --measured is given, or a flag or --set changes the cluster or its price.

@@ -8,9 +8,11 @@
 namespace stepcast::cli {
 namespace {
 
-/// Writes the traits of `original`, the stack that was fitted, to `json`. A stack that inherits
-/// from another ("like") or has per-GPU-generation overrides ("on") is referenced by name if it is
-/// built in. Otherwise it is copied without "costs" and "on", since the fitted costs replace both.
+/// Writes to `json` the traits (framework behavior) of `original`, the stack whose costs were
+/// fitted. Normally this copies the "traits" member. If `original` inherits from another stack
+/// ("like") or has per-GPU-generation overrides ("on"), that member is not enough: a built-in stack
+/// is then referenced by name, and a user's stack is copied without "costs" and "on", which the
+/// fitted costs replace.
 void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& original) {
   if (!original.member("like") && !original.member("on")) {
     json.key("traits");

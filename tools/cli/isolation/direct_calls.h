@@ -1,5 +1,6 @@
-// Runs the system call handler of tools/preload/direct_calls.cpp in the process that supervises an
-// isolated command.
+// Redirects the rename, link and unlink system calls that an isolated command makes without the C
+// library. The supervising process performs these calls for the command, with the handler in
+// tools/preload/direct_calls.cpp.
 #pragma once
 
 #include <sys/types.h>

@@ -25,13 +25,13 @@ namespace {
 /// The exit codes of `env` when it cannot start a program.
 constexpr int kNotExecutable = 126, kNotFound = 127;
 
-/// The isolation mechanism to try first. It changes to kReadOnly once overlays have failed to
-/// handle a write, so that a search that captures a script many times does not repeat the failed
-/// attempt.
+/// The sandbox mechanism to try first. If overlay mounts fail to handle one of the script's writes,
+/// it changes to kReadOnly. A search that captures the script many times then does not repeat the
+/// failed attempt.
 Mechanism g_first_mechanism = Mechanism::kOverlay;
 
-/// Prints `introduction`, and describes what the isolation protects unless that is unchanged since
-/// the previous run.
+/// Prints `introduction`, followed by a description of what the sandbox protects from the user's
+/// script. The description is omitted if the previous call had the same one.
 void announce(const std::string& introduction, Mechanism mechanism, bool closes_network) {
   static std::string announced;
   const std::string protection =

@@ -30,8 +30,8 @@ struct Ending {
   bool has_run_out_of_space = false;
 };
 
-/// One isolated run. Interrupts are deferred while this object exists, so that it can always end
-/// its processes and remove its scratch folders.
+/// Runs a user's command in isolation. Interrupts are deferred while this object exists, so that it
+/// can always terminate the command's processes and remove the scratch folders.
 class IsolatedRun {
  public:
   /// Returns the folder in which the command leaves its results. The folder contains a named pipe,

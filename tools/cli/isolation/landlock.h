@@ -6,9 +6,9 @@
 
 namespace stepcast::cli {
 
-/// The first Landlock ABI versions that can allow moving files between folders (Linux 5.19) and
-/// deny truncation (Linux 6.2). Earlier versions deny all such moves and allow all truncation,
-/// respectively.
+/// The Landlock ABI versions that add two features. Version 2 (Linux 5.19) can allow moving files
+/// between folders, which earlier versions always deny. Version 3 (Linux 6.2) can deny truncation,
+/// which earlier versions always allow.
 inline constexpr int kLandlockWithMoves = 2, kLandlockWithTruncation = 3;
 
 /// Returns the kernel's version of Landlock, or 0 if it has none.

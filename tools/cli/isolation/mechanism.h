@@ -1,4 +1,5 @@
-// The ways to keep a command from changing files, from the strongest to the weakest.
+// The mechanisms that keep an isolated command from changing the user's files, from the strongest
+// to the weakest.
 #pragma once
 
 #include <optional>

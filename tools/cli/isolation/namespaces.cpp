@@ -100,9 +100,9 @@ void make_read_only(const Mounts& mounts, const std::vector<fs::path>& writable)
 }
 
 /// Returns the mount point for an overlay that covers `folder`, or an empty path if no overlay is
-/// possible. Starting at `folder`, moves up while the parent has no mounts below it, which an
-/// overlay would hide, and belongs to the user, because in a user namespace overlayfs can copy up
-/// only the user's own folders.
+/// possible. Starts at `folder` and moves up as long as the parent meets two conditions:
+/// - It has no mounts below it, because an overlay would hide them.
+/// - The user owns it, because in a user namespace overlayfs copies up only the user's folders.
 fs::path overlay_top(const fs::path& folder, const Mounts& mounts) {
   const auto has_mounts_below = [&](const fs::path& top) {
     const auto next = mounts.upper_bound(top);

@@ -59,7 +59,8 @@ class Supervisor {
  public:
   explicit Supervisor(pid_t first) : first_(first) {}
 
-  /// Returns when the command has ended or `lifeline` can be read.
+  /// Waits until the command has ended or the pipe `lifeline` becomes readable. That happens when
+  /// the parent process asks the supervisor to stop, or dies.
   void watch(int lifeline, const DirectCalls& calls) {
     constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
     // A shell script may start training in the background and exit, so keep waiting for processes
@@ -89,7 +90,7 @@ class Supervisor {
   }
 
  private:
-  /// Collects the children that have ended, and returns whether any is left.
+  /// Reaps the child processes that have exited, and returns whether any child is still running.
   bool reap() {
     int status = 0;
     pid_t ended = 0;

@@ -20,7 +20,8 @@ class ProcessTree {
  public:
   /// Runs `start`, which must not return, in a new process and session. If the calling process
   /// dies, the supervisor kills the command and then calls `on_orphaned`. `library_variables` are
-  /// the environment variables that prepare_library() returns. Throws std::system_error.
+  /// the environment variables that configure stepcast's LD_PRELOAD library (prepare_library()).
+  /// Throws std::system_error.
   ProcessTree(const std::function<void()>& start, const std::function<void()>& on_orphaned,
               const std::vector<std::string>& library_variables);
   ~ProcessTree() { stop(); }

@@ -21,8 +21,8 @@ fs::path new_folder_in(const fs::path& parent) {
   return mkdtemp(path.data()) == nullptr ? fs::path() : fs::canonical(path);
 }
 
-/// Empties `folder`. It restores the owner's permissions first, since overlays and scripts leave
-/// folders without them.
+/// Empties `folder`. First gives the owner full access to it, because overlayfs and user scripts
+/// can leave folders that even their owner cannot read or write.
 void remove_contents(const fs::path& folder) {
   std::error_code ignored;
   fs::permissions(folder, fs::perms::owner_all, ignored);

@@ -7,7 +7,8 @@
 
 namespace stepcast::cli {
 
-/// Returns `result`, or throws std::system_error with `action` and errno if it is negative.
+/// Returns `result`, the return value of a system call. If `result` is negative, throws
+/// std::system_error with errno and the message `action`.
 inline int checked(long result, const std::string& action) {
   if (result < 0) throw std::system_error(errno, std::generic_category(), action);
   return static_cast<int>(result);

@@ -10,10 +10,10 @@ namespace stepcast::cli {
 /// has no kernels for them.
 void require_convolutions(const GpuModule& module, const Job& job);
 
-/// Returns whether ranks must communicate through host memory even if each has its own GPU, either
-/// because the user requested it or because NCCL is missing. If NCCL is missing and `speaks` is
-/// set, prints a warning. If NCCL is missing with --compare, throws Error(kUnsupported), since the
-/// result would be mistaken for a measurement of NCCL.
+/// Returns whether ranks must communicate through host memory, because the user requested it or
+/// because the build lacks NCCL. If several ranks each have a GPU and only the missing NCCL forces
+/// this, prints a warning when `speaks` is set. With --compare, that case throws
+/// Error(kUnsupported) instead, since the result would be mistaken for a measurement of NCCL.
 bool communicates_through_host(const GpuModule& module, const DeviceChoice& choice,
                                const GpuPlacement& placement, bool speaks);
 

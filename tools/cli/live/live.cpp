@@ -48,7 +48,8 @@ struct LiveArguments {
   bool reference = false, through_host = false, json = false, compare = false, local = false;
 };
 
-/// Returns, as text, the settings outside LiveOptions on which all ranks must agree.
+/// Returns a text of the settings that must be identical on all ranks, such as the device and the
+/// training data. It omits the settings in LiveOptions.
 std::string choices_of(const LiveArguments& arguments, const TrainingConfig& config,
                        const BatchSource& batches, const LiveRanks& ranks) {
   std::string text = "device " + arguments.device + training_config_text(config);
@@ -187,8 +188,8 @@ bool run_and_compare(LiveRanks& ranks, const LiveOptions& options, LiveRun& run)
   for (bool is_first = true;; is_first = false) {
     run.outcome = ranks.run(run.job, options);
     const std::exception_ptr wrong = try_to_compare(ranks, run);
-    // After a failure, the other ranks that mpirun started have exited, so return before agree()
-    // would wait for them.
+    // After a failure, the other MPI ranks have exited. Return now, because agree() below would
+    // wait for them.
     if (!run.outcome.failure.empty()) return false;
     const bool has_result = !wrong && run.comparison;
     const bool measurable = ranks.agree(has_result && run.comparison->not_measurable.empty());
@@ -238,7 +239,8 @@ void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks)
 void conclude(const LiveArguments& arguments, LiveRun& run) {
   run.memory = compare_memory(run.job, run.outcome);
   // For methods that synchronize periodically, such as DiLoCo, --compare repeats one kind of step
-  // after the warm-up. Those losses differ from real training, so report only the warm-up steps.
+  // (with or without synchronization) after the warm-up. The losses of those steps differ from real
+  // training, so report only the warm-up steps.
   if (arguments.compare && !steps_to_repeat(run.job).empty())
     for (RankRecords& rank : run.outcome.ranks)
       rank.steps.resize(std::min<std::size_t>(rank.steps.size(), kWarmUpSteps));

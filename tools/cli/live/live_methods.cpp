@@ -25,7 +25,7 @@ struct MethodsArguments {
   bool json = false;
 };
 
-/// Throws unless all methods use the same global batch size and sequence length.
+/// Throws unless all compared training methods use the same global batch size and sequence length.
 void check_alike(const MethodComparison& comparison) {
   const Method& first = comparison.methods.front();
   for (const Method& method : comparison.methods) {

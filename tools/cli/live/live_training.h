@@ -22,8 +22,9 @@ struct TrainingOptions {
 void add_training_options(Options& options, TrainingOptions& arguments, const Option& compare);
 
 /// Builds the configuration for training `steps` steps from the command-line arguments. When
-/// resuming, sets the data seed `seed` to the checkpoint's unless the user specified one (`given`).
-/// Propagates the errors of Safetensors and check_saved() for a bad checkpoint.
+/// resuming, sets the data seed `seed` to the checkpoint's, unless `given` indicates that the user
+/// specified a seed. Throws Error if the checkpoint is unreadable, is not an fp32 safetensors file,
+/// or lacks required tensors.
 TrainingConfig training_config_of(const TrainingOptions& arguments, const Scenario& scenario,
                                   const Job& job, std::int64_t steps, std::uint64_t& seed,
                                   bool given);

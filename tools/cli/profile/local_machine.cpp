@@ -33,9 +33,10 @@ constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
 
 /// Describes the kind of server in which a GPU is likely to be installed.
 struct Hosts {
-  std::string device{};  ///< the shipped device whose topologies suit the GPU, or ""
-  std::string usual{};   ///< the name of the default topology for `device`
-  bool is_card = true;   ///< whether the GPU is connected only by PCIe, without NVLink
+  /// A built-in device whose topologies also suit this GPU, or "" if there is none.
+  std::string device{};
+  std::string usual{};  ///< the name of the default topology for `device`
+  bool is_card = true;  ///< whether the GPU is connected only by PCIe, without NVLink
 };
 
 /// Returns the likely kind of server for the GPU that the driver calls `name`. Uses the default
@@ -45,7 +46,7 @@ struct Hosts {
 Hosts hosts_of(const std::string& name, const std::string& device, const Library& library) {
   const auto has = [&](const char* word) { return name.find(word) != std::string::npos; };
   std::vector<std::string> devices = {device};
-  // A MIG instance cannot use NVLink, so it must not be matched with the full GPU's servers.
+  // A MIG instance cannot use NVLink, so do not give it the topology of the unpartitioned GPU.
   const bool is_partition = has(" MIG ");
   for (const Device& other : shipped_devices(library))
     if (!is_partition &&
@@ -92,7 +93,7 @@ std::vector<Changes> likely_machines(const Scenario& scenario, const LocalGpu& g
                       std::to_string((scenario.num_gpus + node.gpus - 1) / node.gpus));
     if (node.nics == 0)
       cluster.insert(cluster.end(), std::begin(kAssumedNetwork), std::end(kAssumedNetwork));
-    // Do not replace a topology of several data centers with servers behind a single switch.
+    // `cluster` has no data centers, so it is not a candidate if the scenario's topology has them.
     if (scenario.topology.data_centers.empty()) machines.push_back(std::move(cluster));
     own.insert(own.end(), {"topology.node.intra=pcie", "topology.node.mesh=null",
                            "topology.node.gpus_per_pcie_switch=1",
@@ -105,7 +106,8 @@ std::vector<Changes> likely_machines(const Scenario& scenario, const LocalGpu& g
   return machines;
 }
 
-/// Returns the NVLink bandwidth between two GPUs of a mesh, whose pairs may have several links.
+/// Formats the NVLink bandwidth between two directly connected GPUs. If GPU pairs differ in their
+/// number of links, reports "up to" the highest bandwidth.
 std::string mesh_bandwidth(const Node& node) {
   const auto [least, most] = std::ranges::minmax(node.mesh, {}, &MeshLink::count);
   return (least.count < most.count ? "up to " : "") +

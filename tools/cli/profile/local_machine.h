@@ -12,7 +12,8 @@ namespace stepcast::cli {
 struct LocalGpu {
   std::string name;  ///< the GPU's name as the driver reports it
   Device device;
-  std::string argument;  ///< the device as a value of --set: a shipped name, a path or JSON text
+  /// The value for --set topology.device: a built-in device name, a path or JSON text.
+  std::string argument;
 };
 
 struct MovedScenario {

@@ -104,9 +104,9 @@ std::unique_ptr<DeviceProfile> profile_to_extend(const ProfileArguments& argumen
   return profile;
 }
 
-/// For --again, loads the profile in the output file and removes the timings that are incompatible
-/// with `target`, telling the user what was removed. Returns null if there is no profile or none of
-/// it can be reused.
+/// For `--again`, loads the profile in the output file and removes the timings that are
+/// incompatible with `target`, the device being profiled. Tells the user what was removed. Returns
+/// null if there is no profile or none of it can be reused.
 std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& arguments,
                                                  const ProfileTarget& target) {
   if (!std::filesystem::is_regular_file(arguments.output)) return nullptr;
@@ -130,10 +130,10 @@ std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& argumen
   return is_usable ? std::move(profile) : nullptr;
 }
 
-/// Throws if overwriting `earlier`, the profile in the output file, would lose operator timings
-/// measured for a captured script. With --again, only prints a warning. These timings cannot be
-/// kept, because they are valid only under the measurement conditions recorded in the profile's
-/// provenance, and profiling kernels overwrites that record.
+/// Throws if `earlier`, the profile in the output file, contains operator timings of a captured
+/// script that this run would discard. With --again, only prints a warning. The timings cannot be
+/// carried over, because they are valid only under the measurement conditions stored in the
+/// profile, and profiling kernels replaces those conditions.
 void check_lost_operators(const ProfileArguments& arguments, const DeviceProfile& earlier,
                           const DeviceProfile* base) {
   if (earlier.operators.size() <= (base != nullptr ? base->operators.size() : 0)) return;
@@ -206,8 +206,8 @@ std::string today() {
   return text;
 }
 
-/// Throws if the device has failed during the run. The times that were measured before the failure
-/// are kept.
+/// Throws if the device failed during profiling. If there is an output file, the message tells the
+/// user that the earlier timings are saved there.
 void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   if (run.broken.empty()) return;
   const std::string kept = arguments.output.empty()
@@ -424,8 +424,8 @@ void add_profile(Options& options, std::function<int()>& run) {
       .one_of({"sustained", "burst"})
       .with_default_shown()
       .needs(anchors);
-  // The following options control a measurement. They exclude --transfer-from, which measures
-  // nothing and would ignore them.
+  // The following options control how kernels are measured. They cannot be combined with
+  // --transfer-from, which measures nothing and would ignore them.
   options
       .add("--device", arguments->on,
            "cpu: one CPU core; cuda: a GPU; auto: the device of the --for scenario, otherwise a "

@@ -38,7 +38,8 @@ struct GpuWork {
   DeviceProfile base{};
   double budget = 0;
   std::vector<std::string> notes{};
-  /// Usage hints for the user; GpuTarget::use() appends the profile's path to the command.
+  /// The assumptions and the example `stepcast predict` command to print after profiling.
+  /// GpuTarget::use() appends the new profile's path to that command.
   ProfileUse use{};
 };
 
@@ -148,8 +149,9 @@ GpuWork grid_work(const Device& device, bool quick, const Library& library) {
   return work;
 }
 
-/// Returns a note that lists the kinds of kernels for which `stack` uses a different implementation
-/// than the one being timed. These kernels are still predicted by the base profile's cost models.
+/// Returns a note that lists the kinds of kernels that the new timings do not cover, because the
+/// training software `stack` implements them differently than the profiler does. The base profile's
+/// cost models still predict these kernels.
 std::string framework_note(const StackProfile& stack, const GpuWork& work) {
   const std::vector<Kernel>& attention = work.scope.cudnn_attention;
   const bool other_attention =
@@ -257,8 +259,8 @@ std::vector<std::string> example_command(const LocalGpu& gpu, const Library& lib
   }
 }
 
-/// Returns the kernels to time for the scenario `name`, after adapting the scenario to `gpu` with
-/// move_to_gpu().
+/// Returns the kernels to time for the scenario `name`. The scenario is first given a topology that
+/// uses the local GPU `gpu` (move_to_gpu()).
 GpuWork moved_work(const std::string& name, const LocalGpu& gpu, const Library& library) {
   ProfiledScenario profiled = load_profiled(name, {}, library);
   const Scenario written = profiled.scenario;

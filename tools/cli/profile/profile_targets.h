@@ -17,19 +17,22 @@ class ProfileTarget {
  public:
   virtual ~ProfileTarget() = default;
 
-  /// Returns the model name that the hardware reports, for DeviceProfile::provenance. An earlier
-  /// profile can be extended only if it records the same name.
+  /// Returns the product name that the GPU or CPU reports, which is recorded in
+  /// DeviceProfile::provenance. New timings can be added to an existing profile only if it records
+  /// the same name.
   virtual std::string machine() const = 0;
   virtual const Device& device() const = 0;
-  /// Returns why the profile `earlier` cannot be extended even though it records the same
-  /// machine(), or "" if it can.
+  /// Returns why new timings cannot be added to the profile `earlier`, even though it was measured
+  /// on the same GPU or CPU model. Returns "" if they can.
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
-  /// Removes the kernel timings that are incompatible with this target (see unlike()) from
-  /// `earlier`. Returns false if none of its timings is valid.
+  /// Removes from the existing profile `earlier` the kernel timings that cannot be combined with
+  /// new ones from this device, for the reason that unlike() returns. Returns false if none of the
+  /// profile's timings can be kept.
   virtual bool drop_unlike(DeviceProfile& /*earlier*/) const { return false; }
   /// Returns the default time budget in seconds.
   virtual double budget() const = 0;
-  /// Returns the profile to which the timings are added, or null if they form a complete profile.
+  /// Returns the existing device profile that the new kernel timings supplement, or null if the
+  /// timings form a complete profile by themselves.
   virtual const DeviceProfile* base() const { return nullptr; }
   /// Times the kernels that were selected when the target was created.
   virtual ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) = 0;
@@ -39,13 +42,14 @@ class ProfileTarget {
   virtual std::vector<std::pair<std::string, std::string>> facts(
       const DeviceProfile* earlier) const = 0;
   virtual std::vector<std::string> notes() const { return {}; }
-  /// Returns the assumptions made and an example `stepcast predict` command that uses the profile
-  /// in `file`. `file` is empty if no profile is written.
+  /// Returns the profiler's assumptions about the GPU and its machine, and an example `stepcast
+  /// predict` command that uses the profile in `file`. `file` is empty if no profile is written.
   virtual ProfileUse use(const std::string& /*file*/) const { return {}; }
 };
 
-/// Returns the target that times the kernels of `scenario` on a CPU core, or a grid of shapes
-/// without a scenario. Throws Error(kUnsupported) if the scenario's ranks are not CPUs.
+/// Returns a ProfileTarget that times kernels on a CPU core. It times the kernels of `scenario` or,
+/// if there is no scenario, a grid of kernel shapes. Throws Error(kUnsupported) if the scenario's
+/// ranks are not CPUs.
 std::unique_ptr<ProfileTarget> cpu_target(const std::optional<Scenario>& scenario,
                                           const Library& library);
 
@@ -55,8 +59,8 @@ struct GpuChoice {
   /// driver reports.
   std::string as;
   bool quick = false;  ///< whether to time a smaller grid of shapes when there is no scenario
-  /// Where to save the estimated datasheet if the GPU is not a built-in device. If empty, the
-  /// estimate is not saved.
+  /// If the GPU is not a built-in device, its specifications are estimated and saved as a device
+  /// file at this path. If the path is empty, the estimate is not saved.
   std::string estimate_file{};
 };
 
@@ -72,7 +76,7 @@ struct ProfiledScenario {
   std::vector<Kernel> further_kernels = {};  ///< for RL, the kernels that generate the responses
 };
 
-/// Loads the scenario of --for with the overrides `changes`.
+/// Loads the scenario given to `stepcast profile --for`, and applies the overrides `changes`.
 ProfiledScenario load_profiled(const std::string& scenario, const std::vector<std::string>& changes,
                                const Library& library);
 

@@ -23,7 +23,8 @@ struct MethodCurve {
 
 struct MethodCurves {
   std::string name;
-  std::string measured_on;  ///< label of the measurement: "Tiny GPT, 4 ranks on cores, seed 1"
+  /// Describes the measured runs, such as "Tiny GPT, 4 ranks on cores, seed 1".
+  std::string measured_on;
   std::string predicted_for;
   std::vector<MethodCurve> methods;
 };

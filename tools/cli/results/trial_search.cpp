@@ -19,8 +19,8 @@ namespace stepcast {
 namespace {
 
 constexpr const char* kRate = "learning_rate";
-/// The number of validation batches, at the scenario's own batch size. The loss of a single batch
-/// is too noisy.
+/// The amount of validation data, in batches of the scenario's original batch size. Several are
+/// needed because the loss of a single batch is too noisy.
 constexpr std::int64_t kHeldOutBatches = 4;
 
 std::int64_t tokens_of_step(const Scenario& scenario) {

@@ -58,8 +58,8 @@ struct SearchArguments : OutputArguments {
   /// `selected` (zero-based).
   void print_answer(Document document, std::optional<std::size_t> selected,
                     const Workload& asked) const;
-  /// Writes the output files and prints the launch script that the flags request for `job`, the
-  /// selected search result.
+  /// Produces the outputs that the command-line flags request for `job`, the selected search
+  /// result: writes its files and prints its launch script.
   void write_selected(const Workload& job, const LaunchOptions& launch_options) const;
 };
 
@@ -73,9 +73,9 @@ int search_design(const SearchArguments& arguments, const Library& library);
 int search_script_arguments(const SearchArguments& arguments, const Library& library);
 int search_study(const SearchArguments& arguments, const Library& library);
 
-/// Returns whether the command only compares several --topologies as purchases. This requires a
-/// single GPU count, and no run length, deadline, budget or price quote. If the topologies have
-/// different GPUs, each must also have a server price.
+/// Returns whether the command compares several --topologies as clusters to buy, instead of pricing
+/// a training run on them. This requires a single GPU count, and no run length, deadline, budget or
+/// price quote. If the topologies have different GPUs, each must also have a server price.
 bool names_networks_alone(const SearchArguments& arguments, const Library& library);
 
 }  // namespace stepcast::cli

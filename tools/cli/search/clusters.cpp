@@ -92,7 +92,8 @@ std::string time_setting(const std::string& path, Seconds time) {
   return path + "=" + number_text(time.value(), 12) + " s";
 }
 
-/// Returns the overrides of --setup-time and --min-rental.
+/// Converts --setup-time and --min-rental into overrides of the scenario fields run.setup and
+/// run.min_rental.
 Changes rental_settings(const SearchArguments& arguments) {
   Changes changes;
   const auto add = [&](const std::string& flag, const char* path, const std::string& text) {
@@ -110,8 +111,8 @@ Changes rental_settings(const SearchArguments& arguments) {
   return changes;
 }
 
-/// Returns the offers of --offers and --topologies. `prices` is the text of --price, which has a
-/// price for each of --topologies or is empty.
+/// Returns the GPU price offers that the user gave with --offers and --topologies. `prices` is the
+/// value of --price: one hourly price per topology, separated by commas, or empty.
 std::vector<Offer> named_offers(const SearchArguments& arguments, const std::string& prices,
                                 const Library& library, std::vector<Note>& warnings) {
   std::vector<Offer> offers;
@@ -161,9 +162,9 @@ struct ComparedTopologies {
   }
 };
 
-/// Filters the user's offers in `question` by --vendor. Also loads the catalog of list prices into
-/// `listings`, filters it by --vendor, and points `question.catalog` at it. Returns all topologies
-/// to be compared.
+/// Removes the price offers in `question` that do not match --vendor. Unless --offers is given,
+/// also loads the catalog of list prices into `listings`, filters it by --vendor, and points
+/// `question.catalog` at it. Returns all topologies to be compared.
 ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
                                  std::vector<Listing>& listings, std::vector<Note>& warnings,
                                  const Library& library) {
@@ -174,7 +175,8 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
   // Load the catalog's list prices only if the user has given no quotes with --offers.
   if (arguments.offers.empty()) {
     listings = listings_of(library, warnings);
-    // A user who has added GPUs expects them in the comparison, so explain any missing cluster.
+    // A user who has added device files to the library expects those GPUs in the comparison, so
+    // print the warnings that explain why a cluster was left out.
     if (!added_device_files(library).empty())
       for (const Note& warning : warnings) print_note(warning, NoteLayout::kWrapped);
   }
@@ -398,9 +400,10 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
 
-/// Returns whether to compare other GPUs for a captured script, in addition to the cluster it was
-/// captured for. Every capture has to name a cluster, so an unmodified built-in topology of a
-/// current GPU generation, at its list price, is not treated as a deliberate choice.
+/// Returns whether the search should also consider other GPUs than those for which a script was
+/// captured. Every capture has to name a cluster, so that cluster may not be a deliberate choice.
+/// Other GPUs are considered if it is an unmodified built-in topology of a current GPU generation,
+/// at its list price.
 bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
                            const Library& library) {
   return captured.topology.is_current && !arguments.changes_cluster() && !captured.own_prices &&

@@ -96,13 +96,16 @@ DesignQuestion design_question(const SearchArguments& arguments,
     question.kinds.push_back(&network_kind_named(word, "--networks"));
   question.options_for = [&arguments](const Scenario& scenario) {
     SearchOptions options = arguments.search_options(scenario);
-    options.exhaustive = false;  // In this mode, --exhaustive applies to designs and not to plans.
+    // With --design-network, --exhaustive applies to the network designs, not to the parallelism
+    // plans.
+    options.exhaustive = false;
     return options;
   };
   return question;
 }
 
-/// Returns the command that predicts the step of job number `job` on the saved network.
+/// Returns the `stepcast predict` command line for job number `job` on the designed network, using
+/// the saved topology file.
 std::vector<std::string> predict_command(const SearchArguments& arguments,
                                          const std::vector<std::string>& names, std::size_t job,
                                          const JobStep& step) {

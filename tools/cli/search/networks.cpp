@@ -85,8 +85,8 @@ bool names_networks_alone(const SearchArguments& arguments, const Library& libra
   const auto needs_network = [&](const Topology& one) {
     return arguments.gpus.empty() || arguments.max_gpus() > one.node.gpus;
   };
-  // Without a run length, different GPU models can be compared only by cost of ownership, so every
-  // topology needs a server price.
+  // The user gave no training length, so topologies with different GPU models can be ranked only by
+  // their cost of ownership. That requires a server price for every topology.
   return have_one_gpu(topologies) || (std::ranges::all_of(topologies, has_price) &&
                                       std::ranges::any_of(topologies, needs_network));
 }

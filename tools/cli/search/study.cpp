@@ -14,7 +14,8 @@
 namespace stepcast::cli {
 namespace {
 
-/// Copies the results from the stores of all shards next to `path` into `store`.
+/// Merges the results of a sharded study into `store`. Each shard has written its own result store
+/// in the same folder as `path`.
 void merge_stores(const std::string& path, AnswerStore& store) {
   const std::vector<std::string> parts = stores_of_shards(path);
   if (parts.empty())

@@ -27,7 +27,8 @@ class ChildCommand {
   std::string path(const std::string& name) const { return folder_.file(name); }
   /// Returns the contents of the file `name` in the folder, or "" if it does not exist.
   std::string read(const std::string& name) const;
-  /// Returns `text` with the paths of the folder's files replaced by their names.
+  /// Returns `text` with the temporary folder removed from all paths, which leaves just the file
+  /// names.
   std::string without_folder(std::string text) const;
 
   /// Starts the stepcast command `arguments` in the current directory. The command is prevented
@@ -40,8 +41,9 @@ class ChildCommand {
   /// killed the process, "exit_code" is 128 plus the signal number. After the command finishes, the
   /// process stays alive to serve ask() until cancel() is called.
   const std::optional<JsonValue>& response();
-  /// Sends one more request, a line of JSON, after the command has finished, and waits a few
-  /// seconds for the response. Returns nothing if the process has ended or does not respond.
+  /// Sends a follow-up request, one line of JSON, to the child process, which stays alive after its
+  /// command has finished. Waits a few seconds for the response. Returns nullopt if the process has
+  /// ended or does not respond.
   std::optional<JsonValue> ask(const std::string& request);
   bool has_process() const { return process_ != 0; }
 

@@ -36,7 +36,8 @@ std::string random_text() {
   return text;
 }
 
-/// Compares two keys in constant time.
+/// Compares two access keys in constant time, so that the response time does not reveal how much of
+/// the key is correct.
 bool same_key(std::string_view given, std::string_view key) {
   if (given.size() != key.size()) return false;
   unsigned differs = 0;

@@ -19,7 +19,8 @@ constexpr std::string_view kPageFlags =
     "price deadline budget confidence within prompts samples-per-prompt prompt-length "
     "response-length max-response-length rl-steps generation-gpus vendor networks row "
     "setup-time min-rental value-per-day";
-/// The page can change these fields of a scenario with --set. "set.topology" sets "topology".
+/// The scenario fields that the web page may override; each is passed to --set. A "set." prefix is
+/// removed first, so "set.topology" becomes `--set topology=VALUE`.
 constexpr std::string_view kPagePaths =
     "num_gpus plan plan.* set.topology topology.node.nic_bandwidth prices.price_per_gpu_hour "
     "training.global_batch_size training.seq_len training.precision training.loss "
@@ -37,7 +38,8 @@ bool is_library_name(const std::string& value) {
          std::ranges::none_of(names, is_path);
 }
 
-/// Returns whether `name` is a built-in schedule. A command would read any other name as a file.
+/// Returns whether `name` is a built-in pipeline schedule. stepcast would open any other name as a
+/// file, which the web page must not be able to request.
 bool is_shipped_schedule(const std::string& name) {
   return std::ranges::any_of(schedule_table(),
                              [&](const Schedule& schedule) { return schedule.name == name; });

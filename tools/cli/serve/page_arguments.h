@@ -13,7 +13,9 @@ namespace stepcast::cli {
 
 struct PageArgument {
   std::string word;
-  std::string typed = {};  ///< the name that the user gave, if `word` is its resolved value
+  /// The model name as the user typed it, for display. It is set only if `word` holds the model to
+  /// which that name was resolved.
+  std::string typed = {};
 };
 
 /// Converts `fields`, a JSON object with string values, to command-line arguments. For example,

@@ -43,7 +43,8 @@ void write_topology_entry(JsonWriter& json, const CatalogEntry& entry, const Lib
     json.member("price", topology.price_per_gpu_hour.value());
     json.member("rented_up_to", topology.price_facts.rented_up_to.value_or(0));
   } catch (const Error&) {
-    // Keep a topology that fails to load in the menu, since its description shows the error.
+    // List the topology in the menu even though it failed to load. Its description shows the error
+    // to the user.
     json.member("current", false);
   }
   json.end_object();

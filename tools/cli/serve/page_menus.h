@@ -1,4 +1,4 @@
-// Lists the shipped names among which the page lets the user choose.
+// Lists the built-in models, topologies, schedules and optimizers for the menus of the web page.
 #pragma once
 
 #include "sim/base/json_writer.h"

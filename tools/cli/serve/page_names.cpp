@@ -29,7 +29,7 @@ NamedModel named_model(const std::string& name, const Library& library) {
     if (std::string model = model_of_size(name, library, notes); !model.empty())
       return {std::move(model), field_value(notes.all().back().fields, "description")};
   } catch (const Error&) {
-    return {};  // No model has this size.
+    return {};  // `name` is a parameter count, such as "20b", for which no model is available.
   }
   const std::string model = shipped_model_for(name, library).model;
   if (model.empty()) return {};

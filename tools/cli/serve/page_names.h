@@ -12,11 +12,13 @@ namespace stepcast::cli {
 bool is_short_plain_value(std::string_view text);
 
 struct NamedModel {
-  std::string model = {};        ///< a shipped name or JSON text; empty if the name is unknown
+  /// The name of a built-in model, or JSON text; empty if the name is unknown.
+  std::string model = {};
   std::string description = {};  ///< tells the user which model the name resolved to
   bool is_quantized = false;     ///< whether the name refers to a quantized checkpoint
 };
-/// Returns the model for a shipped name, a name on the Hugging Face Hub or a size such as "20b".
+/// Returns the model for `name`, which is a built-in model's name, a name on the Hugging Face Hub,
+/// or a parameter count such as "20b".
 NamedModel named_model(const std::string& name, const Library& library);
 
 /// Describes the cluster that --topology `name` selects. Returns "" if the library has none.

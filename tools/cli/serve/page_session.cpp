@@ -17,7 +17,7 @@
 
 namespace stepcast::cli {
 
-/// A command that the page may run.
+/// A stepcast command that the web page of `stepcast serve` is allowed to run.
 struct PageAction {
   std::string_view name, words;
   bool prints_json = true;
@@ -32,7 +32,8 @@ struct PageAction {
 struct PageCommandLine {
   std::vector<std::string> arguments;
   std::string text = "stepcast";
-  std::string preparation;  ///< shell commands that write input files
+  /// Shell commands, shown to the user, that create the input files that `text` refers to.
+  std::string preparation;
 
   void add(const PageArgument& argument) {
     const std::string& shown = argument.typed.empty() ? argument.word : argument.typed;
@@ -70,8 +71,8 @@ constexpr PageAction kPageActions[] = {{"stacks", "list stacks"},
                                        {"launch", "export launch -o -", false}};
 constexpr std::ptrdiff_t kMaxRunningJobs = 4;
 constexpr std::size_t kMaxKeptJobs = 256;
-/// The maximum number of finished search processes that stay alive for "reprice" requests. It is
-/// small because each process holds the memory of its search.
+/// The maximum number of finished search processes that stay alive to re-rank their results when
+/// the user changes a price. It is small because each process holds the memory of its search.
 constexpr std::size_t kMaxWaitingComparisons = 3;
 
 /// Returns whether the response to a search has a comparison of clusters.
@@ -220,7 +221,8 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
 void PageSession::repair(Fields& request, JsonWriter& response) {
   const std::int64_t number = request.integer("job");
   const auto fields = request.required_child("fields", "an object");
-  // Call page_arguments() only to validate the edits, so that none of them can name a file.
+  // `fields` holds plan edits sent by the browser. Call page_arguments() only for its validation,
+  // which rejects edits that name a file.
   if (fields) page_arguments(*fields, library_, request.problems());
   request.finish();
   request.problems().raise_if_any();

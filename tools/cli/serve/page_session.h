@@ -77,7 +77,8 @@ class PageSession {
   PageJob& job(std::int64_t number);
   /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
   const PageJob& job_with_scenario(std::int64_t number);
-  /// Marks the jobs that have finished, and ends the processes that "reprice" does not need.
+  /// Marks finished jobs and terminates their child processes. The most recently used offer
+  /// comparisons keep their processes, which answer later "reprice" requests.
   void collect_finished_jobs();
   void make_space_for_job();
 

@@ -1,8 +1,11 @@
-// The repair is a local search. A move changes one field, and has a cost that says how much it
-// would surprise the user. descend() repeats the cheapest move that reduces the violations. Some
-// repairs begin with a move that does not: zero_stage 3 allows offloaded weights, but excludes the
-// overlap settings. So every move is tried as the first one, and the best descent wins. This
-// repeats while it helps.
+// Repairs a plan that the user's edits have made invalid, by local search. A move changes one
+// field, and its cost reflects how much the change would surprise the user. descend() repeatedly
+// applies the cheapest move that reduces the rule violations.
+//
+// Some repairs must begin with a move that does not reduce them. For example, zero_stage 3 allows
+// offloaded weights, but conflicts with the overlap settings. So descend() is run after every
+// possible first move, and the best result is kept. This repeats until the violations stop
+// decreasing.
 #include "tools/cli/serve/plan_repair.h"
 
 #include <algorithm>
@@ -29,7 +32,7 @@ constexpr std::string_view kPlanPrefix = "plan.";
 // factor of ten apart, so that several small changes are preferred to one larger change.
 constexpr std::int64_t kSwitchCost = 100;  ///< toggling a boolean, or removing an optional field
 constexpr std::int64_t kSettingCost = 1'000;
-constexpr std::int64_t kDegreeCost = 10'000;  ///< tp, pp or cp
+constexpr std::int64_t kDegreeCost = 10'000;  ///< changing the tp, pp or cp degree
 constexpr std::int64_t kGpuCountCost = 100'000;
 /// The extra cost of overriding one of the user's edits. It is multiplied by the edit's position (1
 /// for the oldest), so older edits are overridden first.
@@ -47,9 +50,10 @@ struct PlanViolations {
   /// The factor by which tp * cp * pp must shrink to divide the GPU count.
   std::int64_t excess_factor = 1;
   bool has_uneven_batch = false;
-  std::size_t problems = 0;  ///< from check_plan()
-  /// The problems from read_plan(), such as a bucket_size without buckets. They count last, since
-  /// removing the field solves them.
+  std::size_t problems = 0;  ///< the number of errors that check_plan() reports
+  /// The number of fields that the plan parser rejects, such as a bucket_size in a plan without
+  /// gradient buckets. This has the lowest priority in comparisons, since removing such a field
+  /// fixes the error.
   std::size_t rejected_fields = 0;
   auto operator<=>(const PlanViolations&) const = default;
 };
@@ -134,8 +138,8 @@ std::vector<std::string> idle_fields_of(const Scenario& scenario) {
 
 class PlanRepair {
  public:
-  /// `first` is the scenario before the edits, and `stated` the "plan" object of its file.
-  /// `scenario` has the edits outside the plan.
+  /// `first` is the scenario before the user's edits, and `stated` is the "plan" object in its
+  /// file. `scenario` has only the edits to non-plan fields applied, such as num_gpus.
   PlanRepair(const Scenario& first, Scenario scenario, const JsonValue& stated,
              const std::vector<PlanEdit>& edits)
       : scenario_(std::move(scenario)),
@@ -159,7 +163,8 @@ class PlanRepair {
 
  private:
   PlanSettings best_repair() {
-    // A descent is greedy, and would undo an edit that a longer repair can keep.
+    // First look only for repairs that keep all of the user's edits. The search is greedy, so it
+    // would otherwise undo an edit that a repair with more changes could keep.
     RepairAttempt attempt = repair_below(kUndoCost);
     if (attempt.violations != PlanViolations() && edits_.size() > 1)
       attempt = repair_below(std::numeric_limits<std::int64_t>::max());
@@ -177,8 +182,8 @@ class PlanRepair {
     return attempt;
   }
 
-  /// Tries every move from `start` as the first one of a descent. Returns the attempt with the
-  /// fewest violations, and the cheapest of those.
+  /// Runs one greedy search (descend()) from `start` for each possible first change. Returns the
+  /// attempt with the fewest violations, breaking ties by cost.
   RepairAttempt best_descent(const RepairAttempt& start, std::int64_t cost_limit) {
     RepairAttempt best = start;
     for (const PlanMove& move : moves_after(start.followed)) {
@@ -211,11 +216,11 @@ class PlanRepair {
     return attempt;
   }
 
-  /// If the plan is valid but the scenario's framework cannot run it, tries to fix that by adding
-  /// changes to `followed`. Only the cheapest moves (kSwitchCost) are tried: the plan can be
-  /// predicted anyway, so a larger change is not justified.
+  /// If the plan is valid but the scenario's framework cannot run it, tries to fix that by
+  /// extending the repair `followed`. Only toggles booleans and removes optional fields: the plan
+  /// can be predicted anyway, so a larger change is not justified.
   void suit_framework(PlanSettings& followed) {
-    // An objection that the first plan also has is not caused by the edits, so it does not count.
+    // Ignore the framework's errors that the plan already had before the user's edits.
     const auto is_new = [&](const Problem& problem) {
       return std::ranges::count(first_objections_, problem.path, &Problem::path) == 0;
     };
@@ -235,8 +240,8 @@ class PlanRepair {
     }
   }
 
-  /// Sets the plan of `scenario_` to the edited plan plus the settings `followed`, and returns its
-  /// violations. Repeats only the plan-related steps of scenario loading, because loading the whole
+  /// Applies the user's edits and then the candidate repair `followed` to the plan of `scenario_`,
+  /// and returns the remaining violations. Reloads only the plan, because loading the whole
   /// scenario for each candidate would be too slow.
   PlanViolations apply(const PlanSettings& followed) {
     std::map<std::string, JsonValue> values = edited_;
@@ -267,8 +272,9 @@ class PlanRepair {
             .rejected_fields = problems.all().size()};
   }
 
-  /// Returns the moves that are allowed after applying the settings `followed`, sorted by
-  /// increasing cost.
+  /// Returns the single-field changes that can extend the partial repair `followed`, cheapest
+  /// first. Excludes the fields that the repair has already changed, and the field that the user
+  /// edited last.
   std::vector<PlanMove> moves_after(const PlanSettings& followed) {
     apply(followed);
     std::vector<PlanMove> allowed;
@@ -282,8 +288,8 @@ class PlanRepair {
     return allowed;
   }
 
-  /// Returns all candidate moves for the current plan of `scenario_`. Each move's index is added to
-  /// its cost, so ties go to the move that is listed first.
+  /// Returns the single-field changes (moves) that a repair can try on the current plan. Each
+  /// move's index is added to its cost, so ties go to the move that is listed first.
   std::vector<PlanMove> possible_moves() const {
     constexpr std::int64_t kMaxTriedChunks = 16;
     const Plan& plan = scenario_.plan;
@@ -311,7 +317,8 @@ class PlanRepair {
     add("plan.zero_stage", kSettingCost, nearest_integers(plan.zero_stage, 0, 3));
     add("plan.cp", kDegreeCost, lower_divisors(plan.cp));
     add("plan.pp", kDegreeCost, lower_divisors(plan.pp));
-    // The schedule that the user has chosen may need a pipeline, or an even number of stages.
+    // If pp is odd, also try pp + 1: the schedule that the user chose may need at least two stages,
+    // or an even number of them.
     const bool edits_schedule = std::ranges::any_of(edits_, [](const PlanEdit& edit) {
       return is_listed(edit.path, "plan.schedule plan.virtual_stages");
     });
@@ -324,16 +331,18 @@ class PlanRepair {
   }
 
   /// The plan fields that a repair never removes, since a reset to the default would be a large
-  /// change. Other moves can change their values, except for `recompute`.
+  /// change. A repair may still set them to other values, except for `recompute`.
   static constexpr std::string_view kNeverRemoved =
       "tp pp cp ep micro_batch_size schedule virtual_stages offload zero_stage recompute";
 
-  Scenario scenario_;  ///< has the plan and the GPU count of the last apply()
+  Scenario scenario_;  ///< holds the plan and the GPU count of the last candidate tried
   const Plan first_;   ///< the plan before the edits
-  const std::vector<Problem> first_objections_;  ///< why the framework cannot run `first_`
+  /// Why the training framework cannot run the plan as it was before the edits.
+  const std::vector<Problem> first_objections_;
   const StageBalance stack_balance_;
   const std::vector<PlanEdit>& edits_;
-  /// The file's plan fields and num_gpus with the user's edits applied, by path.
+  /// The scenario's plan fields and num_gpus after the user's edits, keyed by a path such as
+  /// "plan.tp".
   std::map<std::string, JsonValue> edited_;
   std::map<PlanSettings, PlanViolations> judged_;
 };
@@ -343,9 +352,9 @@ class PlanRepair {
 RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& edits,
                          const Library& library) {
   const std::optional<JsonValue> stated = read_json_file(file).root().member("plan");
-  if (!stated) return {};  // A captured step has no plan.
-  // Remove plan.stage_balance, so that the loaded scenario's traits hold the stack's default for
-  // it.
+  if (!stated) return {};  // A scenario captured from a PyTorch script has no plan.
+  // Load the scenario without plan.stage_balance, which would overwrite the software stack's
+  // default. The repair needs that default for candidate plans that omit the field.
   std::vector<std::string> changes = {"plan.stage_balance=null"};
   for (const PlanEdit& edit : edits)
     if (edit.path == "num_gpus" || edit.path.starts_with("training."))

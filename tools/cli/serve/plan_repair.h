@@ -23,7 +23,8 @@ struct PlanEdit {
 };
 
 struct RepairedPlan {
-  PlanSettings followed;  ///< the settings to apply after the edits
+  /// The additional settings that make the plan valid after the user's edits.
+  PlanSettings followed;
   /// The paths of the plan fields that the editor need not show, such as "plan.schedule" without a
   /// pipeline.
   std::vector<std::string> idle_fields;

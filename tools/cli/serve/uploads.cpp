@@ -14,8 +14,8 @@ namespace {
 
 constexpr std::size_t kUploadIdDigits = 32;
 constexpr std::uint64_t kMaxUploadedBytes = std::uint64_t{256} << 20;
-/// Each uploaded chunk counts as at least this many bytes toward kMaxUploadedBytes, which also
-/// limits the number of files.
+/// Each uploaded chunk counts as at least this many bytes toward kMaxUploadedBytes. The byte limit
+/// therefore also limits the number of files.
 constexpr std::uint64_t kDiskBlockBytes = 4096;
 
 [[noreturn]] void reject_upload(const std::string& message) {

@@ -18,7 +18,7 @@ class Uploads {
   void append(const std::string& id, const std::string& name, const std::string& base64);
 
   /// Returns the folder of the upload `id`, after checking that none of its JSON files refers to a
-  /// file outside that folder. After this call, append() rejects the upload.
+  /// file outside that folder. After this call, no more data can be appended to the upload.
   std::string folder(const std::string& id);
 
   /// Returns the path of the only JSON file of an upload.

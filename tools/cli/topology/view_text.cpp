@@ -1,4 +1,4 @@
-// The text of `stepcast topology`.
+// Formats the text output of `stepcast topology`.
 #include "sim/base/document/table.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -37,7 +37,8 @@ std::string counts_text(const TopologyView& view, std::int64_t sharing) {
 
 std::string rate_or_dash(BytesPerSec rate) { return rate > BytesPerSec{} ? to_text(rate) : "-"; }
 
-/// Returns the bandwidth of a kind of link: "450 GB/s", or "25 GB/s to 50 GB/s".
+/// Formats the bandwidth of a kind of link, such as "450 GB/s", or "25 GB/s to 50 GB/s" if the
+/// links differ.
 std::string range_text(const LinkCount& row) {
   const std::string slowest = to_text(row.slowest);
   return row.slowest == row.fastest ? slowest : slowest + " to " + to_text(row.fastest);

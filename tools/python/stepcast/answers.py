@@ -25,7 +25,8 @@ class Answer(dict[str, Any]):
 
 
 class Plan(Answer):
-    """A complete plan. As an override, it replaces the scenario's plan instead of being merged with it."""
+    """A complete parallelism plan. When passed as an override, it replaces the scenario's entire plan instead of being
+    merged into it."""
 
 
 def _table(rows: Iterable[Sequence[str]], header: Sequence[str] = ()) -> str:

@@ -193,8 +193,9 @@ class Worker:
             sets = flag_words({"set": assignments}, known)
             return [command, "--json", *sets, *flag_words({**options, **flags}, known)]
 
-        # If the keywords may form a complete scenario, run them like a scenario file, without the CLI's defaults. If a
-        # required field turns out to be missing, fall through and pass them as flags instead.
+        # If the keyword arguments may form a complete scenario, run them like a scenario file, without the CLI's
+        # defaults. If a required field turns out to be missing, fall through and pass them as command-line flags
+        # instead.
         if scenario is not None or ("stack" in fields and set(flags) <= {"set", "measured"}):
             text, assignments, folder = self._scenario(scenario, fields)
             try:

@@ -35,7 +35,7 @@ class Batch:
 
 @dataclasses.dataclass
 class ModelCall:
-    """A call of an outermost module. It keeps no tensor alive."""
+    """A call of a top-level PyTorch module. This object holds no tensor references, so it keeps no tensor alive."""
     model: int  # the id() of the module
     trained: int  # the number of its trainable parameters
     line: str
@@ -46,7 +46,7 @@ class ModelCall:
     # True if the integer inputs are categorical features instead of tokens. This is assumed if they are passed to an
     # EmbeddingBag, or if their columns index different embedding tables.
     has_features: bool = False
-    # The addresses of the embedding tables that look up single columns of the input.
+    # The addresses of the embedding tables that are indexed by a single column of the input (one ID per sample).
     column_tables: set[tuple[int, int]] = dataclasses.field(default_factory=set)
     # Maps the address (storage, offset) of each integer input to its element count. The batch input comes first.
     elements: dict[tuple[int, int], int] = dataclasses.field(default_factory=dict)
@@ -179,8 +179,9 @@ class Batches:
         batch, size, shape = self._of_model(calls), self._loader_size, calls[-1].shape
         self._rows += batch.samples
         if not size:
-            # More model calls than backward passes suggest that samples were counted twice. Also check other models
-            # with the same parameter count, as with NeRF's coarse and fine networks.
+            # More model calls than backward passes suggest that samples were counted twice. Apply this test to every
+            # model with as many trainable parameters as the main one. For example, NeRF has a coarse and a fine network
+            # of equal size.
             peers = collections.Counter(call.model for call in self._calls
                                         if call.has_gradients and call.is_training and call.trained == calls[0].trained)
             if max([len(calls), *peers.values()]) > len(self._backward_passes):

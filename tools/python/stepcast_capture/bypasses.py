@@ -1,5 +1,5 @@
-"""Adapts packages that write files without the C library, and would thus bypass the preloaded library that isolates the
-script's writes."""
+"""Patches packages that write files without calling the C library. Their writes would otherwise bypass stepcast's
+preloaded library, which keeps the script from modifying the user's files."""
 from __future__ import annotations
 
 import os
@@ -11,8 +11,9 @@ from stepcast_capture.patching import Call, after_import, replaces
 
 
 def install(folder: str) -> None:
-    """If writes are being redirected, disables Hugging Face's Xet downloads, and makes safetensors write each file to
-    `folder` first and then move it into place. Writes to `folder` need no redirection."""
+    """If stepcast is redirecting the script's writes, handles two writers that would bypass the redirection. Disables
+    Hugging Face's Xet downloads. Makes safetensors write each file to `folder`, which needs no redirection, and then
+    move it into place."""
     if os.environ.get("STEPCAST_CHANGES"):
         os.environ["HF_HUB_DISABLE_XET"] = "1"
         after_import("safetensors", lambda module: _serialize_in(folder, module))
@@ -23,5 +24,6 @@ def _serialize_in(folder: str, module: Any) -> None:
     def serialize_file(call: Call, filename: Any) -> None:
         written = f"{folder}/{threading.get_native_id()}.safetensors"
         call(filename=written)
-        # Loaded weights may be mapped from the old file, so it is replaced and not overwritten.
+        # Replace the old file by renaming instead of overwriting it, because loaded weights may still be memory-mapped
+        # from it.
         os.replace(shutil.move(written, f"{os.fspath(filename)}.{os.getpid()}"), filename)

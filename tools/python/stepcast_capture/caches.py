@@ -32,8 +32,8 @@ def keep_bytecode(cache: str) -> None:
         set_data(self, kept(path) or path, *args, **kwargs)
 
     def read_stats(self: Any, path: str) -> Any:
-        """Wraps path_stats() to open the source file, so that stepcast records the file as an input of the capture.
-        Python does not open a source file whose bytecode is cached."""
+        """Wraps path_stats() to also open the source file. stepcast finds the files that a capture depends on by
+        observing which files are opened, and Python does not open a source file whose bytecode is cached."""
         os.close(os.open(path, os.O_RDONLY))
         return path_stats(self, path)
 

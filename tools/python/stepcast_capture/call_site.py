@@ -21,7 +21,8 @@ WRAPPED = ("module", "_orig_mod", "_fsdp_wrapped_module", "_checkpoint_wrapped_m
 # Separates the user's location from the library's, as in "train.py:12 (in lib.py:34)". The record format depends on
 # this text.
 LIBRARY_MARK = " (in "
-# A key that marks a frame as visited. f_locals keeps keys that name no variable (PEP 667).
+# A key that is stored in a frame's f_locals to mark the frame as visited. This works because f_locals retains extra
+# keys that are not local variables (PEP 667).
 SEEN = "__seen_by_stepcast__"
 
 
@@ -48,7 +49,8 @@ def source_line(start: FrameType | None = None) -> str:
 
 
 def _creates_graph() -> bool:
-    """Returns whether the innermost backward pass has create_graph=True, as that of a gradient penalty has."""
+    """Returns whether the innermost running backward pass was called with create_graph=True, for example to compute a
+    gradient penalty."""
     frame: FrameType | None = sys._getframe(1)
     while frame and frame.f_code not in (MODULE_CALL, RUN_BACKWARD):
         frame = frame.f_back
@@ -75,7 +77,8 @@ class CallSites:
         while frame:
             if frame.f_code is MODULE_CALL:
                 innermost, outermost = innermost or frame, frame
-            # A compiled graph runs inside an autograd.Function, where grad mode is off, so detect it by its frame.
+            # torch.compile runs a training graph inside an autograd.Function, where torch.is_grad_enabled() is False
+            # although gradients will be computed. Detect this case by that function's forward() frame.
             elif not has_gradients and frame.f_code.co_name == "forward":
                 has_gradients = frame.f_code.co_filename.endswith("runtime_wrappers.py")
             frame = frame.f_back
@@ -90,8 +93,8 @@ class CallSites:
         return self._site(self._phase(in_backward), module, source_line())
 
     def in_other_thread(self, source: str) -> CallSite:
-        """Returns a call site outside the training thread. Such threads prepare data, so their modules do not count as
-        models."""
+        """Returns the CallSite for an operator that runs outside the training thread. Such threads prepare data, so the
+        nn.Modules that they call are not treated as the model being trained."""
         return self._site("forward" if self.has_begun else "setup", "", source)
 
     def _phase(self, in_backward: bool) -> str:

@@ -88,8 +88,8 @@ def _pickle_without_values() -> None:
 
 
 def _save_safetensors_with_holes(module: Any) -> None:
-    """Makes safetensors write sparse files, with holes for unknown values. The format is the length of a JSON header,
-    the header, and the bytes of the tensors."""
+    """Makes safetensors write sparse files, with holes for tensors whose values the capture has not computed. A
+    safetensors file consists of the length of its JSON header, that header, and the tensors' bytes."""
     names = {dtype: name for name, dtype in member(module, "_TYPES").items()}
 
     def save_file(tensors: dict[str, Tensor], filename: Any, metadata: dict[str, str] | None = None) -> None:

@@ -33,7 +33,8 @@ KINDS = (("all_?gather", "all_gather"), ("reduce_scatter", "reduce_scatter"), ("
 ROLES = ((r"dp|fsdp|data|replicate|shard|loss|batch", "data"), (r"(^|_)e?tp($|_)|tensor", "tensor"),
          (r"(^|_)ep($|_)|expert", "experts"), (r"(^|_)cp($|_)|context", "context"),
          (r"(^|_)pp($|_)|pipeline", "pipeline"))
-# The role of a group without a description follows from the collective that it runs on activations.
+# If a process group has no description, its kind of parallelism is inferred from the collective that it runs on
+# activations in the forward pass.
 ROLES_IN_FORWARD = {"all_reduce": "tensor", "reduce_scatter": "tensor", "all_to_all": "experts"}
 LEAST_ACTIVATION_BYTES = 1 << 14
 
@@ -53,7 +54,8 @@ class Collectives:
         self.has_joined = False  # whether the script has called init_process_group()
         self._recorder, self._settings = recorder, settings
         self._count = 0
-        # Maps an allocation's number to the number of the collective that writes it; wait_tensor removes the entry.
+        # Maps an allocation ID to the ID of the pending collective that writes to it. PyTorch's wait_tensor operator
+        # removes the entry.
         self._writers: dict[int, int] = {}
         self._install()
 
@@ -94,7 +96,7 @@ class Collectives:
 
     def _exchange(self, kind: str, process_group: Any, inputs: list[Tensor], outputs: list[Tensor],
                   named: Keywords) -> int:
-        """Records a collective or a message, and returns its number, or 0 if it moves nothing between GPUs."""
+        """Records a collective, send or receive, and returns its ID, or 0 if it transfers no data between GPUs."""
         group, log, peer = self._group_of(process_group), self._recorder.log, -1
         # DeviceMesh reuses the expert-parallel group for FSDP over the same ranks. FSDP's collectives run on side
         # streams, so record all-gathers and reduce-scatters on such streams in a separate data-parallel group.
@@ -112,9 +114,9 @@ class Collectives:
         written = list(filter(None, (log.track(t.untyped_storage(), site, kind) for t in outputs)))
         size = max(bytes_of(inputs), bytes_of(outputs))
         is_in_model = site.phase == "forward" and site.module and self._recorder.sites.model_has_weights
-        # An all-reduce indicates tensor parallelism only if it takes part in autograd; an all-reduce of codebook
-        # statistics, for example, does not. A call inside an autograd.Function is detected by forward-mode AD being
-        # off.
+        # An all-reduce indicates tensor parallelism only if it takes part in autograd. An all-reduce of a vector
+        # quantizer's codebook statistics, for example, does not. PyTorch disables forward-mode AD inside an
+        # autograd.Function, which reveals calls made from one.
         is_differentiated = inputs[0].requires_grad or not torch._C._is_fwd_grad_enabled() or kind != "all_reduce"
         if not group.is_described and is_in_model and is_differentiated and size >= LEAST_ACTIVATION_BYTES:
             group.role = ROLES_IN_FORWARD.get(kind, group.role)
@@ -140,7 +142,8 @@ class Collectives:
         reduces = kind != "all_gather" or any(a and a.is_reduced for a in map(log.allocation_of, inputs))
         for allocation in filter(None, map(log.allocation_of, outputs)):
             allocation.is_reduced |= reduces
-        # Count these tensors as communication buffers. The optimizer step relabels weights and gradients.
+        # Classify these tensors as communication buffers in the memory breakdown. Any that are really weights or
+        # gradients are reclassified at the optimizer step.
         for allocation in filter(None, map(log.allocation_of, outputs if kind == "all_gather" else inputs)):
             allocation.category = "communication"
 

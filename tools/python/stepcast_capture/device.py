@@ -59,7 +59,8 @@ def _describe_gpu(settings: Settings) -> None:
                "get_rng_state": state, "get_rng_state_all": returning([]), "mem_get_info": returning((memory, memory)),
                "memory_stats": lambda device=None: collections.defaultdict(int), "memory_summary": returning("")}
     replace(torch.cuda, **members)
-    for module in (torch.cuda.memory, torch.cuda.random):  # These define some of the same functions.
+    # Patch these submodules too, since scripts can also reach some of the functions in `members` through them.
+    for module in (torch.cuda.memory, torch.cuda.random):
         replace_if_present(module, **members)
     replace(torch.cuda, is_available=returning(True), is_initialized=returning(True),
             is_bf16_supported=lambda including_emulation=True: major >= 8 or including_emulation,

@@ -6,7 +6,8 @@ import dataclasses
 import os
 import re
 
-# Words in the driver's name of a GPU that denote a different variant of it. "Max-Q" yields "MAX".
+# Words that distinguish variants of a GPU model in its name. Names are split into upper-case words, so "Max-Q" matches
+# "MAX".
 VARIANTS = {"MIG", "LAPTOP", "NVL", "MAX", "TI", "SUPER"}
 MEMORY_TOLERANCE = 0.12  # ECC and the driver take up to a tenth of the nominal memory.
 

@@ -1,4 +1,5 @@
-"""The dispatch mode for ranks on GPUs. Tensors on "cuda" are fake, and tensors on the CPU stay real."""
+"""The PyTorch dispatch mode that records a rank's operators without a real GPU. Tensors on "cuda" are FakeTensors, and
+tensors on the CPU stay real."""
 from __future__ import annotations
 
 import functools
@@ -84,8 +85,8 @@ class FakeGpu(Recorder):
                 key = torch._C.DispatchKey.CUDA if is_fake(args[0]) else torch._C.DispatchKey.CompositeImplicitAutograd
                 return func._op_dk(key, *args, **kwargs)
         if func._opname in ("is_pinned", "_pin_memory"):
-            # Mark the tensor as pinned in place. Tensor.pin_memory() calls is_pinned() first, and returns the same
-            # tensor if the result is True.
+            # Mark the tensor itself as pinned instead of copying it. is_pinned() always returns True here, because
+            # Tensor.pin_memory() calls it first and then returns the tensor without a copy.
             pinned.pin(args[0])
             return args[0] if func._opname == "_pin_memory" else True
         if kwargs.get("pin_memory"):
@@ -135,7 +136,8 @@ class FakeGpu(Recorder):
         return self.fake.dispatch(func, (), args, kwargs)
 
     def _pack(self, padded: Tensor, lengths: Tensor, batch_first: bool) -> tuple[Tensor, Tensor]:
-        """Runs pack_padded_sequence, whose batch sizes are a real tensor on the CPU."""
+        """Runs pack_padded_sequence. The packed data is a fake GPU tensor, but `batch_sizes` is computed as a real CPU
+        tensor."""
         sizes = aten._pack_padded_sequence(torch.empty(*padded.shape[:2], device="cpu"), lengths, batch_first)[1]
         packed = self.empty(torch.empty(int(sizes.sum()), *padded.shape[2:], dtype=padded.dtype, device="meta"))
         self.record("aten._pack_padded_sequence", [padded], [packed], {})
@@ -153,7 +155,7 @@ class FakeGpu(Recorder):
                 real_args, real_kwargs = tree_map_only(FakeTensor, lambda tensor: self.values.get(tensor).contiguous(),
                                                        (args, kwargs))
                 return tree_map_only(torch.Tensor, self.empty, func(*real_args, **real_kwargs))
-        except RuntimeError:  # The CPU kernel rejects the dtype, or the placeholders for unknown values.
+        except RuntimeError:  # The CPU kernel rejected the dtype or the dummy input values.
             pass
         fail(f"{source_line()}: capture cannot run {func}, for which PyTorch has no shape function; use another "
              "operator there", UNSUPPORTED)
@@ -169,8 +171,8 @@ class FakeGpu(Recorder):
 
     def _download(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         name, sources = func._opname, [tensor for tensor in inputs if is_fake(tensor)]
-        # Operators other than copies, comparisons and scalar reads use only the GPU tensor's shape or dtype, so they
-        # record no transfer or sync.
+        # This operator is not a copy, comparison or scalar read, so it needs only the GPU tensor's shape or dtype. Run
+        # it without recording a transfer or a sync.
         if name not in (*COMPARES_OR_READS, "_to_copy", "copy_"):
             return func(*tree_map_only(FakeTensor, self.values.get, args), **kwargs)
         blocks = _blocks(args, kwargs)

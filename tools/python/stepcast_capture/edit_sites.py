@@ -68,7 +68,7 @@ class EditSites:
             self._tokens += int(self._values.get(mask).count_nonzero())
 
     def header(self) -> dict[str, Any]:
-        # Omit calls without gradients that occur in only one step, since they are evaluations.
+        # Omit a model call that computes no gradients and occurs in only one step, since it is an evaluation.
         calls = {line: (not call.has_gradients, -call.trained_elements) for line, call in self._model_calls.items()
                  if call.has_gradients or len(call.steps) > 1}
         lines = sorted(calls, key=calls.__getitem__)[:MAX_MODEL_CALLS]

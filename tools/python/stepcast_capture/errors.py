@@ -1,4 +1,5 @@
-"""Turns an exception of the user's program into a message that starts at the user's line, and says what to do."""
+"""Converts an exception in the user's script to an error message. The message starts with the source location in the
+user's code, and suggests a fix."""
 from __future__ import annotations
 
 import os

@@ -1,5 +1,5 @@
-"""Applies the edits of `stepcast explain --check` by patching PyTorch, without changing the script's files
-(sim/advice/edit.h)."""
+"""Applies the script edits that stepcast suggests (sim/advice/edit.h), so that `stepcast explain --check` can test
+them. It patches PyTorch instead of changing the script's files."""
 from __future__ import annotations
 
 import functools
@@ -27,9 +27,10 @@ def _blocks(model: Module, depth: int) -> list[Module]:
     for path, module in model.named_modules():
         names = plain_path(path).split(".")
         if names[-1].isdigit() and sum(map(str.isdigit, names)) == depth and any(True for _ in module.children()):
-            # A wrapper and its module share a key. The inner module is visited last, so it is the one that is kept.
+            # plain_path() gives a wrapper, such as torch.compile's, the same key as the module inside it. The inner
+            # module is visited last, so it replaces the wrapper in `found`.
             found[tuple(names)] = module
-    # A ModuleList has no forward(), so its members are the blocks.
+    # Replace each ModuleList with its members, because a ModuleList has no forward() of its own.
     return [block for module in found.values()
             for block in (module if isinstance(module, torch.nn.ModuleList) else [module])]
 

@@ -44,15 +44,16 @@ class RecordedKernel:
 
 
 def install(gpu: FakeGpu) -> None:
-    """Patches the compiler's modules when a script first imports them, since importing them takes seconds."""
+    """Patches Dynamo and Inductor when the script first imports them. Importing them here would take seconds, even for
+    a script that does not use them."""
     after_import("torch._dynamo.convert_frame", lambda module: _hide_compilation(module, _adapt_dynamo))
     after_import("torch._inductor.compile_fx", lambda module: _replace_kernels(gpu))
     after_import("torch._inductor.config", _configure)
 
 
 def install_on_cpus(recorder: Recorder) -> None:
-    """Records Inductor's kernels for ranks that train on CPUs. Unlike GPU kernels, they are actually compiled and
-    run."""
+    """Records Inductor's kernels for ranks that train on CPUs. These C++ kernels are really compiled and run during a
+    capture, whereas GPU kernels are only recorded."""
     def record_kernels(module: Any) -> None:
         @replaces(module.AsyncCompile, "cpp_pybinding")
         def recorded_kernel(call: Call, argtypes: list[str], source_code: str) -> Callable[..., None]:
@@ -105,8 +106,8 @@ def _adapt_dynamo() -> None:
 
     @replaces(OutputGraph, "example_inputs")
     def inputs_of_the_compiler(call: Call, self: Any) -> list[Any]:
-        """Converts the script's fake tensors to Dynamo's FakeTensorMode, since its backend rejects those of another
-        mode."""
+        """Converts the script's fake tensors to Dynamo's FakeTensorMode, because the compiler backend rejects fake
+        tensors that belong to another mode."""
         context = self.tracing_context
 
         def converted(tensor: Any) -> Any:

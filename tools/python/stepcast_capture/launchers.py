@@ -1,5 +1,5 @@
-"""Patches launchers (torchrun, Accelerate, DeepSpeed) to run one rank in their own process instead of spawning all
-ranks. They still parse their options and set their environment variables."""
+"""Patches launchers (torchrun, Accelerate, DeepSpeed) so that each runs a single rank inside the launcher's process
+instead of spawning all ranks. They still parse their options and set their environment variables."""
 from __future__ import annotations
 
 import multiprocessing.context
@@ -120,7 +120,7 @@ def install(settings: Settings, program: Program) -> None:
     elif settings.gpus > 1 and not program.is_launcher:
         _set_variables(settings)
     # During a capture, replace multiprocessing's spawn with fork, so that children inherit the recorder and its fake
-    # tensors. A measured run keeps spawn, since a forked process cannot use the real GPU.
+    # tensors. When the script is timed on real GPUs, keep spawn, since a forked process cannot use the GPU.
     if not settings.measured_steps:
         replace(multiprocessing.context.SpawnProcess, _Popen=staticmethod(multiprocessing.context.ForkProcess._Popen))
     after_import("torch.multiprocessing", lambda module: _own_ranks(settings, module))

@@ -89,7 +89,7 @@ def _transformers_without_weights(module: Any) -> None:
             if not cls.config_class.get_config_dict(config or name, **place)[0]:
                 fail(f"{source_line()}: {name} has no config.json for {cls.__name__}; add it")
             config = cls.config_class.from_pretrained(config or name, **options)
-        # From Transformers 5.0 on, which is detected by PreTrainedConfig, dtype defaults to "auto".
+        # Since Transformers 5.0, dtype defaults to "auto". Only those versions have the class PreTrainedConfig.
         if dtype is None and hasattr(module, "PreTrainedConfig") or dtype == "auto":
             dtype = config.dtype
         config.name_or_path = str(name)

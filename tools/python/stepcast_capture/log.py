@@ -28,7 +28,7 @@ class Allocation:
     category: str
     site: CallSite
     operator: str
-    # Whether its values derive from a reduction across data-parallel replicas in the current step.
+    # Whether the allocation's contents were computed from the result of a data-parallel reduction in the current step.
     is_reduced: bool = False
 
 

@@ -30,7 +30,8 @@ def _is_cuda_build(package: pathlib.Path) -> bool:
 def hide_gpus(settings: Settings) -> None:
     """Hides real GPUs from other libraries and child processes, however they load the CUDA driver. Sets
     CUDA_VISIBLE_DEVICES=-1 in the C-level environment, while os.environ still shows the script's own value."""
-    # A captured parent process has already hidden the GPUs. Restore the script's own value in os.environ.
+    # If a parent process under capture has already hidden the GPUs, restore the script's own value of
+    # CUDA_VISIBLE_DEVICES in os.environ.
     if os.environ.get(VISIBLE) == NO_GPU:
         del os.environ[VISIBLE]
         if SCRIPTS_VISIBLE in os.environ:
@@ -44,7 +45,8 @@ def hide_gpus(settings: Settings) -> None:
 
     for function in ("putenv", "unsetenv"):
         replaces(os, function)(under_other_name)
-    # Load the null driver now: PyTorch uses the first library that was loaded under the driver's name.
+    # Load the stub CUDA driver now, before the real one can be loaded. PyTorch uses the first library that was loaded
+    # under the driver's name.
     spec = importlib.util.find_spec("torch")
     if spec and spec.origin and _is_cuda_build(pathlib.Path(spec.origin).parent):
         ctypes.CDLL(settings.null_driver)
@@ -59,8 +61,8 @@ def load(settings: Settings) -> None:
 
 
 def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path], cache: str) -> str:
-    """Returns the path of the compiled null_guard.cpp, for a CPU build. It depends on PyTorch's C++ ABI, so it is
-    compiled once for each installation."""
+    """Compiles the stub device guard (null_guard.cpp) for a CPU build of PyTorch, and returns the library's path. The
+    library depends on PyTorch's C++ ABI, so it is compiled and cached once for each PyTorch installation."""
     identity = GUARD_SOURCE.read_bytes() + (package / "version.py").read_bytes() + bytes(package)
     library = pathlib.Path(cache, f"null-guard-{hashlib.sha256(identity).hexdigest()[:16]}.so")
     if library.exists():

@@ -29,7 +29,8 @@ int cudaEventSynchronize(void*) { return 0; }
 int cudaEventElapsedTime(float* milliseconds, void*, void*) { return *milliseconds = 1, 0; }
 int cudaEventDestroy(void*) { return 0; }
 
-/// Other libraries that load the driver get CUDA_ERROR_NO_DEVICE.
+/// Returns CUDA_ERROR_NO_DEVICE (100), so that libraries other than PyTorch that load this driver
+/// find no GPU.
 int cuInit(unsigned) { return 100; }
 
 int cuDevicePrimaryCtxGetState(int, unsigned* flags, int* is_active) {

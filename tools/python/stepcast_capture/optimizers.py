@@ -61,15 +61,15 @@ class Optimizers:
             built.steps.append(step)
 
     def awaited(self, weights: set[int]) -> list[str]:
-        """Returns the source lines that created the optimizers which the capture must still wait for. Such an optimizer
-        has stepped fewer than twice, and trains one of `weights` that no optimizer with two updates trains. Two updates
-        are needed because the first one allocates the optimizer state."""
+        """Returns the source line that created each optimizer that the capture must still wait for. Each weight in
+        `weights`, a set of id() values, needs two updates from one optimizer, because the first update allocates the
+        optimizer state. The capture waits for an optimizer while it trains a weight that lacks these updates."""
         covered = set().union(*(_trained(each) for each, built in self._built.items() if len(built.steps) > 1))
         return [built.line for each, built in self._built.items()
                 if len(built.steps) < 2 and _trained(each) & weights - covered]
 
     def header(self) -> list[dict[str, str]]:
-        """Returns the class and the line of each optimizer that has stepped."""
+        """Returns, for each optimizer that has stepped, its class name and the source line that created it."""
         return [{"class": _class_name(each), "source": printable(built.line)}
                 for each, built in self._built.items() if built.steps]
 

@@ -17,7 +17,8 @@ class OwnUpdates:
         self._has_updated = False
 
     def notice(self, outputs: list[Any]) -> None:
-        """Checks whether an operator after the backward pass has updated a weight, given its `outputs`."""
+        """Inspects the `outputs` of an operator that runs after the backward pass. If one shares its memory with a
+        trained weight, records that the script has updated its weights."""
         if self._optimizers.has_any or self._has_updated:
             return
         if not self._weights:

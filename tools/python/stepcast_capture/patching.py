@@ -149,9 +149,11 @@ class _AfterImport(importlib.abc.MetaPathFinder):
 
 
 def _when_finished(module: ModuleType, change: Callable[[ModuleType], None]) -> None:
-    """Calls `change` once `module` has finished importing. The recorder starts during `import torch`, when the module
-    with that statement is still executing and would overwrite any patch. The end of the import is detected when
-    importlib clears the `_initializing` flag of the module's spec."""
+    """Calls `change` once `module` has finished importing.
+
+    The recorder starts during `import torch`. The module that contains this statement is then still executing, and its
+    remaining code would overwrite a patch. Its import has finished when importlib clears the `_initializing` flag of
+    the module's spec."""
     class Watched(importlib.machinery.ModuleSpec):
         def __setattr__(self, name: str, value: Any) -> None:
             super().__setattr__(name, value)
@@ -167,7 +169,8 @@ def _when_finished(module: ModuleType, change: Callable[[ModuleType], None]) -> 
 
 
 def after_import(name: str, change: Callable[[Any], None], before: Callable[[], None] = lambda: None) -> None:
-    """Calls `change` with the module `name` once it is imported, so that an unused library costs nothing."""
+    """Calls `change(module)` once the module `name` has been imported. Does not import the module itself, so no time is
+    spent on libraries that the script does not use."""
     if name in sys.modules:
         _when_finished(sys.modules[name], change)
     else:

@@ -1,5 +1,5 @@
-"""Replaces the functions of torch.distributed that need other ranks, but move no GPU tensors. All ranks are assumed to
-hold the same values."""
+"""Replaces the torch.distributed functions that communicate with other ranks without transferring GPU tensors. The
+replacements assume that all ranks hold the same values."""
 from __future__ import annotations
 
 import copy

@@ -56,7 +56,8 @@ class Rank:
     def run(self) -> None:
         settings, program = self._settings, program_of(sys.argv[1:], self._settings.standard_input)
         settings.standard_input = ""
-        # Export the settings without the saved stdin file, since a child Python process must read its own stdin.
+        # Pass the settings to child processes. standard_input, the file that holds the program of `python -`, was
+        # cleared above because a child Python process must read its program from its own stdin.
         os.environ.update(settings.variables())
         faulthandler.enable()
         if isinstance(sys.stdout, io.TextIOWrapper):  # Flush every line, since stepcast reads stdout through a pipe.

@@ -1,4 +1,5 @@
-"""Starts a process for rank 0 and for each further rank that a running rank requests, and merges their results."""
+"""Runs the captured script in one process per rank, and merges the results. Only rank 0 starts at first; other ranks
+start when a running rank asks for them."""
 from __future__ import annotations
 
 import dataclasses
@@ -24,7 +25,7 @@ def _start_rank(settings: Settings, rank: int) -> subprocess.Popen[bytes]:
     variables = {**os.environ, **dataclasses.replace(settings, rank=rank).variables()}
     command = [sys.executable, *sys.orig_argv[1:]]
     if rank == 0:
-        # Keep file descriptors open, since the shell may have passed one for <(...).
+        # Keep file descriptors open, since the shell may have passed one for a process substitution, <(...).
         return subprocess.Popen(command, env=variables, close_fds=False)
     if not settings.measured_steps:
         say(f"rank {rank} exchanges messages with a captured rank, so it is captured too")
@@ -39,9 +40,10 @@ def _free_port() -> int:
 
 
 def _on_exit(settings: Settings, rank: int, code: int) -> NoReturn:
-    """Handles the exit of a rank's process. A rank that has trained waits to be stopped and never exits itself. So if
-    rank 0 exits, it was some other Python program in a shell script; its exit code is passed on, so that the shell
-    script can continue. A signal, or the exit of another rank, fails the capture."""
+    """Handles the exit of a rank's process. A rank that has trained never exits on its own; it waits to be stopped. So
+    if rank 0 exits, it was not the training program, but another Python program in the user's shell script. Its exit
+    code is passed on, so that the shell script can continue. The capture fails if a signal ended the process or if any
+    other rank exits."""
     if code < 0:
         fail(f"rank {rank} was ended by {signal.Signals(-code).name}" + (
             "; it may have run out of memory" if code == -signal.SIGKILL else

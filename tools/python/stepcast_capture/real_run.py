@@ -46,7 +46,8 @@ class RealRun:
         self._seconds_saving = 0.0
         self._measured: dict[str, Any] = {}
         self._profiler: Any = None
-        # Only the first process counts the devices, since a later one may see only its own GPU.
+        # Check that the machine has enough devices. Only the first process does so, because a later process may see
+        # only its own GPU.
         counted = settings.file("devices-counted")
         if not counted.exists():
             with _checking_devices():
@@ -94,7 +95,8 @@ class RealRun:
                 devices.require_same_gpu(devices.Gpu(settings.gpu_name, settings.num_sms, settings.memory_bytes))
         step = read_steps(settings.record)[0]
         self._recorded_names = {entry.name for entry in step.entries}
-        # A predicted step may span a repeating cycle of `period` optimizer steps, so time whole cycles.
+        # The recorded step may consist of `period` optimizer steps that repeat as a cycle. Time a whole number of
+        # cycles, so that the measurement covers the same work as the prediction.
         self._period = step.header.get("period", 1)
         self._last_timed = WARM_UP_STEPS + math.ceil(settings.measured_steps / self._period) * self._period
         self._traced_periods = 1 if TRACED_STEPS * len(step.entries) > OPERATORS_IN_A_TRACE else TRACED_STEPS
@@ -118,8 +120,9 @@ class RealRun:
         return f"{len(self._ends)} real steps"
 
     def _on_update(self, optimizer: Any) -> None:
-        """Ends a training step if `optimizer` is the first one that ever stepped, and a backward pass has run since its
-        last update. A capture delimits steps by the same rule."""
+        """Handles an optimizer update, and marks the end of a training step if a backward pass has run since the
+        previous step ended. If the program has several optimizers, only the one that updated first ends steps. Captures
+        use the same rule."""
         if not self._backward_passes or self._first_optimizer not in (0, id(optimizer)):
             return
         self._backward_passes, self._first_optimizer = 0, id(optimizer)

@@ -1,4 +1,4 @@
-"""Writes the part of a record that belongs to one rank (tools/manual/capture-format.md)."""
+"""Writes one rank's section of a capture file (tools/manual/capture-format.md)."""
 from __future__ import annotations
 
 import json
@@ -10,7 +10,8 @@ from stepcast_capture.log import Allocation, Entry, Operator, SourcedWords, Tens
 from stepcast_capture.settings import printable
 from stepcast_capture.steps import Step
 
-# The entry kinds that are also written outside the predicted step, because they are needed to replay the allocator.
+# The kinds of log entries that are written for the whole run, not only for the step whose time is predicted. They are
+# needed to replay the memory allocator.
 MEMORY_LINES = ("free", "used", "empty_cache", "step")
 
 
@@ -47,7 +48,8 @@ def _entry_lines(entries: list[Entry], predicted: Step, texts: _Texts, calls: _T
         if index == predicted.begin:
             yield "predicted"
         is_inside = predicted.begin <= index < predicted.end
-        # Drop step markers inside the predicted range, so that a cycle of several optimizer steps counts as one.
+        # `predicted` is the range of entries that is simulated as one step. It may span several optimizer steps, so
+        # drop the step markers inside it.
         if is_inside and entry == ("step",) and index < predicted.end - 1:
             continue
         if not is_inside and isinstance(entry, tuple) and entry[0].startswith("sync"):
@@ -62,8 +64,8 @@ def _entry_lines(entries: list[Entry], predicted: Step, texts: _Texts, calls: _T
 def rank_text(header: dict[str, Any], groups: Iterable[Group], entries: list[Entry], predicted: Step) -> str:
     texts, calls = _Texts({"": 0}), _Texts()
     lines = list(_entry_lines(entries, predicted, texts, calls))
-    # Store the source lines of syncs and collectives in the header instead of on their own lines. Readers of format
-    # version 1 ignore unknown header keys, but reject unknown fields on other lines.
+    # Store the source code locations of syncs and collectives in the header, not with each entry. Readers of format
+    # version 1 ignore unknown header keys, but reject unknown fields in an entry.
     sources = [texts[each.source] for each in entries[predicted.begin:predicted.end] if isinstance(each, SourcedWords)]
     head = ["rank " + json.dumps({**header, "sources": " ".join(map(str, sources))})]
     head += [f"group {group.role} " + " ".join(map(str, group.ranks)) for group in groups]

@@ -25,8 +25,9 @@ Tensor = Any
 Arguments = tuple[Any, ...]
 Keywords = dict[str, Any]
 LAUNCHES_NOTHING = ("_unsafe_view", "unsafe_split", "lift_fresh")
-# Operators that do not propagate Allocation.is_reduced to their outputs. All others do, so an all-reduced gradient
-# still counts as reduced after it is copied, cast or scaled.
+# The recorder marks tensors that were reduced across ranks (Allocation.is_reduced). Operators pass the mark on to their
+# outputs, so an all-reduced gradient keeps it after a copy, cast or scaling. The operators that match this pattern do
+# not pass it on.
 MIXES_VALUES = re.compile(r"mm|convolution|attention")
 
 
@@ -115,7 +116,8 @@ class Recorder(TorchDispatchMode):
 
     def record_operator(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor],
                         result: Any) -> list[Tensor]:
-        """Records an operator of the dispatcher unless it launches nothing, and returns the tensors that it writes."""
+        """Records an operator that reached PyTorch's dispatcher, unless it launches no kernel, as with a view. Returns
+        the tensors that the operator writes."""
         if func.is_view or func._opname in LAUNCHES_NOTHING or func.namespace in ("prim", "profiler") or \
                 torch.Tag.inplace_view in func.tags:
             return []

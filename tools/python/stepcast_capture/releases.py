@@ -7,7 +7,8 @@ TESTED_RELEASES = ((2, 10), (2, 13), (2, 14))
 
 
 def warning_about(version: str) -> str:
-    """Returns a warning about an untested release, or "". Fails for one that is too old."""
+    """Returns a warning if the PyTorch `version` is untested, and otherwise "". Aborts the capture if the version is
+    too old."""
     release = tuple(map(int, version.split(".")[:2]))
     tested = [f"{major}.{minor}" for major, minor in TESTED_RELEASES]
     if release < TESTED_RELEASES[0]:

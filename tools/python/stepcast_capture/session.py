@@ -1,4 +1,5 @@
-"""One rank's capture: installs the stand-ins, follows the optimizer steps, checks them and writes the record."""
+"""Runs the capture of one rank: installs the stubs that replace the GPU, tracks and checks the optimizer steps, and
+writes the capture file."""
 from __future__ import annotations
 
 import os
@@ -31,11 +32,11 @@ from stepcast_capture.steps import FEWEST_STEPS, MAX_OPERATORS, MAX_UPDATES_WITH
 from stepcast_capture.values import is_fake
 from stepcast_capture.workspaces import Workspaces
 
-# The default of --steps. With this limit or a lower one, the capture stops early once two consecutive steps match.
+# The default of --steps. If --steps is at most this value, the capture stops early once two consecutive steps match.
 USUAL_STEPS = 6
-MAX_STEPS_FOR_AN_OPTIMIZER = 21  # enough to see two updates of an optimizer that steps every tenth time
-# A script is rejected if its memory growth exhausts the GPU within this many steps. Slower growth may be a bounded pool
-# of samples, or be released after each epoch.
+MAX_STEPS_FOR_AN_OPTIMIZER = 21  # enough to see two updates of an optimizer that runs only in every tenth step
+# A script is rejected if its memory use grows fast enough to fill the GPU within this many steps. Slower growth is
+# accepted, because it may stop when a pool of samples is full, or the memory may be freed after each epoch.
 LONGEST_RUN_THAT_FAILS = 1000
 ALLOCATOR_OPTIONS_NOT_MODELED = ("max_split_size_mb", "max_non_split_rounding_mb", "roundup_power2_divisions",
                                  "garbage_collection_threshold", "backend:cudaMallocAsync")
@@ -251,9 +252,9 @@ class Session:
         return "the script has run no backward pass"
 
     def end_early(self) -> None:
-        """Writes the record of a script that ended before the recorder stopped it. A program that has not trained is
-        not an error, since a later program of the command may train."""
-        # A forked child has already trained and written this rank's result.
+        """Writes the capture file when the script exits before the recorder stops it. A Python process that did no
+        training at all is not an error, because the user's command may start another process that trains."""
+        # If this rank's result exists, a forked child has already done the training and written it.
         if self._settings.file(f"{self._settings.rank}.result").exists():
             wait_for_the_end()
         if not self.steps.finished and not self.steps.has_backward:

@@ -20,7 +20,7 @@ VARIABLE = "STEPCAST_SETTINGS"
 class Settings:
     command: str  # the user's command line as the record shows it, without secrets
     folder: str  # a temporary folder that all processes of one capture share
-    cache: str  # the only folder whose files outlast the capture
+    cache: str  # a folder for downloads and compiled files; the only one whose files outlast the capture
     owner: int  # the process ID of stepcast
     gpus: int
     gpus_are_stated: bool  # whether the user gave the GPU count; otherwise a launcher may change `gpus`
@@ -31,12 +31,15 @@ class Settings:
     memory_bytes: int
     num_sms: int
     null_driver: str  # the library that stands in for the CUDA runtime
-    stand_ins: list[str]  # the names or files of the stand-ins to use even if their package is not installed
+    # The stand-ins to use even if the packages that they replace are not installed, by name or path. A stand-in
+    # replaces a package whose GPU kernels cannot run on fake tensors.
+    stand_ins: list[str]
     max_steps: int
     force: bool
     measured_steps: int  # If positive, the script really trains, and this many steps are timed.
-    record: str = ""  # with `measured_steps`: the path of the script's record
-    # True if the device file overrides its generation's default compute capability, which the record must then include.
+    record: str = ""  # the path of the script's capture record; used only if `measured_steps` is positive
+    # True if the device file specifies a compute capability other than the default of its GPU generation. The
+    # capability is then written to the header of the capture record.
     has_own_capability: bool = False
     port: int = 29500
     standard_input: str = ""  # for `python -`, the file in which the program from stdin has been saved
@@ -78,7 +81,8 @@ def write_at_once(file: pathlib.Path, data: bytes) -> None:
 
 
 def wait_for_the_end() -> NoReturn:
-    """Blocks until stepcast ends all processes. If this process exited, a calling shell script would continue."""
+    """Blocks until stepcast terminates all processes of the capture. Exiting instead would let a shell script that
+    launched this process run its next command."""
     sys.stdout.flush()
     sys.stderr.flush()
     settings = Settings.from_environment()

@@ -16,11 +16,8 @@ def with_entries(shape: Any, indices: Tensor, values: Tensor, is_coalesced: bool
 
 
 def sparse_result(name: str, inputs: list[Tensor]) -> Tensor | None:
-    """Builds the sparse result of an operator whose fake kernel would lose the number of nonzero entries. Returns None
-    for other operators.
-
-    Assumes that no index is repeated, which gives the largest result.
-    """
+    """Builds the sparse result of an operator whose FakeTensor implementation would lose the number of nonzero entries.
+    Returns None for other operators. Assumes that no index is repeated, which gives the largest result."""
     sparse = [tensor for tensor in inputs if tensor.is_sparse]
     first = sparse[0]
     if name == "detach":

@@ -211,10 +211,8 @@ def _needs_transformer_engine(error: BaseException) -> bool:
 
 
 def advice_for(error: BaseException) -> str:
-    """Returns what to do if `error` comes from Transformer Engine or from a gap in a stand-in, or else "".
-
-    The text has no final period.
-    """
+    """Returns advice for the user if `error` comes from Transformer Engine, or from a name that is missing in a
+    stand-in (a replacement package). Returns "" otherwise. The advice has no final period."""
     for each in _with_causes(error):
         if _needs_transformer_engine(each):
             return TRANSFORMER_ENGINE

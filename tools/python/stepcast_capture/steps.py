@@ -1,4 +1,5 @@
-"""Splits the log into training steps, and selects a representative step, or repeating cycle of steps, to predict."""
+"""Splits the recorded operators into training steps. Selects a representative step, or a repeating cycle of steps, as
+the one to predict."""
 from __future__ import annotations
 
 import dataclasses
@@ -62,8 +63,8 @@ class Steps:
         return len(self.finished) >= FEWEST_STEPS and self.finished[-1].agrees_with(self.finished[-2])
 
     def repeating_period(self) -> int:
-        """Returns the shortest period with which the steps repeat after the warm-up, or 0 unless two full periods were
-        seen."""
+        """Returns the shortest period with which the steps after the warm-up repeat. Returns 0 if no period has been
+        observed twice in full."""
         later = self.finished[1:]
         return next((period for period in range(1, len(later) // 2 + 1)
                      if all(a.agrees_with(b) for a, b in zip(later[len(later) > 2 * period:],
@@ -99,7 +100,8 @@ class Steps:
                 f"one; if that recurs, --steps {3 * number} finds its period")
 
     def omitted_inference(self, predicted: Step) -> tuple[str, str] | None:
-        """Returns a warning and its line if the first step has a rollout or an evaluation that `predicted` lacks."""
+        """Returns a warning and the script line that it refers to if the first step runs an RL rollout or an
+        evaluation, but the step `predicted` does not. Otherwise returns None."""
         first = self.finished[0].inference_lines
         most = max(len(step.inference_lines) for step in self.finished if predicted.begin < step.end <= predicted.end)
         if len(first) < 2 * most + FEWEST_ROLLOUT_CALLS:

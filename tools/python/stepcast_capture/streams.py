@@ -83,7 +83,8 @@ class Stream:
 
 
 class _CreatesStreams(type):
-    """The metaclass of the stand-in for torch.Stream. Type checks, such as Dynamo's, still see PyTorch's class."""
+    """The metaclass of the stand-in for torch.Stream. isinstance() and issubclass() checks, such as Dynamo's, are
+    forwarded to PyTorch's real Stream class."""
 
     def __call__(cls, *args: Any, **kwargs: Any) -> Stream:
         return Stream()

@@ -74,8 +74,8 @@ def _move_in_place() -> None:
 
     @replaces(torch.utils, "swap_tensors")
     def swap_unless_unmoved(call: Call, t1: Tensor, t2: Tensor) -> None:
-        """Replaces swap_tensors(), which Module.to() uses to move parameters. A parameter that is already on the GPU
-        gets its data assigned instead, since a swap would detach DDP's hooks."""
+        """Replaces swap_tensors(), which Module.to() uses to move parameters. If a parameter is already on the GPU,
+        only its .data is replaced, since swapping the tensors would detach DDP's hooks."""
         old, new = t1, t2
         if is_lazy(old):  # A lazy parameter has no data yet. Remember the target, and move it when it is materialized.
             old.__dict__[LAZY_TARGET] = new.device, new.dtype
@@ -120,7 +120,7 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         if passing is None:
             return bool(item(tensor))
         with gpu.findings.without_guesses():
-            item(tensor)  # Read the value anyway, to record the synchronization that a real run would have.
+            item(tensor)  # Discard the value, but read it to record the GPU synchronization of a real run.
         return passing
 
     def to_numpy(tensor: Tensor, *, force: bool = False) -> Any:
@@ -152,8 +152,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
         return int(storage._cdata << 9 if gpu.log.is_allocated(storage) else torch._C.StorageBase.data_ptr(storage))
 
     def only_for_ours(name: str, ours: Callable[..., Any]) -> Callable[..., Any]:
-        """Returns a method that calls `ours` for the recorder's fake tensors, and the original for those of
-        torch.compile."""
+        """Returns a replacement for the FakeTensor method `name`. It calls `ours` for the recorder's fake tensors, and
+        the original method for the fake tensors that torch.compile creates."""
         theirs = getattr(FakeTensor, name)
         return lambda self, *args, **kwargs: (ours if self.fake_mode is gpu.fake else theirs)(self, *args, **kwargs)
 

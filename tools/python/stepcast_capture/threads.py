@@ -16,7 +16,8 @@ import torch
 from stepcast_capture.patching import Call, replaces
 
 Tensor = Any
-# The limit on one thread's deferred operators. Older ones are dropped, since training never used their results.
+# The maximum number of operators per background thread that wait to be recorded until the training thread uses their
+# results. Beyond this limit, the oldest waiting operators are dropped.
 MAX_WAITING = 4096
 
 
@@ -40,7 +41,8 @@ class OtherThreads:
         queue.append(_Waiting(_storages(outputs), record))
 
     def catch_up(self, inputs: list[Tensor]) -> None:
-        """Records the deferred operators of each background thread, up to the last one that writes any of `inputs`."""
+        """Adds to the record the operators that background threads ran to produce `inputs`. Each thread's waiting
+        operators are recorded in order, up to the last one that writes any of `inputs`."""
         if not self._waiting:
             return
         needed = _storages(inputs)
@@ -53,7 +55,7 @@ class OtherThreads:
 
 
 def prepare_thread() -> None:
-    """Sets PyTorch's thread-local state for the current thread."""
+    """Sets the thread-local PyTorch options that the current thread needs to use the fake GPU."""
     # Make torch.tensor(..., device="cuda") build a CPU tensor and copy it through the dispatcher.
     torch._C._set_only_lift_cpu_tensors(True)
     torch._C._set_multithreading_enabled(False)

@@ -1,5 +1,5 @@
-"""Keeps the script from reporting to experiment trackers and from changing the Hugging Face Hub, since the capture's
-isolation covers only files."""
+"""Stops the captured script from logging to experiment trackers and from writing to the Hugging Face Hub. The capture's
+sandbox does not prevent this, because it isolates only file access."""
 from __future__ import annotations
 
 import os

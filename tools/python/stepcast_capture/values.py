@@ -61,8 +61,8 @@ class KnownValues:
     def __init__(self, on_even_routing: Callable[[], None], is_in_model: Callable[[], bool]) -> None:
         self._storages: dict[int, Any] = {}  # maps the address of a fake storage to a real CPU storage with its values
         self._on_even_routing, self._is_in_model = on_even_routing, is_in_model
-        self._routed: set[int] = set()  # the storages whose values follow from an assumed MoE routing
-        # Maps the storage address of a tensor whose elements are all equal to their value; see _follow_flags().
+        self._routed: set[int] = set()  # the storages whose values depend on the assumed, evenly balanced MoE routing
+        # For tensors whose elements all have the same value: maps the storage address to that value (_follow_flags()).
         self._flags: dict[int, Any] = {}
 
     def forget(self, key: int) -> None:
@@ -84,8 +84,8 @@ class KnownValues:
         return value.set_(storage, tensor.storage_offset(), tensor.shape, tensor.stride())
 
     def read(self, tensor: Tensor) -> Tensor:
-        """Like get(), for a value that the script itself reads. Warns if the value depends on an assumed MoE
-        routing."""
+        """Returns the tensor's value on the CPU when the script itself reads it, as in float(tensor). Unlike get(), it
+        warns if the value depends on the assumption that MoE routing spreads tokens evenly over the experts."""
         # Do not warn for a floating-point value, such as an accuracy, since it does not change the step's work.
         if is_fake(tensor) and _key(tensor) in self._routed and not tensor.is_floating_point():
             self._on_even_routing()
@@ -146,9 +146,9 @@ class KnownValues:
 
     def _follow_flags(self, func: Any, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: list[Tensor],
                       output: Tensor) -> bool:
-        """Tracks the values of large tensors whose elements are all equal, by computing with a single element. Such
-        tensors are the results of tests for infinity or NaN, which are assumed to find none, and the zeros from which
-        an MoE router builds its mask."""
+        """Tracks large tensors whose elements all have the same value, by computing with a single element. Returns
+        whether `output` is such a tensor. They arise from tests for infinity or NaN, since all values are assumed
+        finite, and from the zeros with which an MoE router initializes its mask."""
         name = func._opname
         flags = [self._flags.get(_key(tensor)) for tensor in inputs if is_fake(tensor)] if self._flags else []
         if _tests_finiteness(name, args):

@@ -55,7 +55,7 @@ class Workspaces:
 
     def add(self, name: str, site: CallSite, inputs: list[Tensor], outputs: list[Tensor],
             arguments: dict[str, Any]) -> None:
-        """Records the workspaces of the operator that was recorded last."""
+        """Records the workspace allocations of the operator `name`, which must be the most recently recorded one."""
         if name in GEMMS:
             self._allocate_once("cublas_workspace", _cublas_bytes(self._settings.compute_capability), site)
             # A GEMM with a bias vector runs in cuBLASLt, which has its own workspace.

@@ -207,8 +207,9 @@ class AttentionBuilder {
     return result;
   }
 
-  /// Writes transpose(by_query) * operand to `to`, summed over the query heads that share a KV
-  /// head.
+  /// Computes dk or dv as transpose(by_query) * operand, and writes it to `to`. `by_query` is a
+  /// (queries, keys) matrix for each head. With grouped-query attention, the result is summed over
+  /// the query heads that share a KV head.
   void sum_over_queries(const std::string& name, Tensor by_query, Tensor operand,
                         std::int64_t width, const HeadsView<const void>& to) {
     const Tensor by_key = g_.between(name + " by key", transposed(scores()),

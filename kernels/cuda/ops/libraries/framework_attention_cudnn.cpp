@@ -63,8 +63,8 @@ class PlannedAttention {
       const std::int64_t tokens = holds_keys(kTensorNames[i]) ? shape_.keys : shape_.queries;
       if (x.documents) views[i]->sequence = tokens * views[i]->token;
     }
-    // No forward pass supplies the log-sum-exp to the backward pass, so initialize it to zero. This
-    // keeps the recomputed probabilities, exp(score - log-sum-exp), finite.
+    // The backward pass is only timed, so it reads zeros in place of the forward pass's
+    // log-sum-exp. Zeros keep the recomputed probabilities, exp(score - log-sum-exp), finite.
     log_sums_ = DeviceArray(std::vector<float>(static_cast<std::size_t>(rows())));
     x.log_sums = log_sums_.data();
     graph_ =

@@ -11,10 +11,11 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Returns whether to use cuDNN for `shape`. cuDNN is not used before Hopper, where its kernels
-/// have the same design as stepcast's. The key count must be a multiple of 128, because cuDNN up to
-/// 9.15 needs explicit sequence lengths to mask a partial tile of keys. Sliding windows and a
-/// different head size for v are excluded because the key of the graph cache does not include them.
+/// Returns whether to use cuDNN for `shape`. cuDNN is not used on GPUs older than Hopper, where its
+/// kernels have the same design as stepcast's. The K/V sequence length must be a multiple of 128,
+/// because cuDNN up to 9.15 needs explicit sequence lengths to mask a partial tile. Sliding windows
+/// and a different head size for V are excluded because the cache of cuDNN graphs does not
+/// distinguish them.
 bool suits(const AttentionShape& shape, const DeviceFacts& device) {
   return device.major >= 9 && shape.queries == shape.keys && shape.keys % 128 == 0 &&
          shape.window == 0 && shape.values() == shape.head_dim;

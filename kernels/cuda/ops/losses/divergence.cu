@@ -7,7 +7,10 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Computes the per-token sums of the KL divergence, with one thread block per token.
+/// Computes three sums over the vocabulary, from which each token's KL divergence follows: the
+/// student's softmax denominator, the teacher's softmax denominator, and the logit differences
+/// weighted by the teacher's unnormalized probabilities. `sums` is (3, tokens). Uses one thread
+/// block per token.
 template <int N, typename T>
 __global__ void __launch_bounds__(kMaxRowThreads)
     divergence_sums_kernel(DivergenceInputs<T> x, float* sums) {
@@ -22,7 +25,8 @@ __global__ void __launch_bounds__(kMaxRowThreads)
 #pragma unroll
     for (int i = 0; i < N; ++i) {
       if (col + i >= x.shape.words) continue;
-      // Subtracting before scaling makes equal logits differ by exactly 0.
+      // Subtract the logits before dividing by the temperature, so that equal teacher and student
+      // logits give a difference of exactly 0.
       const float s = student[i] - student_maximum, q = teacher[i] - teacher_maximum;
       const float weight = expf(q * inverse);
       of_student += expf(s * inverse);

@@ -5,9 +5,10 @@
 
 namespace stepcast::cuda {
 
-/// The per-token softmax statistics that exp_rows() computes. A token's log-probability is picked -
-/// log(sums). Both arrays have shape (2 * pairs, tokens): row 2i is the chosen response of
-/// preference pair i, and row 2i + 1 is the rejected response.
+/// The per-token softmax statistics that exp_rows() computes. `sums` is the sum of e^(logit -
+/// maximum), and `picked` is the target's logit minus the maximum, so the token's log-probability
+/// is picked - log(sums). Both arrays have shape (2 * pairs, tokens): row 2i is the chosen response
+/// of preference pair i, and row 2i + 1 is the rejected response.
 struct TokenStatistics {
   const float *sums = nullptr, *picked = nullptr;
 };

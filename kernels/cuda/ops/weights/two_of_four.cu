@@ -6,7 +6,8 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Returns the index in the dense matrix of element i of a group of four.
+/// Returns the index in the dense matrix of element `i` of `group`. In 2:4 sparsity, a group is
+/// four consecutive elements of a row, or of a column if shape.along_columns is set.
 __device__ std::int64_t dense_index(const SparseShape& shape, std::int64_t group, int i) {
   if (!shape.along_columns) return group * 4 + i;
   const std::int64_t per_column = shape.rows / 4;

@@ -28,7 +28,8 @@ struct DataSet {
   /// Sequence lengths in tokens: either one entry per sequence, or quantiles of the length
   /// distribution. The maximum length is always included.
   std::vector<std::int64_t> lengths = {};
-  /// Whether the file lists only lengths, which may cover just a subset of the data.
+  /// Whether the file lists sample lengths instead of the samples themselves. Such a list may cover
+  /// only a subset of the data, so `samples` may be too low.
   bool is_list_of_lengths = false;
   /// The mean number of images per sample, rounded, and at least 1 if any sample has an image.
   /// Empty if unknown, which is the case if the file holds only lengths or token IDs, or has video

@@ -19,8 +19,8 @@ enum class DataFormat : std::uint8_t {
 /// InputFile.
 ByteStream text_of_data_file(const std::string& file);
 
-/// Detects the format of `file`. Throws as InputFile does, Error(kUnsupported) for Parquet and
-/// other binary formats, and Error(kInput) for a file that holds no data.
+/// Detects the format of `file`. Throws Error(kUnsupported) for Parquet and other binary formats,
+/// and Error(kInput) for a file that holds no data. Read errors from InputFile are propagated.
 DataFormat data_format_of(const std::string& file);
 
 }  // namespace stepcast

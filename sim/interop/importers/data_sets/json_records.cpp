@@ -106,8 +106,8 @@ class RecordSplitter {
     if (depth_ == 0) end_record();
   }
 
-  /// Returns whether `key` may hold text. Results are cached, since all records repeat the same
-  /// keys.
+  /// Returns whether the record field `key` may hold training text. Results are cached, since all
+  /// records repeat the same keys.
   bool is_text_key(const std::string& key) {
     constexpr std::size_t kMaxKeys = 1000;
     if (const auto known = text_keys_.find(key); known != text_keys_.end()) return known->second;

@@ -12,7 +12,8 @@ namespace stepcast {
 
 struct RecordSample {
   std::vector<std::int64_t> totals = {};  ///< the number of records in each file
-  std::vector<JsonRecord> records = {};   ///< the sampled records, with embedded files removed
+  /// The sampled records, without the contents of base64 data URLs.
+  std::vector<JsonRecord> records = {};
 };
 
 /// Counts the JSON records in `files` and returns a sample of them. Memory use is bounded

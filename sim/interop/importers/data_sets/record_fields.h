@@ -37,8 +37,8 @@ std::optional<JsonValue> first_field(const JsonValue& object, std::string_view k
 /// ignored, so that both can be reported to the user.
 class FieldUse {
  public:
-  /// Returns first_field(object, keys), and records that this field contributes to the sample
-  /// length.
+  /// Returns the value of the first of `keys` that `object` has, and records that this field
+  /// contributes to the sample length.
   std::optional<JsonValue> take(const JsonValue& object, std::string_view keys);
   /// Records the size of each text field of `object`, except for the fields in the space-separated
   /// list `ignored`.
@@ -46,8 +46,9 @@ class FieldUse {
   /// Marks the fields named in `keys` as not contributing to the sample length.
   void discount(std::string_view keys);
 
-  /// Returns a summary for the user, such as "the fields question, answer count, but not id".
-  /// Fields with more text are listed first. Returns "" if there are no fields.
+  /// Returns a sentence that tells the user which fields count toward the sample length, such as
+  /// "the field text counts, but not id". Fields with more text are listed first. Returns "" if no
+  /// field counts.
   std::string text() const;
 
  private:

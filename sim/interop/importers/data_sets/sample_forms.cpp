@@ -50,9 +50,9 @@ class SampleReader {
   bool has(std::string_view keys) const {
     return first_field(record_, keys, /*may_be_empty=*/true).has_value();
   }
-  /// Returns whether the record should be read as a prompt and a response. A record that also has a
-  /// plain text field is read as plain text if its prompt is empty or has the key "user", which is
-  /// then assumed to be metadata.
+  /// Returns whether the dataset record should be read as a prompt and a response. If the record
+  /// also has a plain text field, that field is used instead in two cases: the prompt is empty, or
+  /// the prompt field is named "user" and is therefore assumed to be metadata.
   bool has_prompt_and_answer() const {
     if (!has(kPromptKeys) || !has(kAnswerKeys)) return false;
     const auto first = first_field(record_, kPromptKeys);
@@ -157,8 +157,8 @@ class SampleReader {
   }
 
   void read_pair() {
-    // If the record has a "prompt", ignore "messages", which only duplicates the chosen
-    // conversation.
+    // If a preference pair has a "prompt" field, ignore its "messages" field, which only repeats
+    // the conversation with the preferred response.
     const Conversation start = prompt(has("prompt") ? "" : kConversationKeys);
     sample_.text = side_of_pair(start, fields_.take(record_, kChosenKeys));
     sample_.rejected = side_of_pair(start, fields_.take(record_, kRejectedKeys));

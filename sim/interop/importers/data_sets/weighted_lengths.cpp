@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// Returns the number of quantiles needed so that one entry with the maximum length adds at most 1
-/// % to the mean. `sample` must be sorted by length, and `sequences` is the sum of its weights.
+/// Returns how many quantiles to use so that the last one, which is set to the maximum length,
+/// raises the mean by at most 1 %. `sample` must be sorted by length, and `sequences` is the sum of
+/// its weights.
 std::size_t number_of_quantiles(const std::vector<WeightedLength>& sample, double sequences) {
   constexpr double kLeastQuantiles = 5000, kShareOfLongest = 0.01;
   double mean = 0;

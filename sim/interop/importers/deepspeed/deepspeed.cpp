@@ -1,4 +1,5 @@
-// The keys and defaults are those of deepspeed/runtime/config.py and runtime/zero/config.py.
+// Imports a DeepSpeed config. The keys and their defaults follow deepspeed/runtime/config.py and
+// runtime/zero/config.py.
 #include "sim/interop/importers/deepspeed/deepspeed.h"
 
 #include "sim/base/words.h"
@@ -140,8 +141,8 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   };
   const std::int64_t global = given(global_key), micro = given(micro_key), steps = given(steps_key);
   run.training.global_batch_size = global;
-  // If the global batch size is unknown, an "auto" microbatch size or accumulation count cannot be
-  // derived, so count() and size() report it as an error.
+  // A microbatch size or accumulation count of "auto" can be derived only if the global batch size
+  // is known. Otherwise config.count() and config.size() report "auto" as an error.
   run.microbatches =
       global > 0 && micro > 0 ? std::max<std::int64_t>(steps, 1) : config.count(steps_key, 1);
   run.plan.micro_batch_size = global > 0 ? micro : config.size(micro_key);

@@ -72,7 +72,8 @@ void read_axolotl_batching(Config& config, FineTune& tune) {
 }
 
 /// Collects the dataset paths in `tune.data_files`. If the run uses only a shard or slice of a
-/// dataset, its path is replaced with "" so that the whole file is not counted.
+/// dataset, stores "" instead of the path, because counting the file's samples would overstate the
+/// amount of training data.
 void read_axolotl_data(Config& config, FineTune& tune) {
   tune.held_out = config.number("val_set_size", 0);
   for (int i = 0; config.has("datasets." + std::to_string(i) + ".path"); ++i) {
@@ -88,7 +89,8 @@ void read_axolotl_data(Config& config, FineTune& tune) {
     tune.leave_out("axolotl pads each microbatch to a multiple of 64 tokens");
 }
 
-/// Returns whether the adapters use axolotl's fused kernels (check_auto_enable_lora_kernels).
+/// Returns whether the LoRA adapters use axolotl's fused kernels. If the configuration does not
+/// specify this, the result follows axolotl's check_auto_enable_lora_kernels().
 bool uses_lora_kernels(Config& config) {
   constexpr const char* kKernels[] = {"lora_mlp_kernel", "lora_qkv_kernel", "lora_o_kernel"};
   const auto is_set = [&](const char* key) { return config.has(key); };

@@ -18,8 +18,8 @@ void read_quantized_name(Config& config, const std::string& key, const std::stri
                          FineTune& tune) {
   const auto [is_quantized, format] = quantization_of_name(name);
   if (!is_quantized) return;
-  // Accept a bare "4bit" in the name if load_in_4bit is set. LoftQ and QPiSSA checkpoints have such
-  // names, and are loaded with bitsandbytes.
+  // If load_in_4bit is set, accept a model name that contains "4bit" but names no quantization
+  // format. LoftQ and QPiSSA checkpoints have such names, and are loaded with bitsandbytes.
   if (!format && lower_case(name).find("4bit") != std::string::npos && config.on("load_in_4bit"))
     return;
   if (!format)

@@ -9,8 +9,8 @@ namespace stepcast {
 /// Reads the LoRA and quantization settings, using TRL's key names and PEFT's default values.
 void read_program_adapters(Config& config, FineTune& tune);
 
-/// Copies settings that use a common alternative name to TRL's name, for example use_lora to
-/// use_peft. Records a problem if a value has no TRL equivalent, or if the config loads saved
+/// Copies each setting that has a common non-TRL name to the equivalent TRL key, such as use_lora
+/// to use_peft. Records a problem if a value has no TRL equivalent, or if the config loads saved
 /// adapters but does not specify use_peft.
 void add_trl_names(Config& config);
 

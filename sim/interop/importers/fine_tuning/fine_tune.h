@@ -38,7 +38,8 @@ struct FineTune {
   bool uses_flash_package = false;  ///< attention uses the flash-attn package, not SDPA
   WeightOptions smaller_weights = {};
   /// Tables of the config keys that are recognized but not imported, such as keys that do not
-  /// affect performance. They are used when unread keys are reported.
+  /// affect performance. They distinguish these keys from unknown ones when the keys that the
+  /// importer did not read are reported.
   std::vector<const KeyTables*> known_keys = {};
   /// One error for each required value that is not in the files and must be given with a
   /// command-line option.
@@ -90,7 +91,8 @@ struct FineTune {
   }
   void leave_out(std::string sentence) { run.left_out.push_back(std::move(sentence)); }
   /// Records a problem for each unsupported feature in `tables.rejected` that the config enables.
-  /// Also saves `tables`, which is needed later to report unread keys.
+  /// Also saves a pointer to `tables`, to classify later the config keys that the importer did not
+  /// read.
   void classify_keys(Config& config, const KeyTables& tables) {
     config.reject_keys(tables.rejected);
     known_keys.push_back(&tables);

@@ -30,7 +30,8 @@ constexpr TrainingFormat kTrainingFormats[] = {{"axolotl", read_axolotl},
                                                {kCustomProgramFormat, read_custom_program},
                                                {"peft", read_peft}};
 
-/// Reads Accelerate's config file. Overrides of its keys are applied and removed from `replaced`.
+/// Reads Accelerate's config file. `replaced` holds the user's overrides. Those that name a key of
+/// this file are applied to the result and removed from `replaced`.
 Config launcher_of(const RunFile& file, std::map<std::string, std::string>& replaced) {
   Config written = config_of(file, {});
   std::map<std::string, std::string> own = replaced;
@@ -182,8 +183,8 @@ std::optional<DataSet> data_set_of(Config& config, FineTune& tune) {
 /// sample in `data`, or, without data, a guess based on the mean length `mean`.
 std::int64_t limit_without_key(const std::optional<DataSet>& data, double mean, FineTune& tune) {
   if (data) return std::ranges::max(data->lengths);
-  // Allow at least three times the mean length. With the default standard deviation of half the
-  // mean, this truncates fewer than 1 % of the samples.
+  // Choose a maximum sequence length of at least three times the mean sample length. With the
+  // default standard deviation of half the mean, this truncates fewer than 1 % of the samples.
   constexpr std::uint64_t kUsualLimit = 2048;
   auto limit = static_cast<std::int64_t>(
       std::max(kUsualLimit, std::bit_ceil(static_cast<std::uint64_t>(3 * mean))));

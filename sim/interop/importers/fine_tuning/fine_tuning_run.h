@@ -12,8 +12,8 @@
 
 namespace stepcast {
 
-/// The RunFile::format of a Trainer log. The logged arguments are passed in the `replaced`
-/// parameter of the functions below.
+/// The value of RunFile::format for a Hugging Face Trainer log. The caller passes the training
+/// arguments from the log as overrides, in the `replaced` parameter of the functions below.
 inline constexpr std::string_view kTrainerLogFormat = "trainer-log";
 /// The RunFile::format for the arguments of a user-written script built on the Hugging Face
 /// Trainer.

@@ -24,8 +24,9 @@ std::int64_t persistent_parameters(const Model& model) {
 }  // namespace
 
 bool shows_zero_3(const LoggedWork& work, const Model& model) {
-  // A complete count has at least 6 FLOPs per non-embedding parameter and sample, even if each
-  // sample is a single token. A lower count must omit parameters.
+  // A FLOP count that covers all weights is at least 6 * non-embedding parameters * samples, even
+  // with one token per sample. A lower count means that the Trainer omitted the weights that ZeRO-3
+  // shards.
   const ParameterCount parameters = count_parameters(model);
   return work.flops > 0 &&
          work.flops <

@@ -36,7 +36,7 @@ constexpr ValueRow<std::string_view> kSavedModules[] = {
     {"lm_head embed_out", "head"},
 };
 
-/// Returns "q_proj" for "self_attn.q_proj".
+/// Returns the last component of a module path, such as "q_proj" for "self_attn.q_proj".
 std::string last_name(std::string_view module) {
   return std::string(module.substr(module.rfind('.') + 1));
 }
@@ -180,9 +180,9 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune) {
       return config.refuse(key, ": has more than " + std::to_string(kMaxTargets) +
                                     " different modules; list those of one layer, such as q_proj");
   }
-  // Translate the module names of other model families, except if the model is Llama-like and the
-  // list has q_proj. Such a list may contain the other names only so that it also works with other
-  // models.
+  // Map module names of other model families to this model's names. Skip this if the model is
+  // Llama-like and the list has q_proj: such a list may be written for several models, with names
+  // that are not meant for this one.
   const Model& model = tune.run.model;
   const bool is_like_llama = model.gated_mlp && std::ranges::count(targets, "q_proj") > 0;
   tune.adapters.targets.clear();

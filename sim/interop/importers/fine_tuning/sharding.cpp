@@ -34,7 +34,7 @@ constexpr ValueRow<Dtype> kMixedPrecisions[] = {{"no false", Dtype::kFp32},
                                                 {"fp8", Dtype::kFp8}};
 
 struct ShippedDeepspeedFile {
-  std::string_view paths;  ///< space-separated path patterns; see is_listed()
+  std::string_view paths;  ///< space-separated paths, each with at most one `*` wildcard
   std::string_view zero_optimization;
 };
 /// The ZeRO settings of the DeepSpeed configs that ship with axolotl, LLaMA-Factory and ms-swift.

@@ -1,5 +1,5 @@
-// Reads the DDP, FSDP and ZeRO settings of a Trainer run from the Trainer's arguments, the
-// Accelerate config and the DeepSpeed config.
+// Reads the DDP, FSDP and ZeRO settings of a Hugging Face Trainer run from the Trainer's arguments,
+// the Accelerate config and the DeepSpeed config.
 #pragma once
 
 #include "sim/interop/importers/fine_tuning/fine_tune.h"

@@ -12,8 +12,9 @@ constexpr ValueRow<std::string_view> kTorchtuneOptimizers[] = {
     {"*.adafactor", "adafactor"},
     {"*.sgd", "sgd"},
 };
-/// Maps torchtune's loss classes to stepcast's. CEWithChunkedOutputLoss is not kChunked, because it
-/// keeps all logits in 16 bits and only casts them chunk by chunk.
+/// Maps torchtune's loss classes to stepcast's. Despite its name, CEWithChunkedOutputLoss does not
+/// map to Loss::kChunked, which computes the logits for a few tokens at a time. It materializes all
+/// logits in 16 bits, and only casts them chunk by chunk.
 constexpr ValueRow<Loss> kTorchtuneLosses[] = {
     {"*.linearcrossentropyloss", Loss::kChunked},
     {"*.cewithchunkedoutputloss", Loss::kFused},

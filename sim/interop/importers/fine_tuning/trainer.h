@@ -14,9 +14,11 @@ struct TrainerDialect {
   std::string_view epochs_key = "num_train_epochs";
   double epochs = 3;
   std::string_view optimizer_key = "optim";
-  /// The default of gradient_checkpointing; empty if the framework's reader handles the key.
+  /// The framework's default for gradient_checkpointing. If it is nullopt, the shared Trainer code
+  /// leaves this key to the framework's own importer.
   std::optional<bool> checkpoints = false;
-  /// The default of bf16; empty if the framework's reader handles the precision.
+  /// The framework's default for bf16. If it is nullopt, the shared Trainer code leaves the
+  /// precision to the framework's own importer.
   std::optional<bool> bf16 = false;
   /// Whether the vision encoder and projector are frozen by default.
   bool freezes_vision_tower = false;

@@ -60,8 +60,8 @@ class LlamaFactoryLogReader final : public LogReader {
   }
 
  private:
-  /// The target and minimum lengths of a timing interval, in seconds. The log's clock has whole
-  /// seconds, so shorter intervals would be inaccurate.
+  /// Step times are averaged over periods of about kUsualInterval seconds, and at least
+  /// kShortestInterval. The log reports only whole seconds, so shorter periods would be inaccurate.
   static constexpr double kUsualInterval = 60, kShortestInterval = 10;
 
   struct Reading {
@@ -77,7 +77,8 @@ class LlamaFactoryLogReader final : public LogReader {
   }
 
   TrainingLog log_;
-  Reading first_, last_;  ///< the first and last readings of the current interval
+  /// The first and latest log entries of the period over which the step time is being averaged.
+  Reading first_, last_;
 };
 
 }  // namespace

@@ -60,8 +60,8 @@ bool can_write(const Scenario& scenario, LogFormat format) {
   return format != LogFormat::kTorchtitan;
 }
 
-/// Returns, as text, the settings that must agree between a log and its scenario in addition to the
-/// values in kFactRows.
+/// Returns descriptions of the precision, recomputation, virtual stages and expert parallelism.
+/// Like the numbers in kFactRows, these settings must agree between a log and its scenario.
 std::vector<std::string> main_settings(const Plan& plan, const Training& training) {
   return {"precision " + std::string(name_of(training.precision)),
           std::string(plan.recompute == Recompute::kFull ? "" : "no ") + "full recomputation",

@@ -26,8 +26,8 @@ class LogReader {
 std::unique_ptr<LogReader> megatron_log_reader(const std::string& file);
 std::unique_ptr<LogReader> torchtitan_log_reader();
 std::unique_ptr<LogReader> trainer_log_reader();
-/// Returns a reader for the Trainer's trainer_state.json, and for the Weights & Biases summary of a
-/// Trainer run.
+/// Returns a reader for the Hugging Face Trainer's trainer_state.json, and for the Weights & Biases
+/// summary of a Trainer run.
 std::unique_ptr<LogReader> trainer_state_reader();
 /// Reads LLaMA-Factory's trainer_log.jsonl.
 std::unique_ptr<LogReader> llama_factory_log_reader();

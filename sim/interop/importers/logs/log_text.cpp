@@ -107,8 +107,8 @@ std::string_view launcher_labels(std::string_view line) {
   while (true) {
     const std::size_t begin = line.find_first_not_of(' ', length);
     if (begin == std::string_view::npos) return line.substr(0, length);
-    // Also stop at a '[' inside a word. It starts the label of another process whose output
-    // interrupted this line.
+    // A '[' inside a word also ends the word. It starts a label such as "[rank1]:" from another
+    // process whose output interrupted this line.
     const std::size_t end = line.find_first_of(" :\"'=[", begin + (line[begin] == '[' ? 1 : 0));
     if (end == std::string_view::npos || line[end] != ':' ||
         line.substr(begin, end - begin).find_first_of(kDecimalDigits) == std::string_view::npos)

@@ -44,7 +44,8 @@ std::optional<double> take_number(std::string_view& text, double most = kMaxLogg
 /// because a log line can be truncated or interrupted anywhere.
 std::optional<double> number_after(std::string_view text, std::string_view label,
                                    std::string_view ending);
-/// Returns the result of number_after() as an integer, or 0 if there is none.
+/// Returns the integer between the first `label` in `text` and `ending`, or 0 if there is none. See
+/// number_after().
 std::int64_t count_after(std::string_view text, std::string_view label, std::string_view ending);
 
 /// Returns the labels that launchers put at the start of `line`, such as "3: [rank0]:".

@@ -66,8 +66,9 @@ bool overrides_configuration(const TrainingLog& log,
                              const std::map<std::string, std::string>& settings,
                              const FrameworkOptions& options) {
   if (log.megatron_arguments || !log.megatron_command.empty()) {
-    // Megatron-LM logs every argument except the tokenizer's vocabulary size, so setting any other
-    // flag changes the run.
+    // Megatron-LM logs every argument except the tokenizer's vocabulary size. A vocabulary size
+    // from the user therefore only completes the log, whereas any other flag overrides the logged
+    // configuration.
     return !options.model.empty() || std::ranges::any_of(settings, [](const auto& setting) {
       return setting.first.find('-') != std::string::npos && !setting.first.ends_with("vocab-size");
     });
@@ -80,8 +81,9 @@ bool overrides_configuration(const TrainingLog& log,
   }
   return std::ranges::any_of(settings, [&](const auto& setting) {
     const auto found = logged.find(setting.first);
-    // A setting that is absent from the log counts as a change only if the log has torchtitan's
-    // complete configuration. The Trainer logs only some of its settings.
+    // If the user overrides a setting that the log does not mention, that counts as changing the
+    // logged run only if the log has torchtitan's complete configuration. The Hugging Face Trainer
+    // logs only some of its settings.
     if (found == logged.end()) return !log.torchtitan_config.empty() && !log.is_config_inferred;
     return lower_case(found->second) != lower_case(setting.second);
   });

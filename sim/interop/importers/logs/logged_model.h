@@ -1,4 +1,4 @@
-// The model that a log describes before training starts.
+// The model information that a framework prints in its log before training starts.
 #pragma once
 
 #include <cstdint>

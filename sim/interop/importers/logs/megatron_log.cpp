@@ -119,8 +119,9 @@ class MegatronLogReader final : public LogReader {
     // average.
     if (log_.steps.empty()) log_.unusable_reports = report.step == 1 ? 2 : 1;
     if (!log_.steps.empty() && report.step <= log_.steps.last().step) return;
-    // Treat an interval with skipped iterations like a pause. Its time is not representative,
-    // because an iteration whose gradients overflow has no optimizer step.
+    // Treat a logging interval with skipped iterations like one that includes a checkpoint save.
+    // Its time is not representative, because an iteration whose gradients overflow skips the
+    // optimizer step.
     if (count_after(fields, "number of skipped iterations", " |") > 0) log_.steps.note_pause();
     // Ignore a line that was truncated before its batch size, because it may come from the batch
     // size ramp-up.

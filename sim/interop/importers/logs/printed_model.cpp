@@ -58,7 +58,8 @@ void PrintedModel::add(const PlainLine& line) {
 
 void PrintedModel::begin_object(const PlainLine& line, bool is_titan) {
   const std::string_view labels = launcher_labels(line.text);
-  // Ignore this printout while another rank's copy is being collected.
+  // Several ranks may print the model config at once. Ignore this copy if another rank's copy is
+  // still being read.
   if (labels_ && *labels_ != labels) return;
   labels_ = labels;
   object_ = "{";

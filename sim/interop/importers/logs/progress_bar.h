@@ -22,8 +22,7 @@ struct BarDrawing {
 std::optional<BarDrawing> parse_bar(std::string_view line);
 
 /// Collects the updates of one progress bar, and starts over when its step counter restarts.
-/// Duplicate updates are ignored; other nodes may write them to the same log any number of steps
-/// late.
+/// Ignores duplicate updates, which other nodes may write to the same log many steps later.
 class ProgressBar {
  public:
   void add(const BarDrawing& drawing);
@@ -43,8 +42,8 @@ class ProgressBar {
   };
 
   Count current_;
-  /// The state before the last restart. It is restored if the restart turns out to be another
-  /// node's delayed output.
+  /// The bar's updates before its step counter last restarted. They are restored if the apparent
+  /// restart turns out to be delayed output from another node.
   Count interrupted_;
 };
 

@@ -6,7 +6,8 @@
 namespace stepcast {
 namespace {
 
-/// The metrics of TRL's GRPO, RLOO, PPO and online DPO, of ms-swift, and of LLaMA-Factory's PPO.
+/// Metric names that identify a log as coming from an RL run. They are logged by TRL (GRPO, RLOO,
+/// PPO and online DPO), ms-swift and LLaMA-Factory (PPO).
 constexpr std::string_view kRlMetrics[] = {
     "reward",       "reward_std",     "completion_length", "completions/mean_length",
     "objective/kl", "ppo/mean_scores"};

@@ -15,8 +15,9 @@ bool StepSeries::restarts_at(const LoggedStep& report) const {
   const auto same = std::ranges::lower_bound(intervals_, report.step, {},
                                              [](const Interval& at) { return at.report.step; });
   const bool is_first = same == intervals_.begin();
-  // No report is stored for this step: its line was corrupted, or add() dropped it to bound memory.
-  // The times cannot be compared, so assume a restart only if the step precedes all stored steps.
+  // An earlier step number means either a restart or a late line from another rank, and comparing
+  // with the stored step time tells which. If no time is stored (the line was corrupted, or add()
+  // dropped it to bound memory), assume a restart only if the step precedes all stored steps.
   if (same == intervals_.end() || same->report.step != report.step) return is_first;
   // Ranks synchronize in every step, so their step times agree closely. The first report needs a
   // larger tolerance, because the ranks start at different times.

@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// A report: one log line's timing of the training steps since the previous report.
+/// A step time from one log line, called a "report" in this file. It covers all training steps
+/// since the previous such line.
 struct LoggedStep {
   std::int64_t step = 0;   ///< the step number of the last step that the report covers
   double value = 0;        ///< the mean step time, or a quantity proportional to it
@@ -24,9 +25,10 @@ struct StepStatistics {
 
 class StepSeries {
  public:
-  /// Returns whether `report` shows that the run has restarted: it is for an earlier step, and its
-  /// time differs from the one recorded for that step. If the time matches, the report is a
-  /// duplicate from another rank, whose output may be delayed by any number of lines.
+  /// Returns whether the logged step time `report` shows that the run has restarted. That is the
+  /// case if it is for an earlier step and differs from the time recorded for that step. If the
+  /// times match, it is a duplicate from another rank, whose output may be delayed by any number of
+  /// lines.
   bool restarts_at(const LoggedStep& report) const;
   /// Adds a report, unless it repeats an earlier step. A series keeps at most 2^18 reports, evenly
   /// spaced over the run.
@@ -39,9 +41,10 @@ class StepSeries {
   /// Returns the latest report. The series must not be empty.
   const LoggedStep& last() const { return recent_.back(); }
 
-  /// Returns the statistics of the reports after the warm-up whose global batch size is `batch` or
-  /// not logged. The warm-up consists of the first `unusable` reports, extended to cover the first
-  /// ten steps but not beyond half of all reports. Returns nothing if no report remains.
+  /// Returns the statistics of the logged step times (reports), or nullopt if none is usable. Skips
+  /// reports that state a global batch size other than `batch`. Also skips the warm-up: the first
+  /// `unusable` reports, and any further reports from the first ten steps, up to half of all
+  /// reports.
   std::optional<StepStatistics> statistics(std::int64_t batch, std::size_t unusable = 1) const;
 
  private:
@@ -55,7 +58,8 @@ class StepSeries {
   std::vector<Interval> intervals_;
   std::vector<LoggedStep> recent_;
   std::int64_t count_ = 0;
-  std::int64_t stride_ = 1;  ///< `intervals_` keeps one of every `stride_` reports
+  /// The sampling stride: `intervals_` keeps one of every `stride_` logged step times.
+  std::int64_t stride_ = 1;
   bool has_pause_ = false;
 };
 

@@ -49,9 +49,9 @@ std::optional<double> time_of_day(std::string_view line) {
   return time;
 }
 
-/// Returns the number after the last occurrence of `label` in `line`. Returns nothing unless
-/// another field name follows the number. A complete line ends with the "mfu:" field, so a number
-/// that no field follows may be truncated.
+/// Returns the number after the last occurrence of `label` in `line`. Returns nullopt if no further
+/// field name follows the number, because the number may then be truncated: a complete line
+/// continues up to the "mfu:" field.
 std::optional<double> metric_in(std::string_view line, std::string_view label) {
   const std::size_t at = line.rfind(label);
   if (at == std::string_view::npos) return std::nullopt;
@@ -285,7 +285,9 @@ class TorchtitanLogReader final : public LogReader {
     const std::string_view text = line.text.substr(is_own ? config_labels_->size() : 0);
     const bool is_last = is_own && (text.starts_with('}') || text.starts_with(" }"));
     if (!is_last && !(is_own && text.starts_with("  ") && is_json_line(bare_line(text)))) {
-      // Detect fragments of a corrupted line here, because the JSON may still parse without them.
+      // This line does not continue the JSON, but interleaved output may have left a fragment of
+      // the JSON in it. Check for that here, because the incomplete JSON might still parse without
+      // error.
       const bool is_of_other_rank =
           !is_own && without_digits(labels) == without_digits(*config_labels_);
       const bool has_piece = is_of_other_rank ? line.has(*config_labels_ + "  ")

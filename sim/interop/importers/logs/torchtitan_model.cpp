@@ -20,7 +20,7 @@ namespace {
 /// first value is kept. True is stored as 1, and a list as its length.
 using TitanSizes = std::map<std::string, double>;
 
-/// The keys of a config.json, and torchtitan's names for them.
+/// Maps each key of a Hugging Face config.json to torchtitan's names for it, separated by spaces.
 constexpr std::pair<const char*, const char*> kTitanSizeNames[] = {
     {"hidden_size", "dim"},
     {"num_hidden_layers", "n_layers layers"},
@@ -104,9 +104,9 @@ std::string titan_config_of(const TitanSizes& sizes) {
   return json.text();
 }
 
-/// Returns `arguments` as a config.json whose model_type defaults to `name`. The settings of Kimi
-/// Delta Attention are moved into the nested object "linear_attn_config", as in Kimi Linear's
-/// config.json.
+/// Converts torchtitan's model `arguments` to the text of a Hugging Face config.json, whose
+/// model_type defaults to `name`. The settings of Kimi Delta Attention are moved into the nested
+/// object "linear_attn_config", as in Kimi Linear's config.json.
 std::string with_model_type(const JsonValue& arguments, const std::string& name) {
   constexpr std::string_view kNestedKeys = "kda_* full_attn_layers";
   JsonWriter json;
@@ -138,8 +138,8 @@ std::string with_model_type(const JsonValue& arguments, const std::string& name)
 
 std::optional<PrintedFlavor> titan_flavor_in(std::string_view line) {
   const std::string_view rest = text_after(line, "- Building ").value_or("");
-  // Treat "with " as optional and do not require a space before it. torchtitan 0.2.2 omits that
-  // space, and later versions print no arguments.
+  // The line has the form "Building NAME FLAVOR with ARGUMENTS". torchtitan 0.2.2 omits the space
+  // before "with", and later versions omit "with ARGUMENTS" altogether, so require neither.
   const std::size_t with = std::min(rest.find("with "), rest.size());
   const std::vector<std::string> words =
       split_at(rest.substr(0, std::min<std::size_t>(with, 200)), " ");

@@ -23,7 +23,8 @@ std::optional<PrintedFlavor> titan_flavor_in(std::string_view line);
 // arguments of Llama, Qwen3 and DeepSeek-V3 are recognized. Other models may be converted
 // incorrectly, so the caller must verify the parameter count of the result.
 std::string titan_config_of_repr(std::string_view arguments);
-/// If the arguments already use the key names of Transformers, `name` is taken as their model_type.
+/// Converts torchtitan's model arguments from JSON to the text of a config.json. If they already
+/// use the key names of Hugging Face Transformers, `name` becomes the model_type.
 std::string titan_config_of_json(const JsonValue& arguments, const std::string& name);
 
 }  // namespace stepcast

@@ -83,8 +83,9 @@ void TrainerArguments::add(const PlainLine& line) {
   const std::string_view text = bare_line(line.text);
   const std::string_view name = text.substr(0, text.find('='));
   if (!is_in_list_) {
-    // The list seems to have ended, but another process may have printed the ")". So keep accepting
-    // rows for arguments that have no value yet.
+    // A closing ")" has been seen, but it may have come from another process while this argument
+    // list was still being printed. Keep accepting "name=value" rows for arguments that have no
+    // value yet.
     if (first_line_ != 0 && text.ends_with(',') && !values_.contains(std::string(name)) &&
         std::ranges::count(kStepArguments, name) > 0)
       read_rows(text, number);
@@ -108,8 +109,9 @@ void TrainerArguments::add(const PlainLine& line) {
   }
 }
 
-/// Stores the value of each of kStepArguments that occurs in `text`, and records truncated values
-/// in `broken_`. Returns whether a complete value was found.
+/// Stores the value of each Trainer argument in `text` that affects a training step
+/// (kStepArguments). Records arguments with truncated values in `broken_`. Returns whether a
+/// complete value was found.
 bool TrainerArguments::read_rows(std::string_view text, int line) {
   bool has_row = false;
   for (const std::string_view name : kStepArguments) {

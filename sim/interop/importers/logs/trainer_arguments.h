@@ -43,8 +43,9 @@ class TrainerArguments {
 
   std::map<std::string, std::string> values_;
   std::map<std::string, int> broken_;  ///< line number of each corrupted row, by argument
-  /// Possible fragments of an interrupted row: each line since the last one that ended in a comma,
-  /// both alone and appended to the preceding line.
+  /// Candidates for the first half of a "name=value," row that other output interrupted. They are
+  /// the lines read since the last line that ended in a comma. Each is stored both alone and
+  /// appended to the preceding line.
   std::vector<std::string> pieces_;
   int first_line_ = 0;
   bool is_closed_ = false, is_in_list_ = false;

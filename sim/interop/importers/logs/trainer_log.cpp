@@ -66,8 +66,8 @@ struct TrainerRun {
   std::int64_t header_line = 0;  ///< line number of "Running training"; 0: not seen yet
   std::map<std::int64_t, ProgressBar> bars = {};  ///< progress bars, keyed by their total steps
   std::int64_t latest_bar = 0, latest_step = 0;
-  /// The key in `bars` of the bar that was updated last before a training loss was logged. It
-  /// identifies the training bar if the total number of steps is not logged.
+  /// The key in `bars` of the progress bar that was updated just before a training loss was logged.
+  /// If the log does not state the total number of steps, this bar is taken to be the training bar.
   std::int64_t bar_with_losses = 0;
   std::array<std::optional<double>, kMemoryTerms.size()> memory_terms = {};
   double runtime = 0, steps_per_second = 0;
@@ -128,9 +128,9 @@ class TrainerLogReader final : public LogReader {
       log.work.flops = run_.flops / static_cast<double>(run_.total_steps());
     if (const auto bar = training_bar(); bar != run_.bars.end() && log.steps.empty())
       log.steps = std::move(bar->second.steps());
-    // The logged steps per second have only three decimals, so slow runs use the runtime instead.
-    // Resumed runs are skipped, because the Trainer wrongly counts the steps before the checkpoint
-    // in their throughput.
+    // The logged steps per second are rounded to three decimals, so use the runtime for slow runs.
+    // Derive no step time for a resumed run, because the Trainer wrongly includes the steps before
+    // the checkpoint in its throughput.
     if (!run_.is_resumed && run_.steps_per_second >= 0.1)
       log.whole_run_seconds_per_step = 1 / run_.steps_per_second;
     else if (!run_.is_resumed && run_.steps_per_second > 0 && run_.total_steps() > 0)
@@ -144,8 +144,9 @@ class TrainerLogReader final : public LogReader {
   }
 
  private:
-  /// Handles a message that starts a run. Every node prints it, so the collected data is discarded
-  /// only if training steps have been seen already.
+  /// Handles the log message that announces a training run. Every node prints this message, so a
+  /// repetition is not necessarily a new run. The data collected so far is discarded only if it
+  /// includes training steps.
   void begin_run() {
     if (run_.has_trained) run_ = {};
     run_.bars.clear();
@@ -178,8 +179,9 @@ class TrainerLogReader final : public LogReader {
 
   /// Reads one of the "label = number" lines that the Trainer prints after "Running training".
   void read_header(const PlainLine& line) {
-    // Discard the previous header number if this line ends in digits, since interleaved output may
-    // have split that number. The Trainer's own lines, with " = " or "batch size", are exempt.
+    // Interleaved output can split a number across two lines. If this line ends in digits, they may
+    // be the rest of the previous header line's number, so discard that number. This does not apply
+    // to the Trainer's own lines, which contain " = " or "batch size".
     const std::string_view text = bare_line(line.text);
     if (run_.last_header_line && !line.has(" = ") && !line.has("batch size") &&
         is_rest_of_number(text.substr(text.rfind(' ') + 1)))
@@ -242,11 +244,13 @@ class TrainerLogReader final : public LogReader {
       is_trainer_ = run_.has_trained = true;
       run_.log.steps.add({.step = count_after(line.text, "{'step'", ","), .value = *seconds});
     }
-    // Read the runtime only from the dictionary. The metrics table prints h:mm:ss, whose hours
-    // would be parsed as seconds.
+    // The Trainer prints its final metrics both as a Python dictionary and as a table. Read the
+    // runtime only from the dictionary, because the table has h:mm:ss, whose hours would be parsed
+    // as seconds.
     if (const auto runtime = dictionary_number(line.text, "train_runtime")) run_.runtime = *runtime;
     run_.has_final_dictionary |= line.has("'train_runtime'");
-    // Prefer the dictionary to the metrics table, in which a truncated number cannot be detected.
+    // Prefer the printed dictionary to the table. Only the dictionary has a delimiter after each
+    // number, which shows that the number is not truncated.
     if (const auto rate = run_.has_final_dictionary
                               ? dictionary_number(line.text, "train_steps_per_second")
                               : number_after(line.text, "train_steps_per_second", " "))
@@ -283,7 +287,8 @@ class TrainerLogReader final : public LogReader {
   }
 
   TrainerRun run_;
-  std::map<std::string, std::string> announced_;  ///< settings logged since training last started
+  /// Logged Trainer settings that are not yet assigned to a run.
+  std::map<std::string, std::string> announced_;
   bool is_trainer_ = false, is_before_training_ = false, has_argument_rows_ = false;
 };
 

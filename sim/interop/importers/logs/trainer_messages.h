@@ -1,6 +1,6 @@
 // Extracts settings from the messages that Transformers, DeepSpeed and LLaMA-Factory log before
-// training starts. They substitute for the Trainer's argument list, which most programs do not
-// print.
+// training starts. This is needed because most training scripts do not print the Trainer's
+// arguments.
 #pragma once
 
 #include <map>

@@ -12,10 +12,12 @@
 namespace stepcast {
 namespace {
 
-/// For these keys the first occurrence is used, which is the top-level value of the state.
+/// Top-level keys of trainer_state.json. If such a key occurs several times, the first occurrence
+/// is the top-level one, and is used.
 constexpr std::string_view kStateKeys =
     "epoch global_step max_steps num_train_epochs train_batch_size";
-/// For these keys the last occurrence is used, because a resumed run appends to the history.
+/// The keys of run totals. A resumed run appends new totals to the history, so the last occurrence
+/// of each key is used.
 constexpr std::string_view kTotalKeys =
     "train_runtime train_samples_per_second train_steps_per_second train_loss total_flos "
     "num_input_tokens_seen eval/runtime";
@@ -44,8 +46,9 @@ double resumed_step(const std::vector<HistoryEntry>& history, double train_loss,
     const double loss = losses[i].loss.value_or(0), count = losses[i].step - losses[i - 1].step;
     if (loss * count > rest) {
       const double step = std::round(losses[i].step - rest / loss);
-      // Treat a step in the first 3 % of the run as "not resumed". A difference that small can come
-      // from rounded losses and from the steps after the last history entry.
+      // If the estimated resume step is within the first 3 % of the run, report no resumption. The
+      // estimate can be off by that much, because logged losses are rounded and the steps after the
+      // last history entry have no logged loss.
       return step > 0.03 * steps ? std::min(step, steps - 1) : 0;
     }
     rest -= loss * count;
@@ -80,8 +83,8 @@ class TrainerStateReader final : public LogReader {
     log.total_steps = std::llround(value("max_steps"));
     const Number micro_batch = numbers_["train_batch_size"];
     log.state(RunFact::kMicroBatch, std::llround(micro_batch.value), micro_batch.line);
-    // train_results.json has no step count, so derive it from the steps per second. That value has
-    // only three decimals, so it is not used for very slow runs.
+    // train_results.json has no step count, so derive it from the steps per second. That value is
+    // rounded to three decimals, which is too coarse for very slow runs.
     if (value("global_step") == 0 && value("train_steps_per_second") >= 0.05)
       numbers_["global_step"].value =
           std::round(value("train_steps_per_second") * value("train_runtime"));

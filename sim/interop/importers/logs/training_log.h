@@ -49,7 +49,7 @@ struct LoggedFact {
 /// The peak memory of the most loaded rank among those in the log. A size is zero if not logged.
 struct LoggedMemory {
   Bytes allocated{0}, reserved{0};
-  std::int64_t rank = -1;      ///< -1: unknown
+  std::int64_t rank = -1;      ///< the rank that reached this peak; -1 if unknown
   bool is_rank_local = false;  ///< whether `rank` is a node-local rank
   /// Whether the peak covers only the first training step. Such a peak may be too low, because the
   /// optimizer allocates its state only at the end of that step.
@@ -64,7 +64,8 @@ struct TrainingLog {
 
   /// The logged step times in seconds. For torchtitan, the values are seconds per token on one GPU.
   StepSeries steps = {};
-  /// The number of initial reports whose times include the run's start-up and must be discarded.
+  /// The number of entries at the start of `steps` that include the run's start-up time and must be
+  /// discarded.
   std::size_t unusable_reports = 1;
   /// For torchtitan, the tokens per step and GPU, computed from the logged throughput and time
   /// stamps.
@@ -72,8 +73,9 @@ struct TrainingLog {
   /// The Trainer's total runtime divided by its number of steps, including warm-up and checkpoint
   /// saves; 0 if not logged.
   double whole_run_seconds_per_step = 0;
-  /// The duration of the last evaluation if `whole_run_seconds_per_step` still includes the time of
-  /// all evaluations; otherwise 0.
+  /// The duration of the last evaluation, from which the caller can estimate the evaluation time
+  /// that `whole_run_seconds_per_step` includes. It is 0 if there is no evaluation time left to
+  /// subtract.
   double included_evaluation_seconds = 0;
   /// The step at which the run was resumed, inferred from its losses. It is 0 if the run is not
   /// known to have been resumed.
@@ -85,7 +87,9 @@ struct TrainingLog {
   std::optional<ArgumentTable> megatron_arguments = {};
   std::vector<std::string> megatron_command = {};  ///< the command that a script echoed, if any
   LoggedModel model = {};
-  std::string rl_sign = {};            ///< the evidence that the run is RL; empty if there is none
+  /// The name of a logged metric or argument that shows that the run is reinforcement learning;
+  /// empty if there is none.
+  std::string rl_sign = {};
   std::string torchtitan_config = {};  ///< the logged configuration as JSON, or empty
   /// The settings found in torchtitan's start-up messages, as a map from configuration key to
   /// value.
@@ -96,8 +100,11 @@ struct TrainingLog {
   /// The Trainer arguments that affect a training step, as the key-value pairs that the `--set`
   /// option accepts.
   std::map<std::string, std::string> trainer_arguments = {};
-  std::map<std::string, std::string> trainer_settings = {};  ///< settings stated by log messages
-  bool has_stray_arguments = false;       ///< argument rows appear outside any recognized list
+  /// The Trainer settings that other log messages reveal, outside the printed list of arguments.
+  std::map<std::string, std::string> trainer_settings = {};
+  /// Whether the log has lines that look like Trainer arguments, such as
+  /// "gradient_checkpointing=...", although no list of arguments could be parsed.
+  bool has_stray_arguments = false;
   std::int64_t trainable_parameters = 0;  ///< as the Trainer logs them; 0: not logged
   /// The number of samples in the Trainer's data set, and the length of the run in steps and
   /// epochs. Each is 0 if unknown. Only trainer_state.json provides `total_steps`.

@@ -66,9 +66,9 @@ bool is_indented_like_row(std::string_view line) {
   return (name == 2 || name == 3) && std::islower(static_cast<unsigned char>(line[name])) != 0;
 }
 
-/// Returns whether interleaved output has corrupted the name of `row`, or a value of False or None.
-/// Other corrupted values need no check here, because they are rejected when the flag's value is
-/// parsed.
+/// Returns whether other output was printed into the middle of the row's name, or of its value if
+/// that value is False or None. Other corrupted values need no check here, because parsing the
+/// flag's value rejects them later.
 bool has_output_inside(std::string_view line, const LoggedArgument& row) {
   const auto [name, value] = row;
   if (value.find(' ') != std::string_view::npos)
@@ -95,7 +95,8 @@ bool is_heading_or_footer(std::string_view line) {
   return line.find("rguments ---") != std::string_view::npos;
 }
 
-/// Returns the "12: " that srun puts before the output of a task, or an empty string.
+/// Returns the task label, such as "12: ", that srun has put at the start of `line`, or an empty
+/// string.
 std::string_view srun_label(std::string_view line) {
   const std::size_t digits = line.find_first_not_of(' ');
   const std::size_t end = line.find_first_not_of("0123456789", digits);
@@ -107,8 +108,8 @@ std::string_view srun_label(std::string_view line) {
 /// Returns whether `piece` continues the table row that starts in `held`, the buffered previous
 /// line. srun can split a row across lines.
 bool continues_row(std::string_view held, std::string_view piece) {
-  // srun can also split a line inside torchrun's prefix, such as "[default0]:". If `held` has no
-  // more than that prefix, the row is still to come.
+  // srun can also split a line inside torchrun's prefix, such as "[default0]:". If `held` is only
+  // such a prefix or the start of one, the row itself has not begun, so `piece` continues the line.
   if (held.starts_with('[') && held.find(' ') == std::string_view::npos) return true;
   if (has_whole_row(piece)) return false;
   const auto begun = logged_argument(held);

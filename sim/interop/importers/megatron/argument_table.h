@@ -70,10 +70,12 @@ class ArgumentTableReader {
   std::optional<ArgumentTable> last_;
 };
 
-/// Returns the number in "using world size: 16, ...", which precedes the table, or 0.
+/// Returns the world size from a log line such as "using world size: 16, ...", which Megatron-LM
+/// prints before its table of arguments. Returns 0 for any other line.
 std::int64_t announced_world_size(std::string_view line);
 
-/// Returns the last table of arguments in `text`, if there is one. Throws as add_line() does.
+/// Returns the last table of arguments in the log `text`, if there is one. Throws Error(kInput) if
+/// a table has more than 200,000 arguments.
 std::optional<ArgumentTable> last_argument_table(std::string_view text, const std::string& file);
 
 }  // namespace stepcast

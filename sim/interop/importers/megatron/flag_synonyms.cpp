@@ -15,8 +15,8 @@ void translate_synonyms(FlagList& flags) {
     const Flag* const source = flags.find(written.front());
     if (source == nullptr || has_no_effect(flags, *source)) continue;
     if (written.size() > 1 && flags.word(written.front()) != written.back()) continue;
-    // Do not let a synonym in the file override a flag given with --set. Flags from --set have line
-    // number 0.
+    // If the user gave a flag with --set, do not let an alternative name for it in the imported
+    // file override that value. Flags from --set have line number 0.
     if (const Flag* const own = flags.find(meaning.front());
         own && own->line == 0 && source->line > 0)
       continue;

@@ -138,7 +138,8 @@ void read_dispatch(FlagList& flags, FrameworkRun& run) {
   ExpertPlan& plan = run.plan.experts;
   plan.ranks = flags.whole("--expert-model-parallel-size", 1);
   plan.tensor_ranks = flags.whole("--expert-tensor-parallel-size", 0);
-  // With MindSpeed's flag, tensor-parallel ranks hold different experts instead of sharding them.
+  // With this MindSpeed flag, each tensor-parallel rank holds different experts instead of a shard
+  // of the same experts.
   if (flags.has("--moe-tp-extend-ep") && run.plan.tp > 1) {
     plan.ranks *= run.plan.tp;
     plan.tensor_ranks = 1;

@@ -56,8 +56,8 @@ void refuse_switches_that_may_be_off(FlagList& flags) {
 }
 
 /// Throws if any problems were recorded in `flags`. If a problem concerns layers or the pipeline,
-/// the error also lists the unknown flags whose names mention layers or stages. They may belong to
-/// a fork that allows a layout which Megatron-LM rejects.
+/// the error also lists the unknown flags whose names mention layers or stages. Those flags may
+/// come from a fork of Megatron-LM that accepts a layer layout that the upstream version rejects.
 void raise_with_unknown_plan_flags(FlagList& flags) {
   try {
     flags.raise_problems();

@@ -17,7 +17,9 @@ struct Vocabulary {
   std::string_view tokenizer;
   std::int64_t size;
   std::string_view file_flag;  ///< the flag that gives the path of the vocabulary file
-  std::string_view words;      ///< words expected in the standard file's name (`*` allowed)
+  /// Words that may appear in the name of the standard vocabulary file; `*` is a wildcard. Other
+  /// words suggest a custom vocabulary.
+  std::string_view words;
 };
 /// The standard vocabulary size of each known tokenizer type.
 constexpr std::array kVocabularies = {
@@ -54,7 +56,8 @@ bool names_other_vocabulary(std::string path, const Vocabulary& usual) {
   return !is_named && folder.find("tokenizer") != std::string::npos && has_other_word(folder);
 }
 
-/// Returns the tokenizer that the flags name, or else the default of the program.
+/// Returns the value of --tokenizer-type. Without that flag, infers the tokenizer from the training
+/// script's name or from --merge-file, and returns "" if neither applies.
 std::string tokenizer_of(FlagList& flags) {
   if (flags.word(kProgramFlag).ends_with("pretrain_bert.py"))
     return flags.word("--tokenizer-type", "BertWordPieceLowerCase");
@@ -73,9 +76,9 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", 0));
   model.vocab_size = padded > 0 ? padded : said + more;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
-  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary file, so record the
-  // assumption that the file has that size. No note is needed if the user gave the size with --set
-  // (line 0).
+  // If the tokenizer has a vocabulary file, Megatron-LM takes the size from that file and ignores
+  // --vocab-size. Report the assumption that the two agree, unless the user passed the size to
+  // stepcast with --set (such a flag has line number 0).
   if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
       said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
     run.assumed.push_back(

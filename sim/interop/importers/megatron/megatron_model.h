@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// Sets the model of `run`, except for experts and latent attention. The sequence length must
+/// Reads the model's dimensions and architecture from Megatron-LM's `flags` into `run.model`,
+/// except for the MoE and multi-head latent attention settings. The run's sequence length must
 /// already be set.
 void read_megatron_model(FlagList& flags, FrameworkRun& run);
 

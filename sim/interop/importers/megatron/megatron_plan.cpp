@@ -236,16 +236,16 @@ std::int64_t bucket_elements_of(FlagList& flags) {
   return elements && *elements > 0 ? *elements : flags.whole("--ddp-bucket-size", 0);
 }
 
-/// Overrides the stack's vocab_divisor if the run's flags pad the vocabulary to a different size
-/// than the default divisor does.
+/// Sets vocab_divisor, the multiple to which the vocabulary is padded, from the run's flags. Leaves
+/// it unset if the default divisor gives the same padded size.
 void read_vocabulary_padding(FlagList& flags, FrameworkRun& run) {
   const std::int64_t usual = Traits().vocab_divisor;
   // Fall back to the default divisor if the flag's value is not a known number. That is safe
   // because padding changes the vocabulary size only slightly.
   std::int64_t divisor =
       number_of<std::int32_t>(flags.word("--make-vocab-size-divisible-by")).value_or(usual);
-  // These flags give the final vocabulary size, so add no padding. --no-pad-vocab-size is not
-  // checked, because it only defers the padding to the model.
+  // These flags give the final vocabulary size, so add no padding. --no-pad-vocab-size is
+  // deliberately ignored: with that flag, the model still pads the vocabulary later.
   if (!flags.from_log && (flags.has("--padded-vocab-size") || flags.has("--pad-vocab-size-to")))
     divisor = 1;
   const auto padded = [&](std::int64_t by) {

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Words in the names of programs whose models have a gated MLP, RMSNorm and no position table.
+/// Patterns for the words in a training script's file name that suggest a Llama-like model: one
+/// with a gated MLP, RMSNorm and no learned position embedding.
 constexpr std::string_view kLlamaLikeNames =
     "llama* *llama mistral mixtral qwen* baichuan* internlm* aquila* chatglm* deepseek* gemma*";
 
@@ -18,7 +19,8 @@ std::string program_file(FlagList& flags) {
   return path.substr(path.rfind('/') + 1);
 }
 
-/// Returns the file name of the program, or "" if there is none or it is Megatron-LM's own.
+/// Returns the file name of the training script, or "" if there is no script or it is one that
+/// Megatron-LM ships.
 std::string unknown_program(FlagList& flags) {
   std::string name = program_file(flags);
   if (is_listed(name, "pretrain_gpt pretrain_gpt.py pretrain_gpt2.py *pretrain_bert.py")) return "";

@@ -15,14 +15,15 @@ bool has_word_among(const std::string& name, std::string_view words);
 /// Returns whether the program's file name contains "bert", ignoring case.
 bool runs_bert_program(FlagList& flags);
 
-/// Records an error in `flags` if the program is unrecognized and lacks --hidden-size or
-/// --num-attention-heads, which Megatron-LM requires. `flags` must hold the complete command line.
+/// Records an error in `flags` if the training script's name is unrecognized and the command lacks
+/// --hidden-size or --num-attention-heads, which Megatron-LM requires. `flags` must hold the
+/// complete command line.
 void refuse_program_without_sizes(FlagList& flags);
 
-/// If the program is not one of Megatron-LM's own, checks that its name is consistent with
-/// `run.model`, the model that the flags describe. A clear mismatch is recorded as an error in
-/// `flags`, and a possible mismatch is added to `run.unknown`. `run.assumed` notes the assumption
-/// that the program builds that model.
+/// If the training script is not one of Megatron-LM's own, checks that its file name is consistent
+/// with `run.model`, the model that the flags describe. A clear mismatch is recorded as an error in
+/// `flags`, and a possible mismatch is added to `run.unknown`. Also notes in `run.assumed` that the
+/// script is assumed to build that model.
 void check_megatron_program(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

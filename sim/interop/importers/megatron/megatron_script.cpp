@@ -30,9 +30,9 @@ constexpr std::string_view kFlagsWithValues =
     "--lr-warmup-init --seed --split --weight-decay --clip-grad --loss-scale --hysteresis "
     "--rank --dist-url --train-data --valid-data --dataset --make-vocab-size-divisible-by";
 
-/// Boolean flags, which take no value even if they match the patterns above. An unresolved shell
-/// argument after such a flag cannot be skipped as its value, because it may expand to another
-/// flag.
+/// Boolean flags, which take no value even if their names match kFlagsWithNames or
+/// kFlagsWithValues. If a shell argument after such a flag cannot be evaluated, it must not be
+/// ignored as if it were the flag's value, because it may expand to another flag.
 constexpr std::string_view kSwitches =
     "--no-* --use-* --disable-* --enable-* --allow-* --auto-* --reset-* --*-to-tensorboard "
     "--log-world-size --log-batch-size --padded-samples";

@@ -83,8 +83,8 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
                  "= " + name + " is not supported; known: adam, sgd, lamb, muon, ademamix, lion");
 }
 
-/// Environment variables of the system, launchers and libraries, as opposed to those that may
-/// configure a fork of Megatron-LM.
+/// Patterns for the environment variables of the system, launchers and libraries. Any other
+/// variable may be a setting of a Megatron-LM fork.
 constexpr std::string_view kCommonVariables =
     "*PATH *_DIR *_HOME *_ROOT *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
     "*_NUM_THREADS *NODES *_PER_NODE WORLD_SIZE CC CXX LANG LC_* LD_* TZ TMPDIR PYTHON* LOGLEVEL "
@@ -92,8 +92,9 @@ constexpr std::string_view kCommonVariables =
     "CUDNN* NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* "
     "TRITON_* HF_* TRANSFORMERS_* TOKENIZERS_* WANDB_*";
 
-/// Applies or reports the environment variables, exported by the launch script, that can affect a
-/// training step.
+/// Handles the environment variables that the launch script exports. XLA_USE_BF16 sets the
+/// precision of `run`. Other variables that may affect the training step are not modeled, and are
+/// reported to the user.
 void read_environment(const FlagList& flags, FrameworkRun& run) {
   std::string unknown;
   for (const auto& [name, value] : flags.environment) {

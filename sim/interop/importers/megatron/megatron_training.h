@@ -6,7 +6,7 @@
 
 namespace stepcast {
 
-/// Sets the training settings and the kernel launch mode of `run`.
+/// Reads Megatron-LM's training flags into `run`, including whether CUDA graphs are used.
 void read_megatron_training(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

@@ -109,7 +109,8 @@ constexpr ValueRow<std::string_view> kNemoPrecisions[] = {
 constexpr ValueRow<std::string_view> kFp8Formats[] = {{"false", ""},
                                                       {"true hybrid e4m3", "--fp8-format=hybrid"}};
 constexpr ValueRow<std::string_view> kFp4Formats[] = {{"false", ""}, {"e2m1", "--fp4-format=e2m1"}};
-/// The recipes of megatron/bridge/training/mixed_precision.py.
+/// Maps Megatron Bridge's mixed-precision presets (megatron/bridge/training/mixed_precision.py) to
+/// Megatron-LM flags.
 constexpr ValueRow<std::string_view> kBridgeRecipes[] = {
     {"none", ""},
     {"bf16_mixed", "--bf16"},
@@ -309,8 +310,8 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
   if (config_.word(group) != config_.word("model.pipeline_model_parallel_size") &&
       config_.has("model.virtual_pipeline_model_parallel_size"))
     add_value(group, "--microbatch-group-size-per-virtual-pipeline-stage");
-  // In NeMo's own layers, unlike Megatron Core's, the "block" method also limits selective
-  // recomputation, so a block of 0 layers disables it.
+  // The "block" method recomputes only a given number of layers. In NeMo's own layers, unlike
+  // Megatron Core's, that limit also applies to selective recomputation, so 0 layers disables it.
   if (config_.word("model.activations_checkpoint_method") == "block" &&
       config_.word("model.activations_checkpoint_num_layers") == "0" &&
       !config_.on(config_.first_of("model.mcore_gpt model.mcore_bert")))
@@ -338,8 +339,8 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
   const Plan& plan = run.plan;
   const std::int64_t expert_tp =
       plan.experts.tensor_ranks > 0 ? plan.experts.tensor_ranks : plan.tp;
-  // The number of nodes is not given. Assume one node if its GPUs fit the parallelism degrees.
-  // Otherwise leave the GPU count at 0, so that the user is asked for it.
+  // The config does not give the number of nodes. Assume one node if its GPU count is a multiple of
+  // the GPUs per model replica. Otherwise set the GPU count to 0, so that the user is asked for it.
   if (per_node % config_.gpus_of({plan.tp, plan.cp, plan.pp}) != 0 ||
       per_node % config_.gpus_of({plan.experts.ranks, expert_tp, plan.pp}) != 0)
     run.num_gpus = 0;
@@ -427,8 +428,9 @@ FrameworkRun read_nemo_run(FlagList& settings, const FrameworkOptions& options) 
 FrameworkRun read_bridge_run(FlagList& settings, const FrameworkOptions& options) {
   FrameworkRun run = NemoReader(settings).read(options);
   run.stack = "megatron-bridge";
-  // A saved run_config.yaml has every field. A file without these fields only overrides an unknown
-  // recipe, so tell the user which defaults were assumed.
+  // A saved run_config.yaml lists every field. A file that lacks these two holds only overrides for
+  // a Megatron Bridge recipe, which is unknown here. Tell the user which defaults were assumed
+  // instead.
   if (!settings.has("model.normalization") || !settings.has("model.gated_linear_unit"))
     run.assumed.push_back(assumption_note(
         "provider_defaults",

@@ -30,8 +30,8 @@ FlagList with_current_titan_names(const FlagList& settings) {
   return current;
 }
 
-/// torchtitan flavors that are imported as a built-in stepcast model with the same dimensions. The
-/// import reports the match as an assumption.
+/// Maps torchtitan model sizes ("flavors") to built-in stepcast models with the same dimensions.
+/// The importer tells the user that it assumed this match.
 constexpr TitanFlavor kSimilarFlavors[] = {{"llama3", "1B", "llama3.2-1b"},
                                            {"llama3", "3B", "llama3.2-3b"},
                                            {"llama3", "8B_flex", "llama3-8b"},
@@ -60,7 +60,7 @@ constexpr FieldSettings kTitanSources[] = {
     {"training.global_batch_size",
      "training.global_batch_size training.num_tokens_per_train_step training.local_batch_size"}};
 
-/// The keys with which torchtitan has specified batches in tokens since 2026.
+/// The torchtitan keys, added in 2026, that specify batch sizes in tokens instead of sequences.
 constexpr std::string_view kTokenBatchKeys = "training.max_context_length training.num_tokens_*";
 
 constexpr ValueRow<Dtype> kTitanDtypes[] = {{"bfloat16", Dtype::kBf16}, {"float32", Dtype::kFp32}};
@@ -188,8 +188,9 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     run_.shipped_model.clear();
     run_.model = *printed;
     num_layers_ = printed->num_layers;
-    // Mark the model as guessed unless the parameter counts match almost exactly. Even a few extra
-    // parameters indicate custom layers, which may take much more time.
+    // Mark the model as guessed unless the logged parameter count almost exactly matches that of a
+    // standard decoder with the logged sizes. Even a few extra parameters indicate custom layers,
+    // which may take much more time.
     constexpr double kBuffers = 2e-5;
     if (!has_titan_parameters(*printed, logged.parameters, kBuffers))
       run_.guessed.emplace_back("--model FILE");
@@ -286,8 +287,8 @@ void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
   settings_.require_one_of("parallelism.data_parallel_type", "fsdp ddp");
   settings_.require_one_of(kReshard, "default always never");
   const bool offloads = settings_.on("training.enable_cpu_offload");
-  // A shard degree of -1 (0 here) means all ranks left over by the other parallelism degrees. If
-  // that is a single rank, nothing is sharded.
+  // torchtitan's FSDP shard degree of -1, stored as `shards` = 0, uses all ranks that the other
+  // parallelism degrees leave over. If only one rank is left per group, nothing is sharded.
   const bool has_one_shard =
       shards == 1 || (shards == 0 && groups > 1 &&
                       options.num_gpus == settings_.gpus_of({groups, plan.tp, plan.cp, plan.pp}));
@@ -343,8 +344,8 @@ std::string TorchtitanReader::recompute_by_mode() {
   settings_.require_one_of(kMode, "none full selective");
   std::string mode = lower_case(settings_.word(kMode, "selective"));
   if (mode != "selective") return mode;
-  // Versions with a model_spec no longer have selective_ac_option and always checkpoint per
-  // operator, so default to "op" for them.
+  // Versions of torchtitan whose config has a model_spec section lack selective_ac_option. Their
+  // selective activation checkpointing is always per operator ("op").
   if (settings_.word(kOption, has_model_spec_ ? "op" : "2") == "op") return "by_operator";
   const std::int64_t period = settings_.count(kOption, 2);
   return period == 1 ? "full" : "every " + std::to_string(period);

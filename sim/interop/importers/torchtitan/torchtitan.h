@@ -1,4 +1,5 @@
-// Imports a torchtitan run from its config, in TOML or in the JSON that it writes.
+// Imports a torchtitan run from its configuration: either a TOML file, or the JSON that torchtitan
+// writes.
 #pragma once
 
 #include <string_view>

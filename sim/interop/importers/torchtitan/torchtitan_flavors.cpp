@@ -20,7 +20,8 @@ std::optional<Model> printed_titan_model(const LoggedModel& logged) {
   try {
     model = read_model(parse_json(logged.config, "").root(), problems);
   } catch (const Error&) {
-    return std::nullopt;  // Two logged arguments mapped to the same config.json key.
+    // Parsing fails if two logged arguments were converted to the same config.json key.
+    return std::nullopt;
   }
   model.name = logged.name;
   if (!problems.empty() || !has_titan_parameters(model, logged.parameters)) return std::nullopt;

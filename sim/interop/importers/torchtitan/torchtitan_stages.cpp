@@ -22,8 +22,8 @@ StageLayers stages_by_modules(Config& config) {
   return stages;
 }
 
-/// Returns the layers per stage from the split points of a config before mid-2025. Each split point
-/// names the layer that begins a new stage.
+/// Returns the layers per stage from pipeline_parallel_split_points, which torchtitan configs used
+/// before mid-2025. Each split point names the layer that begins a new stage.
 StageLayers stages_by_split_points(Config& config, std::int64_t num_layers) {
   constexpr const char* kPoints = "parallelism.pipeline_parallel_split_points";
   StageLayers stages;
@@ -48,8 +48,8 @@ StageLayers stages_by_split_points(Config& config, std::int64_t num_layers) {
 
 /// Returns the layers per stage as torchtitan's generate_llm_fqn_per_model_part() computes them:
 /// the embedding and the head count as layers, and the first stages get the remainder. Returns an
-/// empty vector on error, or if the split equals StageBalance::kEndsMinusOne and so needs no
-/// explicit layout.
+/// empty vector on error. Also returns it if the split is even with the embedding and the head as
+/// one layer each, because StageBalance::kEndsMinusOne already describes that split.
 StageLayers stages_by_weights(Config& config, std::int64_t num_layers, const Plan& plan) {
   constexpr const char* kPerStage = "parallelism.pipeline_parallel_layers_per_stage";
   const std::int64_t first =

@@ -14,7 +14,9 @@ namespace stepcast {
 /// A setting that affects the step time and had to be guessed, because the run's files do not
 /// specify it.
 struct GuessedSetting {
-  std::string key;     ///< the key of --set that replaces the guess; empty for the number of GPUs
+  /// The key with which the user can override the guess, as in --set KEY=VALUE. It is empty if the
+  /// guessed setting is the number of GPUs.
+  std::string key;
   std::string advice;  ///< the option as it is suggested to the user, such as "--gpus N"
 };
 

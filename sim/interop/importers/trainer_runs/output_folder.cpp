@@ -164,7 +164,8 @@ void add_wandb_model(Config& saved, RunFile& file) {
     add_saved_adapters(saved.below("peft_config.default."), file);
   else if (saved.on("quantization_config.load_in_4bit") ||
            saved.on("quantization_config.load_in_8bit") || saved.peek("peft_config*"))
-    // Assume adapters, although older versions do not record their settings.
+    // A quantized model or a peft_config entry suggests LoRA adapters. Assume that they are used,
+    // although older versions do not record their settings.
     add_saved(file, "use_peft", "true");
 }
 

@@ -1,4 +1,4 @@
-// Imports the folder that the Trainer writes: its output_dir, or one checkpoint in it.
+// Imports a run from the Hugging Face Trainer's output_dir, or from one checkpoint folder in it.
 #pragma once
 
 #include "sim/interop/importers/logs/training_log.h"
@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// Returns whether `path` is a folder, or a file that only the Trainer's output folder has.
+/// Returns whether `path` may be output of the Hugging Face Trainer: any folder, or a file such as
+/// trainer_state.json or training_args.bin.
 bool is_trainer_output(const std::string& path);
 
 /// Returns the path of the file `name` in an output folder, or else in its last checkpoint. `path`

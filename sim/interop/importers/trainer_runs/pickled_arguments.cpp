@@ -176,8 +176,9 @@ class Unpickler {
     }
   }
 
-  /// Counts a copy of `text` toward the size limit, and returns `text`. Shared references in a
-  /// pickle could otherwise expand without bound.
+  /// Adds the size of `text` to the total number of copied bytes, rejects the pickle if that total
+  /// exceeds a limit, and returns `text`. Shared references in a pickle could otherwise expand
+  /// without bound.
   const std::string& charged(const std::string& text) {
     constexpr std::size_t kMaxCopiedBytes = std::size_t{16} << 20, kBytesOfEntry = 64;
     copied_bytes_ += text.size() + kBytesOfEntry;

@@ -14,7 +14,8 @@
 namespace stepcast {
 namespace {
 
-/// The settings, by their TRL names, whose defaults are taken from a program's source code.
+/// The settings, by their names in TRL, for which the importer looks up default values in the
+/// source code of the user's training script.
 constexpr std::string_view kDefaultedKeys =
     "model_name_or_path max_length max_seq_length use_peft lora_r lora_alpha lora_dropout "
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
@@ -61,8 +62,9 @@ class TrainingProgram {
   /// Returns the default values of the program's arguments, including arguments declared in
   /// imported modules such as arguments.py.
   std::vector<Flag> defaults() const { return argument_defaults(imported_ + code_); }
-  /// Returns the keyword arguments that the extractor `find` gets from the program's calls of the
-  /// functions in kConfiguringCalls.
+  /// Returns keyword arguments from the script's calls of TrainingArguments, LoraConfig and the
+  /// other kConfiguringCalls. `find` selects and parses the arguments; for example,
+  /// literal_arguments returns those with literal values.
   std::vector<Flag> keywords(decltype(literal_arguments) find) const {
     std::vector<Flag> flags;
     for (const std::string& function : split_at(kConfiguringCalls, " "))
@@ -72,8 +74,9 @@ class TrainingProgram {
       }
     return flags;
   }
-  /// Returns the Trainer settings that the program fills from custom command-line options. For
-  /// example, `max_length=args.cutoff` yields a flag named "max_length" with the value "cutoff".
+  /// Returns the Trainer settings that the user's script takes from its own command-line options.
+  /// Each Flag holds the setting's name and, as its value, the option's name. For example,
+  /// `max_length=args.cutoff` yields "max_length" with the value "cutoff".
   std::vector<Flag> custom_names() const {
     std::vector<Flag> flags = keywords(forwarded_options);
     std::erase_if(flags, [](const Flag& flag) {
@@ -88,7 +91,8 @@ class TrainingProgram {
                                [&](const std::string& word) { return is_listed(word, words); });
   }
 
-  /// Returns whether the program adds adapters whatever its arguments are.
+  /// Returns whether the user's training script adds LoRA adapters regardless of its command-line
+  /// arguments.
   bool always_adds_adapters() const {
     if (has("get_peft_model(")) return always_runs(code_, "get_peft_model(");
     return always_runs(code_, "LoraConfig(") && always_runs(code_, ",peft_config=") &&
@@ -130,8 +134,9 @@ std::string format_of_arguments(const TrainingProgram& program, Config& argument
   if (program.is_named("llamafactory lmf") || program.has("run_exp(") ||
       arguments.has("finetuning_type") || (arguments.has("stage") && arguments.has("template")))
     return "llama-factory";
-  // If the program's source is unavailable, recognize TRL's scripts by their names and by the
-  // absence of custom arguments.
+  // If the script's source is unavailable, recognize TRL's own scripts by name. A generic name such
+  // as sft.py counts only if the command has none of the arguments that are typical of custom
+  // scripts.
   const bool is_trl = program.is_read()
                           ? program.has("SFTConfig") || program.has("DPOConfig")
                           : program.is_named("trl") ||
@@ -181,8 +186,9 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   return defaults;
 }
 
-/// If the program passes a custom option unchanged to a Trainer setting, renames that option in
-/// `arguments` to the name of the setting.
+/// If the user's script passes one of its own command-line options unchanged to a Trainer setting,
+/// renames that option in `arguments`. For example, with `max_length=args.cutoff`, "cutoff" becomes
+/// "max_length".
 void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& arguments) {
   for (const Flag& key : program.custom_names())
     if (std::ranges::find(arguments, key.name, &Flag::name) == arguments.end())
@@ -294,7 +300,8 @@ void add_training_file(const TrainingCommand& command, const std::string& script
   const std::optional<RunFile> config = take_config_file(command, script, run);
   RunFile file = config.value_or(RunFile{.format = "", .path = script, .text = "{}"});
   file.arguments = command.arguments;
-  // Drop the script's line numbers, since errors would attribute them to the config file.
+  // The arguments' line numbers refer to the launch script. Clear them, because error messages
+  // would show them as lines of the config file.
   if (config)
     for (Flag& argument : file.arguments) argument.line = 0;
   rename_custom_options(program, file.arguments);

@@ -63,7 +63,8 @@ std::vector<std::string> python_literal(std::string_view text) {
   return {};
 }
 
-/// Returns the default value that `call`, a call of field() or add_argument(), specifies.
+/// Returns the default value that `call` specifies. `call` is the source text of a call to
+/// dataclasses' field() or argparse's add_argument().
 std::vector<std::string> default_in_call(std::string_view call) {
   for (const std::string_view label : {"default=", "default_factory=lambda:"})
     for (const char before : {'(', ','})
@@ -177,12 +178,12 @@ std::vector<Flag> keyword_arguments(std::string_view code, std::string_view func
   return arguments;
 }
 
-/// Returns the option name if `text` starts with a plain reference to a parsed option: "size" for
-/// "args.size,". Returns an empty vector for any other expression.
+/// If `text` starts with a plain reference to a command-line argument, such as "args.size,",
+/// returns the argument's name: {"size"}. Returns an empty vector for any other expression.
 std::vector<std::string> option_in_expression(std::string_view text) {
   const std::vector<std::string> path = split_at(text.substr(0, text.find_first_of(",)")), ".");
-  // Spaces were removed from the statement, so keywords such as "not" and "if" are joined to
-  // adjacent names. Reject "notmodel_args.x", which would otherwise match "*_args".
+  // Spaces were removed from the statement, so `not model_args.x` arrives as "notmodel_args.x".
+  // Reject it explicitly, because it would otherwise match "*_args".
   if (path.size() != 2 || !is_listed(path[0], "args *_args") || path[0].starts_with("not") ||
       !shell::is_name(path[0]) || !shell::is_name(path[1]))
     return {};

@@ -1,4 +1,4 @@
-// Finds literal values in the text of a Python program, which is never run.
+// Extracts literal values from the source code of a Python program, without running the program.
 #pragma once
 
 #include <string>

@@ -34,8 +34,9 @@ constexpr std::string_view kKeysThatMatter =
 /// component is often enough to identify the model or file.
 constexpr std::string_view kKeysWithNames =
     "model model_name* model_id base_model deepspeed config dataset* template image_folder";
-/// Ignorable arguments that need no value. An unresolved shell argument after such a flag cannot be
-/// skipped as its value, because it may expand to another flag.
+/// Flags that do not affect the prediction and need no value. If a shell argument that could not be
+/// evaluated follows such a flag, it must not be ignored as the flag's value, because it may expand
+/// to another flag.
 constexpr std::string_view kHarmlessSwitches =
     "do_* overwrite_* use_* trust_remote_code push_to_hub plot_loss";
 
@@ -194,7 +195,8 @@ class TrainingCallReader {
     return number_of<std::uint16_t>(text).value_or(0);
   }
 
-  /// Treats `tune run OPTIONS RECIPE --config ...` as torchrun with RECIPE as its program.
+  /// Handles torchtune's `tune run OPTIONS RECIPE --config ...` by treating it as a torchrun
+  /// command whose training script is RECIPE.
   void move_past_recipe() {
     const auto config = std::ranges::find_if(
         words_, [](const shell::Field& word) { return shell::flag_name(word.text) == "--config"; });

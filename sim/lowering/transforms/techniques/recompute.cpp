@@ -17,7 +17,7 @@ StepList steps_again(const GraphSteps& steps, std::uint32_t first, std::uint32_t
   return again;
 }
 
-/// Inserts `again` before the backward steps of the operator `before`.
+/// Inserts the recomputation steps `again` just before the backward pass of operator `before`.
 void insert_before(GraphSteps& steps, std::uint32_t before, const StepList& again) {
   StepList& backward = steps.of(Pass::kBackward);
   const auto is_its = [&](const GraphStep& step) { return step.op == before && !step.again; };
@@ -93,8 +93,8 @@ StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
       step.last = std::min(step.last, casts);
       if (step.first < step.last) again.push_back(step);
     } else if (std::ranges::count(op.saved, step.exchange.to.tensor) > 0) {
-      // A ring exchange gathers the input in chunks between the GEMMs. Repeating it would also
-      // repeat all those GEMMs, so recompute nothing for this operator.
+      // Here the input is gathered by a ring exchange, whose chunks are interleaved with the GEMMs.
+      // Gathering it again would repeat all those GEMMs, so recompute nothing for this operator.
       if (step.exchange.kind != CollectiveKind::kAllGather) return {};
       again.push_back(step);
     }
@@ -159,8 +159,8 @@ void recompute_layer(const OperatorGraph& graph, GraphSteps& steps) {
 }
 
 /// Recomputes a layer only up to the last operator that saves a tensor for the backward pass. If
-/// that operator is a linear layer, its GEMM is skipped, because the input is saved before the GEMM
-/// runs.
+/// that operator is a linear layer, its GEMM is not recomputed, because the saved tensor is the
+/// GEMM's input.
 void recompute_layer_until_saved(const OperatorGraph& graph, GraphSteps& steps) {
   auto end = static_cast<std::uint32_t>(graph.operators.size());
   while (end > 0 && graph.operators[end - 1].saved.empty()) --end;

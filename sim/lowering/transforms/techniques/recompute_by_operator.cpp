@@ -24,8 +24,8 @@ constexpr Kernels kAll{0, std::numeric_limits<std::uint32_t>::max()};
 /// their outputs. The outputs of grouped GEMMs and of torchao's FP4 GEMM are never saved;
 /// all-to-all outputs are saved if `list.all_to_alls` is set.
 ///
-/// The QKV projection is one GEMM here. torchtitan uses three GEMMs and recomputes the key
-/// projection. That recomputation is about 2 % of a layer's work and is ignored.
+/// stepcast models the QKV projection as one GEMM, whereas torchtitan uses three and recomputes the
+/// key projection. That recomputation is about 2 % of a layer's work and is ignored.
 std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list) {
   std::vector<Kernels> again;
   std::size_t products = 0;
@@ -51,8 +51,8 @@ std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list)
   return again;
 }
 
-/// Removes from `again` the operators whose outputs neither the backward pass nor another
-/// recomputed operator reads.
+/// Cancels the recomputation of operators whose outputs are read neither by the backward pass nor
+/// by another recomputed operator. `again` holds the kernels to recompute for each operator.
 void leave_out_unread(const OperatorGraph& graph, std::vector<Kernels>& again) {
   std::vector<bool> read(graph.tensors.size(), false);
   const auto note = [&](const std::vector<TensorId>& tensors) {

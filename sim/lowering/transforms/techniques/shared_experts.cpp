@@ -18,8 +18,8 @@ class MoeBlock {
     return nullptr;
   }
 
-  /// Overlaps computation with a collective: moves the steps of all operators with the role
-  /// `beside` to just before the step that waits for the operator with the role `collective`.
+  /// Overlaps the operators with the role `beside` with the collective that has the role
+  /// `collective`. Moves their entries in `list` to just before the wait for that collective.
   void put_beside(StepList& list, OperatorRole collective, OperatorRole beside) const {
     const auto is_moved = [&](const GraphStep& step) { return has_role(step, beside); };
     StepList moved;
@@ -56,10 +56,10 @@ void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps) {
     block.put_beside(forward, kDispatch, kSharedUp);
     block.put_beside(forward, kCombine, kSharedDown);
     block.put_beside(backward, kCombine, kSharedDown);
-    // The shared expert's first GEMM normally overlaps with the dispatch. If the dispatch writes
-    // the same input gradient, as the reduce-scatter of the "all_gather" dispatcher does, overlap
-    // the GEMM with the combine instead. `up->inputs` is empty if a frozen block needs no input
-    // gradient.
+    // In the backward pass, the shared expert's first GEMM normally overlaps with the dispatch.
+    // That would be a race if both write the gradient of the block's input, as with the
+    // reduce-scatter of the "all_gather" dispatcher. Then overlap the GEMM with the combine
+    // instead. `up->inputs` is empty if a frozen block needs no input gradient.
     const bool conflicts =
         !up->inputs.empty() &&
         std::ranges::count(block.find(kDispatch)->exchanges, Slot{up->inputs.front(), true},

@@ -21,9 +21,9 @@ inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp
 /// Returns the number of forward kernels of a linear operator that quantize its input, before its
 /// first GEMM.
 std::uint32_t num_input_casts(const Operator& op);
-/// Returns the steps that recompute the quantized or all-gathered copy of the input that linear
-/// operator `index` saves for its backward pass. They exclude the operator's GEMMs. The list is
-/// empty if the operator saves its input unchanged.
+/// A linear operator may save a quantized or all-gathered copy of its input for the backward pass.
+/// Returns the steps that recompute this copy for operator `index`, without running its GEMMs. The
+/// list is empty if the operator saves its input unchanged.
 StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
                            std::uint32_t index);
 
@@ -57,9 +57,9 @@ struct SaveList {
 /// Applies per-operator activation checkpointing. Keeps the attention output and the outputs that
 /// `saved` selects, and recomputes the other activations before the layer's backward pass.
 void recompute_cheap_operators(const OperatorGraph& graph, GraphSteps& steps, SaveList saved);
-/// Marks the output of every GEMM that per-operator checkpointing does not recompute as saved,
-/// because eager PyTorch keeps it even if the backward pass never reads it. For a row-parallel
-/// GEMM, both the full-size output and the result of its reduce-scatter are saved.
+/// With per-operator activation checkpointing, eager PyTorch keeps the output of every GEMM that is
+/// not recomputed, even if the backward pass never reads it. Marks these outputs as saved. For a
+/// row-parallel GEMM, both the full-size output and the result of its reduce-scatter are saved.
 void save_outputs_of_kept_gemms(OperatorGraph& graph);
 /// Recomputes every layer from its input before its backward pass.
 void recompute_layer(const OperatorGraph& graph, GraphSteps& steps);
@@ -70,9 +70,10 @@ void recompute_layer_until_saved(const OperatorGraph& graph, GraphSteps& steps);
 /// Overlaps shared experts with the dispatch and combine of the routed experts' tokens.
 void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps);
 
-/// Overlaps a linear layer's collectives with its GEMMs: each starts as soon as its input is ready
-/// and is waited for when its result is needed. The input all-gather overlaps with the
-/// input-gradient GEMM, and the reduction of that gradient with the weight-gradient GEMM.
+/// Overlaps a linear layer's collectives with its GEMMs. Each collective starts as soon as its
+/// input is ready, and is waited for only when its result is needed. The all-gather of the input
+/// overlaps with the input-gradient GEMM, and the reduction of the input gradient overlaps with the
+/// weight-gradient GEMM.
 void overlap_exchanges(const OperatorGraph& graph, GraphSteps& steps);
 
 /// Moves weight-gradient GEMMs, and the collectives that only they need, to a separate pass (Qi et

@@ -25,7 +25,8 @@ function takeKey() {
   if (!state.has("key")) return false;
   sessionStorage.setItem("key", state.get("key"));
   state.delete("key");
-  // If the URL contained only the key, restore the state of a URL that this tab earlier failed to load without a key.
+  // "bookmark" holds the state of a link that this tab could not open because it had no access key. Return to that link
+  // if the new URL has nothing but the key.
   history.replaceState(null, "", `#${String(state) || (sessionStorage.getItem("bookmark") ?? "")}`);
   sessionStorage.removeItem("bookmark");
   return true;
@@ -93,8 +94,8 @@ async function planResults(state, view, source, { name, verdict }, run) {
 // `asked`, or else the default that `predict` chooses.
 async function givenPlanResults(state, view, asked, run) {
   if (asked.served || asked.uploaded) return planResults(state, view, asked, { name: asked.served ? "Scenario" : "Captured step" }, run);
-  // Have `predict` choose and save a complete plan first, and apply the user's edits to that plan. `predict` does not
-  // choose a plan once any plan field is set.
+  // `predict` chooses a plan only if no plan field is set. So first let it choose and save a complete plan, and then
+  // apply the user's edits to that plan.
   const chosen = await run("Choosing a plan", { ...asked, do: "choose-plan" });
   if (!chosen.ok) return chosen.exit_code === 4 ? planResults(state, view, asked, { name: "Default plan" }, run) : [chosen];
   const name = chosen.notes.some(({ code }) => code === "simplest_fitting_plan") ? "Simplest plan that fits" : "Default plan";

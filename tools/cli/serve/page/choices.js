@@ -21,16 +21,17 @@ function openedRow(rows, number) {
            verdict: !isFirst ? "" : row.meets_limits === false ? "Closest" : "Recommended" };
 }
 
-// Returns whether two rows have the same rental terms, so that one can reuse the saved scenario of the other.
-// A saved scenario has the setup time and the billing of its row, which depend on the cluster and its size.
+// Returns whether two search result rows have the same setup time, and both pay only for the GPUs and hours that they
+// use. Only then can one row reuse the scenario saved for the other, because a scenario includes its row's setup time
+// and billing, which depend on the cluster and its size.
 function isRentedAlike(a, b) {
   const paysAsUsed = (row) => row.paid_gpus === row.num_gpus && 3600 * row.paid_hours < 1.001 * row.run_time_s;
   return a.setup_s === b.setup_s && paysAsUsed(a) && paysAsUsed(b);
 }
 
-// Returns the overrides that turn the search's saved scenario into the scenario of `row`, or null if the search must
-// run again with --row. The overrides omit plan.dp, so that stepcast derives it from the GPU count and later edits need
-// not update it.
+// Returns the overrides that turn the scenario of the search's top row, which the search has saved, into the scenario
+// of `row`. Returns null if that is not possible and the search must run again with --row. The overrides omit plan.dp,
+// so that stepcast derives it from the GPU count and later edits need not update it.
 function rowFields(answer, row) {
   const saved = answer.plans?.[0] ?? rowsOf(answer)[0] ?? {}, fields = {};
   if (row.row === saved.row) return fields;
@@ -56,8 +57,9 @@ function openRow(number, view) {
   showAnswer();
 }
 
-// Returns a <slot> that shows `node` inside the shadow tree of the report in `host`, so that `node` keeps the page's
-// style. If an earlier report had a slot of this name, its node is reused, with the text that the user has typed.
+// Adds `node` as a child of `host`, and returns a <slot> that displays it in the report, which is `host`'s shadow DOM.
+// A slotted node keeps the page's CSS. If `host` already has a node for the slot `name`, that node is kept instead,
+// which preserves text that the user has typed into it.
 function slotted(host, node, name) {
   if (!host.querySelector(`[slot="${name}"]`)) host.append(Object.assign(node, { slot: name }));
   return element("slot", { name });
@@ -85,8 +87,8 @@ function addChoices(host, result) {
     addPrices(host, table, result, answer);
   }
   const { rows } = result, hasScripts = currentState().get("model") !== CAPTURED;
-  // Remove the layout class that the report chose from an estimated width. The added column widens the table, so the
-  // page measures the table itself.
+  // The report chose the table's CSS class from an estimate of its width, which does not include the column added
+  // below. Remove that class; this page measures the table's actual width instead.
   table.className = "";
   table.tHead.rows[0].append(element("th", { className: "t" }, isOffers(answer) ? "Open" : "open"));
   for (const line of table.tBodies[0].rows) {

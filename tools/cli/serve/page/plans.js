@@ -7,9 +7,10 @@ const typed = (text) => /^(\d+|true|false|null)$/.test(text) ? JSON.parse(text) 
 const valueText = (value) => typeof value === "object" ? "custom" : String(value);
 const editPairs = (edits) => [...new URLSearchParams(edits)].map(([path, value]) => [keyOf(path), typed(value)]);
 
-const planDefaults = {};  // the program's defaults for the editor's plan fields, by key
+const planDefaults = {};  // stepcast's default value of each plan field in the editor, by field name
 
-// These keys of planValues() describe the job, and are not settings.
+// The keys in the result of planValues() that are read-only facts about the job. The editor creates no control for
+// them.
 const JOB_FACTS = ["is_captured", "node_gpus", "most_gpus"];
 
 // The conditions under which the cluster controls are visible. Plan controls are not listed, because the server reports

@@ -1,4 +1,4 @@
-// The form with the model, the job and the cluster.
+// Manages the web page's main form, in which the user selects the model, the job and the cluster.
 
 const UPLOADED = "@uploaded";
 const CAPTURED = "@captured";
@@ -9,8 +9,8 @@ const pickers = [question.elements.model, question.elements.topology].map(addPic
 const plainOption = (value) => new Option(valueWords(value), value);
 const plainOptions = (values) => values.map(plainOption);
 
-// Returns the visible menu entries, with the entries marked `current` first. Names are sorted in natural order, so "8b"
-// precedes "70b".
+// Returns the visible menu entries, with current-generation models and clusters first. Names are sorted in natural
+// order, so "8b" precedes "70b".
 const menuOrder = (entries) => entries.filter((entry) => !entry.hidden)
   .sort((a, b) => b.current - a.current || a.name.localeCompare(b.name, "en", { numeric: true }));
 
@@ -80,8 +80,8 @@ function filterCandidates() {
     label.classList.toggle("filtered", !label.control.checked && !matchesQuery(label.textContent, byId("filter").value));
 }
 
-// Returns an object that tells which of the conditions in the controls' data-when attributes are true. Also deselects
-// the network comparison for RL and captured jobs, which do not support it.
+// Evaluates the conditions that the controls name in their data-when attributes, and returns the results by name. Also
+// deselects the network comparison for RL and captured jobs, which do not support it.
 function questionConditions() {
   const { model, job, cluster } = question.elements;
   const isFile = [SERVED, CAPTURED].includes(model.value), isRl = !isFile && job.value.startsWith("rl");

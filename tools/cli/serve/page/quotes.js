@@ -56,10 +56,11 @@ function showQuoteFields() {
   }
 }
 
-// Returns the clusters to compare when the user has not checked any: all clusters marked `current`, plus those with a
-// user price. `shown` lists the clusters in the displayed results. Returns an empty list if there are no user prices,
-// so that the search chooses the clusters, or if the user has priced a scenario's own cluster and only that cluster is
-// shown.
+// Returns the clusters to compare when the user has not checked any: the built-in clusters flagged as `current`, plus
+// those for which the user entered a price. `shown` lists the clusters in the displayed results. The list is empty in
+// two cases:
+// - The user has entered no prices. The search then chooses the clusters itself.
+// - Only the scenario's own cluster is shown, and the user has entered its price.
 function comparedClusters(model, shown) {
   if (quotes.size === 0 || ([SERVED, CAPTURED].includes(model) && shown.length === 1 && quotes.has(shown[0]))) return [];
   const current = [...shippedClusters.values()].filter((cluster) => cluster.current).map(({ name }) => name);
@@ -73,8 +74,8 @@ function addQuotes(request, state) {
   const compared = state.getAll(state.has("topologies") ? "topologies" : "compared");
   if (compared.length === 0 && searched.length > 0) request.fields.price = searched[0][1];
   const quoted = new Map(searched.filter(([name]) => compared.includes(name)));
-  // If the page chose the clusters, pass each cluster that has a maximum rentable GPU count as a quote at its list
-  // price. Quotes become --offers, which is the only way to cap the GPU count.
+  // Some clusters can be rented only up to a maximum GPU count. If the page chose the clusters, send these as quotes at
+  // their list price. The server passes quotes to the search with --offers, which is the only way to cap the GPU count.
   for (const name of state.has("topologies") ? [] : compared.filter((other) => !quoted.has(other)))
     if (shippedClusters.get(name)?.rented_up_to > 0) quoted.set(name, String(shippedClusters.get(name).price));
   const listed = compared.filter((name) => !quoted.has(name));
@@ -82,8 +83,8 @@ function addQuotes(request, state) {
   if (listed.length > 0) request.fields.topologies = listed.join(",");
 }
 
-// Searches at list prices, and returns `state` with the resulting clusters added to "compared". This is needed because
-// a search with the user's quotes does not search the catalog.
+// Runs a search at list prices, and returns the URL parameters `state` with the clusters it found added to "compared".
+// A search with the user's own prices does not look through the built-in clusters, so it would otherwise miss them.
 async function withCatalogRows(state, run) {
   if (!state.has("compared")) return state;
   const listed = new URLSearchParams([...state].filter(([name]) => !["searched", "compared"].includes(name)));

@@ -6,7 +6,8 @@ let shownOffers = null;
 
 const clusterOf = (answer, row) => answer.offers.find(({ name }) => name === row.offer).topology;
 
-// Returns the prices that differ from those of the search, by cluster. null stands for the list price.
+// Returns the prices that the user has changed since the search ran, keyed by cluster. A value of null means that the
+// cluster is back at its list price.
 function changedPrices(answer) {
   const searched = quotesIn(currentState(), "searched"), prices = {};
   for (const row of rowsOf(answer)) {
@@ -17,9 +18,9 @@ function changedPrices(answer) {
   return prices;
 }
 
-// Returns the result `search` with its `report` and `rows` updated for the user's prices, or null if the server has
-// terminated that search's worker process. Each row keeps its number from the original search, since --row expects that
-// number.
+// Returns the search result `search` with its `report` and `rows` updated for the prices that the user entered. Returns
+// null if the server has terminated that search's worker process. Each row keeps its number from the original search,
+// since --row expects that number.
 async function atQuotes(search) {
   if (!search.report) return search;
   const answer = JSON.parse(search.output), searched = rowsOf(answer), prices = isOffers(answer) ? changedPrices(answer) : {};

@@ -60,7 +60,8 @@ function fillReport(host, result) {
   if (result.action === "search") addChoices(host, result);
 }
 
-// Returns the buttons that save the report of the last of `results`, and the scenario of its plan.
+// Returns two download buttons: one for the HTML report of the last result, and one for the scenario file of the last
+// result that does not come from a `launch` command.
 function downloadBar(results) {
   const { report } = results.at(-1).searched ?? results.at(-1), { scenario } = results.findLast((result) => result.action !== "launch");
   return element("div", { id: "downloads", className: "bar" },

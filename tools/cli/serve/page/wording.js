@@ -28,7 +28,7 @@ const PAGE_WORDING = [
   [/(the peak is [^(]*) \(([a-z]+)[^()]*\)/g, "$1, during $2"],
   [/^padding_free;/g, "padding-free;"],
   [/\bstage 0 of 1\b/g, "each GPU"],
-  // Drop a remedy's percentage of step time, since it is relative to a plan that cannot run.
+  // In a suggested fix, drop the percent change in step time, because its baseline is a plan that cannot run.
   [/^ +[+-]\d+ % step time \((.*?)\), (.*?): (--set .*)/g, "With $3: $1 per step, in $2."],
   [/^(Q?LoRA) fits \((.*)\): --q?lora(.*)/g, (_, name, figures, settings) => `${name} fits (${figures}): choose it under “Job”${settings && `, with${settings}`}.`],
   [/\b(with|as) --(offers|price)( or --offers)?\b/g, "in the table of prices"],

@@ -1,4 +1,5 @@
-"""Liger's RMSNorm, RoPE, SwiGLU and fused linear cross-entropy for the language models of Transformers."""
+"""Capture stubs for the Liger kernels that Transformers' language models use: RMSNorm, RoPE, SwiGLU and fused linear
+cross-entropy."""
 from __future__ import annotations
 
 import functools
@@ -18,7 +19,8 @@ Tensor = Any
 
 
 class _Fused(torch.autograd.Function):
-    """One kernel whose result has the shape and dtype of its first input. Its backward kernel works in place."""
+    """A stub for a fused Liger kernel whose result has the shape and dtype of its first input. Its backward kernel
+    writes the gradients in place."""
 
     @staticmethod
     def forward(context: Any, name: str, *inputs: Tensor) -> Tensor:
@@ -67,7 +69,8 @@ class _LinearCrossEntropy(torch.autograd.Function):
 
     @staticmethod
     def backward(context: Any, gradient: Tensor) -> tuple[Any, ...]:
-        # Record the sync with which Liger checks on the host whether the incoming gradient is 1.
+        # Liger checks on the CPU whether the incoming gradient is 1. That read waits for the GPU, so record a
+        # synchronization.
         torch.cuda.current_stream().synchronize()
         return *context.saved_tensors, None
 

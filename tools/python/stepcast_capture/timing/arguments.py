@@ -87,8 +87,8 @@ class Storages:
         return torch.empty(0, dtype=dtype, device=device).set_(self._alive[number], offset, shape, strides)
 
     def _fill(self, number: int) -> None:
-        """Fills a storage with realistic values. A GPU multiplies zeros faster than real weights, and a CPU is slow at
-        the square root of a negative moment."""
+        """Fills a storage with realistic values, because the values affect the timing. A GPU multiplies zeros faster
+        than real weights, and a CPU is slow to take the square root of a negative optimizer moment."""
         values = torch.empty(0, dtype=self._made[number], device=self._device).set_(self._alive[number])
         if values.is_floating_point():
             self.randomize(values, is_positive=self._step.storages[number][1] == "optimizer_state")

@@ -1,5 +1,5 @@
-"""Synthesizes operand values for a replay, since a record contains none. The values must pass each kernel's checks, and
-make it do the same work as in training."""
+"""Generates operand values for timing recorded operators on a real device, since a capture stores no tensor contents.
+The values must pass each kernel's checks, and make the kernel do the same work as in training."""
 from __future__ import annotations
 
 import re
@@ -77,8 +77,8 @@ def _fill_integers(name: str, named: Named, argument: str, tensor: Tensor, resul
 
 
 def _fill_causal_blocks(named: Named, side: str) -> None:
-    """Writes FlexAttention's lists of blocks for a causal mask, which the capture has assumed too. `side` is "KV" for
-    the key blocks of each query block, and "Q" for the reverse."""
+    """Fills FlexAttention's block index lists with a causal mask, the same mask that was assumed during capture. `side`
+    is "KV" to list the key blocks of each query block, and "Q" to list the query blocks of each key block."""
     indices = named[f"arg_{side}_IDX"]
     rows, columns = indices.shape[-2:]
     column = torch.arange(columns, device=indices.device)
@@ -91,8 +91,8 @@ def _fill_causal_blocks(named: Named, side: str) -> None:
 
 
 def make_valid(name: str, named: Named, result_size: int) -> None:
-    """Overwrites the arguments whose values a kernel checks, such as indices. `name` is that of an operator without its
-    namespace, or "" for a compiled kernel. `result_size` is the number of elements in its recorded result."""
+    """Gives valid values to the arguments that a kernel checks, such as indices. `name` is the operator's name without
+    its namespace, or "" for a compiled kernel. `result_size` is the element count of the operator's recorded output."""
     for argument, value in named.items():
         for tensor in tensors_in([value]):
             if not tensor.numel():
@@ -103,7 +103,7 @@ def make_valid(name: str, named: Named, result_size: int) -> None:
                 _distinct(tensor).uniform_(0.05, 0.95)
             elif argument == "found_inf":  # Clear the flag, since a fused optimizer skips its update when it is set.
                 tensor.zero_()
-    if name in ("masked_scatter", "masked_scatter_"):  # The mask must not select more than the source has.
+    if name in ("masked_scatter", "masked_scatter_"):  # The mask must not select more elements than `source` has.
         mask = _distinct(named["mask"])
         selected = named["source"].numel() * mask.numel() // result_size
         mask.copy_((torch.arange(mask.numel(), device=mask.device) < selected).view(mask.shape))

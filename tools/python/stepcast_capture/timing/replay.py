@@ -62,8 +62,8 @@ def parameters_of(call: dict[str, Any], function: Any) -> list[str]:
 
 
 class Replay:
-    """Replays recorded steps. After a device fault, a method raises RuntimeError, and the journal names the faulting
-    call if it is known."""
+    """Replays recorded steps to time their operators. After a device fault, the running method raises RuntimeError. If
+    the faulting call is known, the parent process can read it from the Journal file."""
 
     def __init__(self, steps: list[Step], request: Request) -> None:
         device = "cpu" if request.gpu < 0 else "cuda"
@@ -71,8 +71,9 @@ class Replay:
         self._steps, self._device, self._request = steps, device, request
         self._journal = Journal(request, request.rank)
         self._clock = GpuClock() if device == "cuda" else CpuClock()
-        self._functions: dict[str, Any] = {}  # the function of each call key; None if it cannot run
-        self._parameters: dict[str, list[str]] = {}  # the parameter names of each call key
+        # Maps each distinct operator call (Entry.key) to the function that replays it, or to None if it cannot run.
+        self._functions: dict[str, Any] = {}
+        self._parameters: dict[str, list[str]] = {}  # the parameter names of each operator call, by Entry.key
         self._storages = Storages(steps[0], device)
         torch.set_flush_denormal(True)
         torch.backends.cuda.matmul.allow_tf32 = steps[0].header["tf32_matmul"]
@@ -92,11 +93,11 @@ class Replay:
 
     @torch.no_grad()
     def run_step(self, warms_up: bool) -> dict[str, list[Sample]]:
-        """Runs one round, and returns the samples by call key. A warm-up round inspects the operands, and measures only
-        the CPU time, while the GPU is idle."""
+        """Replays the captured step once, and returns the timing samples of each distinct operator call. With
+        `warms_up`, it inspects the operands, and measures only the CPU time of each call, on an idle GPU."""
         samples = collections.defaultdict(list)
         for step in self._steps:
-            # Free the previous pipeline stage's tensors, since all stages may not fit on one device.
+            # Free the previous pipeline stage's tensors, since one device may be too small to hold all stages.
             if len(self._steps) > 1:
                 self._storages = Storages(step, self._device)
             self._storages.begin_step()

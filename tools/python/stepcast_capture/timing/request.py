@@ -1,4 +1,5 @@
-"""Starts the worker processes that time a record. If an operator call crashes them, restarts them without it."""
+"""Starts the worker processes that time the operators of a capture record. If an operator call crashes a worker,
+restarts the workers and skips that call."""
 from __future__ import annotations
 
 import dataclasses
@@ -33,7 +34,8 @@ class Request:
     budget: float  # the time limit for the timed rounds, in seconds; 0 means no limit
     runs_compiled_code: bool
     rank: int = -1  # this worker's rank, or -1 in the parent process that starts the workers
-    # Maps each call key or operator name that must not be replayed to the reason.
+    # The operator calls that must not be replayed, each with the reason. A key identifies one call or names an
+    # operator.
     skipped: dict[str, str] = dataclasses.field(default_factory=dict)
     always_waits: bool = False  # whether to synchronize the GPU after each call in all rounds, not only in warm-up
 

@@ -1,4 +1,5 @@
-"""Parses the parts of a capture record that a replay needs. stepcast has already validated the record."""
+"""Parses the parts of a capture record that are needed to replay and time its operators on a real device. stepcast has
+already validated the record."""
 from __future__ import annotations
 
 import dataclasses
@@ -21,7 +22,8 @@ class Entry:
     outputs: list[int] = dataclasses.field(default_factory=list)
     result_size: int = 0  # the number of elements in the first output
     freed: list[int] = dataclasses.field(default_factory=list)
-    # The names of the operands that underflowed or overflowed in the warm-up, and are refilled before each call.
+    # The names of the operands that were mostly zero, or contained inf or NaN, during the warm-up. They are refilled
+    # with random values before each call, because a GPU draws less power on such values and would run too fast.
     degenerate: set[str] = dataclasses.field(default_factory=set)
 
     @functools.cached_property
@@ -84,7 +86,8 @@ def _read_rank(lines: list[str]) -> Step:
 
 
 def read_steps(file: str) -> list[Step]:
-    """Returns the predicted step of each captured rank."""
+    """Reads the capture record `file`, and returns one Step per rank: the recorded training step that stepcast uses for
+    its prediction."""
     data = pathlib.Path(file).read_bytes()
     text = (gzip.decompress(data) if data.startswith(b"\x1f\x8b") else data).decode()
     return [_read_rank(part.split("\n")) for part in text.split("\nrank ")[1:]]

@@ -16,7 +16,7 @@ from stepcast_capture.settings import UNSUPPORTED
 from stepcast_capture.timing.request import DEVICE_FAULT, Request, say
 from stepcast_capture.timing.step import Step, read_steps
 
-Round = dict[str, list[Any]]  # the samples of each call, by its key
+Round = dict[str, list[Any]]  # one replay of the step: maps each operator call's key to its timing samples
 
 
 def _rounds(request: Request, replay: Any) -> list[Round]:

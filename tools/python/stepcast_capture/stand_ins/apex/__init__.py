@@ -1,6 +1,6 @@
 """Stand-ins for the fused optimizers and norms of Apex 25.09."""
-# Names that can be imported, but end the capture when called. amp, fp16_utils and parallel exist only in earlier Apex
-# releases, but many scripts still import them.
+# Names that a script can import, but that have no stand-in: calling one aborts the capture. amp, fp16_utils and
+# parallel exist only in earlier Apex releases, but many scripts still import them.
 UNCOVERED = """
     DeprecatedFeatureWarning RankInfoFormatter amp check_cudnn_version_and_warn contrib.bottleneck contrib.clip_grad
     contrib.conv_bias_relu contrib.cudnn_gbn contrib.fmha contrib.focal_loss contrib.gpu_direct_storage

@@ -1,4 +1,4 @@
-"""Apex's fused optimizers, which update all weights of a group and a dtype in one launch."""
+"""Stand-ins for Apex's fused optimizers, which launch one kernel per parameter group and dtype."""
 from __future__ import annotations
 
 from typing import Any

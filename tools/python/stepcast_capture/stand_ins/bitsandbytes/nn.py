@@ -61,7 +61,9 @@ class Linear4bit(torch.nn.Linear):
         if self.weight.compress_statistics:
             scales = torch.empty_like(self.scales, dtype=torch.float32)
             launch("bitsandbytes.dequantize_blockwise", [self.scales], [scales])
-            scales += 0.0  # Records the kernel that adds the mean back to the doubly quantized scales.
+            # Double quantization stores the scales minus their mean. This addition records the kernel that restores the
+            # mean.
+            scales += 0.0
         weight = scales.new_empty(self.out_features, self.in_features, dtype=dtype)
         launch("bitsandbytes.dequantize_4bit", [self.weight, scales], [weight])
         return weight

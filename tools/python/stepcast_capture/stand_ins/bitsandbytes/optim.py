@@ -45,8 +45,8 @@ class GlobalOptimManager:
         return _MANAGER
 
     def register_parameters(self, params: Any) -> None:
-        """Does nothing. Overrides are looked up by id(), which does not change when a weight moves to the fake GPU, so
-        the weights need no registration."""
+        """Does nothing, because no registration is needed. Per-parameter settings are keyed by the parameter's id(),
+        which does not change when the parameter moves to the fake GPU."""
 
     def override_config(self, parameters: Any, key: str | None = None, value: Any = None,
                         key_value_dict: dict[str, Any] | None = None) -> None:
@@ -107,8 +107,9 @@ class _Optimizer(torch.optim.Optimizer):
 
 
 def _variant(family: str, is_paged: bool, bits: int | None) -> type:
-    """Creates an optimizer class such as PagedLion8bit. The options that its name implies (is_paged, optim_bits) are
-    removed from the constructor, except those that the Adam and AdamW variants accept and ignore."""
+    """Creates an optimizer class such as PagedLion8bit. Its constructor omits the options that the class name fixes
+    (is_paged, optim_bits). As exceptions, Adam variants accept and ignore both options, and AdamW variants accept and
+    ignore optim_bits."""
     moments, defaults = _FAMILIES[family]
     fixed: dict[str, Any] = {**({"is_paged": True} if is_paged else {}), **({"optim_bits": bits} if bits else {})}
     ignored = {"Adam": ("optim_bits", "is_paged"), "AdamW": ("optim_bits",)}.get(family, ())

@@ -59,7 +59,8 @@ def apply_rotary_emb_kv_(kv: Tensor, cos: Tensor, sin: Tensor, interleaved: bool
 
 
 class RotaryEmbedding(torch.nn.Module):
-    """Models derive from this class and read its cached tables, so even its private names match the real package's."""
+    """A stand-in for flash_attn's RotaryEmbedding. Even its private attribute names match the real class, because
+    models subclass it and read its cached tables."""
 
     def __init__(self, dim: int, base: float = 10000.0, interleaved: bool = False, scale_base: float | None = None,
                  device: Any = None) -> None:

@@ -11,8 +11,8 @@ Tensor = Any
 
 
 class _Norm(torch.autograd.Function):
-    """Returns the normalized tensor and the residual sum. It saves the sum for the backward pass; without dropout or a
-    residual, that is `x` itself."""
+    """A fused residual add and norm. Returns the normalized tensor and the sum before normalization, and saves that sum
+    for the backward pass. Without dropout or a residual, the sum is `x` itself."""
 
     @staticmethod
     def forward(context: Any, x: Tensor, residual: Tensor, weight: Tensor, bias: Tensor, sum_dtype: Any, out_dtype: Any,

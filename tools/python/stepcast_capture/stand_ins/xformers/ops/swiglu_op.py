@@ -1,4 +1,5 @@
-"""SwiGLU, for which this release of xFormers has no fused kernel."""
+"""A stand-in for xFormers' SwiGLU. It uses plain PyTorch operators, because the imitated xFormers release has no fused
+SwiGLU kernel."""
 from __future__ import annotations
 
 from typing import Any

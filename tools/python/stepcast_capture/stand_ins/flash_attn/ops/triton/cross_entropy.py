@@ -1,4 +1,5 @@
-"""The cross-entropy kernel, which saves the logits in their own dtype and can overwrite them with their gradient."""
+"""A capture stub for flash-attn's cross-entropy kernel. The kernel saves the logits for the backward pass without
+upcasting them, and can overwrite them with their gradient."""
 from __future__ import annotations
 
 from typing import Any

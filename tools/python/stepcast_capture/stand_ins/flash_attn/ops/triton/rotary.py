@@ -1,4 +1,4 @@
-"""A stand-in for flash_attn's low-level rotary embedding kernel, which does not support autograd."""
+"""Replaces flash_attn's low-level rotary embedding kernel during a capture. It has no autograd support."""
 from __future__ import annotations
 
 from typing import Any

@@ -1,4 +1,5 @@
-"""xFormers' attention, which runs FlashAttention where it can, and otherwise its memory-efficient CUTLASS kernel."""
+"""A capture stub for xFormers' attention. Like xFormers, it selects FlashAttention where possible, and otherwise the
+memory-efficient CUTLASS kernel."""
 from __future__ import annotations
 
 from typing import Any
@@ -16,8 +17,8 @@ MemoryEfficientAttentionFlashAttentionOp = (flash.FwOp, flash.BwOp)
 
 def _packed_attention(q: Tensor, k: Tensor, v: Tensor, mask: Any, p: float, window: dict[str, int]) -> Tensor:
     sides = mask.q_seqinfo, mask.k_seqinfo
-    # Pass sum(n^2) / sum(n) as the sequence length. Uniform sequences of that length have as many attention scores as
-    # the packed ones.
+    # For packed sequences of lengths n, pass sum(n^2) / sum(n) as the sequence length. Splitting the same tokens into
+    # equal sequences of that length gives the same number of attention scores.
     lengths = [round(sum(n * n for n in side.lengths) / sum(side.lengths)) for side in sides]
     return aten._flash_attention_forward(q.squeeze(0), k.squeeze(0), v.squeeze(0), *[side.seqstart for side in sides],
                                          *lengths, p, mask.is_causal, False, **window)[0].unsqueeze(0)
@@ -40,7 +41,8 @@ def memory_efficient_attention(query: Tensor, key: Tensor, value: Tensor, attn_b
     window = {"window_size_left": mask._window_size - 1, "window_size_right": 0} if mask._window_size else {}
     if isinstance(mask, BlockDiagonalMask):
         return _packed_attention(query, key, value, mask, p, window)
-    # Prefer FlashAttention for a sliding window too, since the memory-efficient operator has no window argument.
+    # With a sliding window, use FlashAttention even if it would not be selected otherwise, because PyTorch's
+    # memory-efficient operator has no window argument.
     if bias is None and (window or _has_flash(query, value) and not (op and op[0] is cutlass.FwOp)):
         return aten._flash_attention_forward(query, key, value, None, None, query.shape[1], key.shape[1], p,
                                              mask.is_causal, False, scale=scale, **window)[0]
