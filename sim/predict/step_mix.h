@@ -57,7 +57,7 @@ using SimulateJob = std::function<std::vector<SimulatedStep>(const Job&, const S
 /// for each of a few representative shapes.
 ///
 /// `simulate_job` replaces the default simulation, for callers that reuse a network across plans.
-/// If it is given, all per-shape jobs are built without memory allocations.
+/// If it is given, the jobs of the shapes are built for timing only, without Alloc and Free ops.
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job = {});
 

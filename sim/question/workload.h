@@ -27,7 +27,7 @@ enum class WorkloadKind : std::uint8_t {
 WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
                      const Library& library);
 
-/// Options for comparing GPU price offers that are specific to one kind of workload, such as RL.
+/// The workload-specific options of a comparison of GPU offers, such as those of the RL search.
 struct WorkloadOptions {
   ReplicaOptions replicas = {};
   RlSearchOptions rl = {};

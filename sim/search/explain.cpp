@@ -113,9 +113,9 @@ class ScaledStep {
   Seconds busy_;
 };
 
-/// Writes one speed parameter's effect on the step time as a JSON object. If `effect` is for a
-/// single type of network link, `part_of` names the bandwidth parameter that applies to these
-/// links. Otherwise `part_of` is empty.
+/// Writes the sensitivity of the step time to one bandwidth, latency or FLOP/s as a JSON object. If
+/// this effect is a component of another, `part_of` names that one: "NICs" is part of "bandwidth
+/// between nodes".
 void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
   json.begin_object(JsonWriter::Layout::kOneLine);
   json.member("name", effect.name);

@@ -171,8 +171,8 @@ void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64
     edit.set("fabric.queue_pairs", kind.queue_pairs);
     edit.note("rail_with_spines", "a rail needs leaves and spines, with ECMP between them");
   } else if (switches.is_usual) {
-    // Write the name of the switch model that was chosen for ECMP. The topology itself does not
-    // specify ECMP routing, so its default would be an Ethernet switch with adaptive routing.
+    // The requested network uses ECMP, but this topology states no ECMP routing. Name the switch
+    // explicitly, or the parts list would default to an Ethernet switch with adaptive routing.
     edit.set(hardware_path("switch"), switches.leaf.name);
   }
 }

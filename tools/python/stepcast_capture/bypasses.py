@@ -11,9 +11,8 @@ from stepcast_capture.patching import Call, after_import, replaces
 
 
 def install(folder: str) -> None:
-    """If stepcast is redirecting the script's writes, handles two writers that would bypass the redirection. Disables
-    Hugging Face's Xet downloads. Makes safetensors write each file to `folder`, which needs no redirection, and then
-    move it into place."""
+    """Keeps two libraries from bypassing the redirection of the script's writes, if that is active. Hugging Face's Xet
+    downloads are disabled. safetensors writes each file to the scratch `folder`, from where it is moved into place."""
     if os.environ.get("STEPCAST_CHANGES"):
         os.environ["HF_HUB_DISABLE_XET"] = "1"
         after_import("safetensors", lambda module: _serialize_in(folder, module))
