@@ -148,8 +148,15 @@ set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|gpu_(check.*|plans)
                            "pages_in_browser|pytorch_step|refitting|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 list(JOIN rest_of_scripts "|" rest_of_scripts)
+# Registers a Python script, or those of its cases that the remaining arguments name. The COST starts scripts first, so that no
+# core idles at the end.
+function(stepcast_script_test name label file)
+  add_test(NAME ${name} COMMAND Python3::Interpreter -B ${file} --verbose ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS ${label} SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
+                       TIMEOUT 1500 COST 100 ENVIRONMENT STEPCAST_BINARY=$<TARGET_FILE:stepcast>)
+endfunction()
 if(Python3_FOUND)
-  # Scripts of tools/: tests/tools/<script>_test.py. Their COST starts them first, so that no core idles at the end.
+  # Scripts of tools/: tests/tools/<script>_test.py.
   file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/tools/*_test.py)
   foreach(file ${scripts})
     string(REGEX REPLACE ".*/(.*)_test\\.py" "\\1" script ${file})
@@ -158,10 +165,10 @@ if(Python3_FOUND)
       if(script MATCHES "^(${rest_of_scripts})$")
         set(label tools.rest)
       endif()
-      add_test(NAME Tools.${script} COMMAND Python3::Interpreter -B ${file} --verbose)
-      set_tests_properties(
-        Tools.${script} PROPERTIES LABELS ${label} SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
-                                   TIMEOUT 1500 COST 100 ENVIRONMENT STEPCAST_BINARY=$<TARGET_FILE:stepcast>)
+      stepcast_script_test(Tools.${script} ${label} ${file})
+      if(quick_cases_${script})
+        stepcast_script_test(Tools.${script}.quick tools ${file} ${quick_cases_${script}})
+      endif()
     endif()
   endforeach()
   add_custom_target(test_tools DEPENDS stepcast)

@@ -32,3 +32,8 @@ set(rest_of_scripts absent_libraries added_gpu answers build_scripts buying capt
                     devices fine_tuning_.* flags gpu_.* isolation live_compare manual measured_runs newcomer one_answer
                     pages_in_browser parts_report physics probe purchases pytorch_step readme_picture refitting resized_networks
                     serve toolchain transformers_.* typed_values users_terms vision)
+
+# Only scripts of the rest test the probes, the isolation and the server, so the first tier runs these of their cases too.
+set(quick_cases_probe Choice.test_probes_keep_the_layer_shapes_and_fit_the_gpus)
+set(quick_cases_isolation Files.test_the_output_does_not_replace_a_file_of_the_command)
+set(quick_cases_serve GuardTest.test_only_its_own_page_may_ask GuardTest.test_a_problem_names_the_flag_that_caused_it)
