@@ -46,7 +46,8 @@ class Codes(unittest.TestCase):
 
     def test_warnings_and_assumptions_have_codes(self) -> None:
         with self.assertWarns(stepcast.StepcastWarning) as caught:
-            step = stepcast.predict(model="gpt2-small", topology="h100", gpus=24, tp=3, seq_len=768)
+            step = stepcast.predict(model="gpt2-small", topology="h100", gpus=24, tp=3, seq_len=768,
+                                    set=["placement.gpus_per_node=8"])
         self.assertIn("groups_straddle_nodes", [getattr(warning.message, "code", "") for warning in caught.warnings])
         self.assertIn("default_values", [note.code for note in step.assumed_notes])
 
