@@ -114,15 +114,15 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
 /// fields read during validation are not attributed to another file that is being parsed.
 class DeviceCheckScope {
  public:
-  DeviceCheckScope() { ++depth_; }
-  ~DeviceCheckScope() { --depth_; }
+  DeviceCheckScope() { ++depth; }
+  ~DeviceCheckScope() { --depth; }
   DeviceCheckScope(const DeviceCheckScope&) = delete;
   DeviceCheckScope& operator=(const DeviceCheckScope&) = delete;
 
-  static bool is_active() { return depth_ > 0; }
+  static bool is_active() { return depth > 0; }
 
  private:
-  static inline thread_local int depth_ = 0;
+  static inline thread_local int depth = 0;
   FieldWatch unobserved_{[](const JsonValue&, const FieldRequest&) {}};
 };
 
