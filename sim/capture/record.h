@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "sim/base/messages/note.h"
-#include "sim/capture/source_location.h"
+#include "sim/capture/edit_sites.h"
 #include "sim/memory/caching_allocator.h"
 #include "sim/program/job.h"
 
@@ -118,26 +118,6 @@ struct RankHeader {
   std::int64_t compute_capability = 0;
 
   bool has_warning(std::string_view code) const;
-};
-
-struct RecordedOptimizer {
-  /// The class name, with the prefix "torch.optim." if it is one of PyTorch's optimizers.
-  std::string name;
-  SourceLocation source;  ///< the line that constructs it
-};
-
-/// The source lines and other facts that the rules in sim/advice need to suggest edits to the
-/// script. They are empty for older records.
-struct EditSites {
-  /// The lines that call a model, starting with the call of the largest trained model.
-  std::vector<SourceLocation> model_calls;
-  std::vector<RecordedOptimizer> optimizers;
-  std::string loader_without_workers;
-  SourceLocation empty_cache;     ///< the last call of empty_cache() in the predicted step
-  std::optional<double> padding;  ///< the share of zeros in the models' `attention_mask`
-  /// Whether the script has a Hugging Face Transformers model that does not support
-  /// attn_implementation="sdpa".
-  bool lacks_sdpa = false;
 };
 
 struct RankRecord {

@@ -247,7 +247,8 @@ class RecordReader {
                    .has_double_backward = fields.boolean("double_backward", false),
                    .compute_capability = fields.integer("compute_capability", {.max = 999}, 0)};
     into.memory.has_expandable_segments = fields.boolean("expandable_segments");
-    into.sites = edit_sites_in(fields, problems);
+    into.sites =
+        read_edit_sites(root, problems, [&](std::string_view raw) { return checked(raw); });
     unread_sources_ = sources_ = fields.text("sources", "");
     problems.raise_if_any();
   }
@@ -277,23 +278,6 @@ class RecordReader {
     if (warning.find(kCudaGraphsMark) != std::string::npos) return kCudaGraphsCode;
     if (warning.find(kMemoryGrowthMark) != std::string::npos) return kMemoryGrowthCode;
     return "capture_warning";
-  }
-
-  EditSites edit_sites_in(Fields& fields, Problems& problems) const {
-    EditSites sites;
-    if (const auto calls = fields.child("model_calls"); calls && calls->is_array())
-      for (const JsonValue& call : calls->elements())
-        sites.model_calls.push_back(parse_source_location(checked(call.as_string().value_or(""))));
-    if (const auto optimizers = fields.child("optimizers"); optimizers && optimizers->is_array())
-      for (const JsonValue& optimizer : optimizers->elements()) {
-        Fields own(optimizer, problems);
-        sites.optimizers.push_back({checked(own.text("class", "")),
-                                    parse_source_location(checked(own.text("source", "")))});
-      }
-    sites.loader_without_workers = checked(fields.text("loader_without_workers", ""));
-    if (fields.child("padding")) sites.padding = fields.number("padding", {.min = 0, .max = 1});
-    sites.lacks_sdpa = fields.boolean("lacks_sdpa", false);
-    return sites;
   }
 
   void read_group() {

@@ -6,7 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "sim/advice/advice.h"
 #include "sim/question/replica_search.h"
 #include "tools/cli/capture/recipes.h"
 
@@ -33,11 +32,5 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
 /// empty if the script's command line is not in the user's cache. `library` must outlive the
 /// callback.
 CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library);
-
-/// Returns a callback that captures the script of `captured` again while the recorder applies the
-/// given edits (STEPCAST_FORCED_EDITS). --check uses it to test suggested edits. Both arguments
-/// must outlive the callback. Throws Error(kUsage) if the script's command line is not in the
-/// user's cache.
-CaptureWithEdits capture_with_edits(const Scenario& captured, const Library& library);
 
 }  // namespace stepcast::cli
