@@ -38,7 +38,17 @@ void announce(const std::string& introduction, Mechanism mechanism, bool closes_
       " " + protection_text(mechanism) +
       (closes_network ? " The network is closed." : " Remote storage is not protected.");
   const bool is_news = std::exchange(announced, protection) != protection;
-  std::fprintf(stderr, "%s%s\n", introduction.c_str(), is_news ? protection.c_str() : "");
+  if (introduction.empty() && !is_news) return;
+  std::fprintf(stderr, "%s%s\n",
+               introduction.empty() ? "Your command really runs." : introduction.c_str(),
+               is_news ? protection.c_str() : "");
+}
+
+void print_output(const std::string& bytes) { std::fwrite(bytes.data(), 1, bytes.size(), stderr); }
+
+/// Returns the last `size` bytes of `text`, or all of it if it is shorter.
+std::string last_bytes(const std::string& text, std::size_t size) {
+  return text.substr(text.size() - std::min(text.size(), size));
 }
 
 std::vector<std::string> paths_in(const std::filesystem::path& list) {
@@ -83,7 +93,9 @@ class Attempt {
  public:
   Attempt(const UserCommand& command, Mechanism mechanism, const Scratch& scratch,
           const std::string& shared_folder)
-      : scratch_(scratch), has_overlays_(mechanism == Mechanism::kOverlay) {
+      : scratch_(scratch),
+        has_overlays_(mechanism == Mechanism::kOverlay),
+        is_quiet_(command.is_quiet) {
     scratch.clear();
     const std::vector<std::string> variables =
         prepare_library(mechanism, scratch, own_preloads(command));
@@ -130,8 +142,10 @@ class Attempt {
     fcntl(output_.reader.number(), F_SETFL, O_NONBLOCK);
     while (refused_path().empty() && relay()) continue;
     outcome_ += read_some(outcome_pipe_);
-    if (!last_output_.empty() && !last_output_.ends_with('\n')) std::fputc('\n', stderr);
-    return {.code = code, .outcome = outcome_.substr(0, outcome_.find('\n') + 1), .advice = {}};
+    if (!last_output_.empty() && !last_output_.ends_with('\n')) take_output("\n");
+    return {.code = code,
+            .outcome = outcome_.substr(0, outcome_.find('\n') + 1),
+            .withheld_output = is_quiet_ ? last_output_ : ""};
   }
 
   /// Returns a path that the command tried to modify in a way that the overlay file systems do not
@@ -147,22 +161,28 @@ class Attempt {
 
   /// Returns whether the end of the command's output contains strerror(number).
   bool has_reported(int number) const {
-    return (last_output_ + outcome_).find(std::strerror(number)) != std::string::npos;
+    constexpr std::size_t kSearchedBytes = 4096;
+    return (last_bytes(last_output_, kSearchedBytes) + outcome_).find(std::strerror(number)) !=
+           std::string::npos;
   }
 
  private:
-  /// Copies the command's pending output to standard error, and returns whether there was any.
+  /// Reads the command's pending output, and returns whether there was any.
   bool relay() {
-    constexpr std::size_t kKeptBytes = 4096;
     const std::string bytes = read_some(output_.reader);
-    std::fwrite(bytes.data(), 1, bytes.size(), stderr);
-    last_output_ += bytes;
-    last_output_.erase(0, std::max(last_output_.size(), kKeptBytes) - kKeptBytes);
+    take_output(bytes);
     return !bytes.empty();
   }
 
+  /// Keeps the end of the output, and copies `bytes` to standard error unless the command is quiet.
+  void take_output(const std::string& bytes) {
+    constexpr std::size_t kKeptBytes = std::size_t{64} << 10;
+    if (!is_quiet_) print_output(bytes);
+    last_output_ = last_bytes(last_output_ + bytes, kKeptBytes);
+  }
+
   const Scratch& scratch_;
-  const bool has_overlays_;
+  const bool has_overlays_, is_quiet_;
   Pipe output_;
   Descriptor outcome_pipe_{-1};
   std::optional<ProcessTree> processes_;
@@ -208,6 +228,7 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
       g_first_mechanism = Mechanism::kReadOnly;
       continue;
     }
+    if (ending.outcome.empty()) print_output(std::exchange(ending.withheld_output, ""));
     if (ending.outcome.empty() && (ending.code == kNotExecutable || ending.code == kNotFound))
       throw Error(ErrorKind::kIo, "cannot start " + command.words.front() +
                                       " or a program that it calls; activate the environment in "
@@ -231,6 +252,7 @@ std::vector<std::string> IsolatedRun::files_read() const {
 }
 
 void IsolatedRun::fail(const Ending& ending, ErrorKind kind, const std::string& message) const {
+  print_output(ending.withheld_output);
   if (!ending.has_run_out_of_space) throw Error(kind, message + ending.advice);
   abort_for_full_disk();
 }

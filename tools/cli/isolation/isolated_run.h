@@ -17,6 +17,9 @@ struct UserCommand {
   std::vector<std::string> words = {};
   std::string folder = {};  ///< the working directory; empty: the current one
   bool closes_network = false;
+  /// If set, the command's output is not relayed while it runs. Its last 64 KiB are printed only if
+  /// the command ends without an outcome line, or if IsolatedRun::fail() is called.
+  bool is_quiet = false;
 };
 
 /// Describes how a command has ended.
@@ -28,6 +31,8 @@ struct Ending {
   std::string advice = {};
   /// Whether the end of the command's output reports a full disk.
   bool has_run_out_of_space = false;
+  /// The end of a quiet command's output, if it has not been printed.
+  std::string withheld_output = {};
 };
 
 /// Runs a user's command in isolation. Interrupts are deferred while this object exists, so that it
@@ -44,7 +49,8 @@ class IsolatedRun {
 
   /// Runs `command` until it exits or writes a line to the `outcome` pipe, then kills its remaining
   /// processes. Prints `introduction` and a description of the isolation on standard error,
-  /// followed by the command's output.
+  /// followed by the command's output. If `introduction` is empty, a line is printed only if the
+  /// description differs from that of the previous run.
   ///
   /// Throws Error(kIo) if the command cannot be started, Error(kUnsupported) if the requested
   /// isolation is not available, and Abort after an interrupt or if the scratch folder is full.
@@ -53,7 +59,8 @@ class IsolatedRun {
   /// Returns the absolute paths of the files that the command has read, sorted.
   std::vector<std::string> files_read() const;
 
-  /// Throws Error(kind) for a command that has failed, or Abort if a full disk was the cause.
+  /// Throws Error(kind) for a command that has failed, or Abort if a full disk was the cause. First
+  /// prints the output that a quiet command has withheld.
   [[noreturn]] void fail(const Ending& ending, ErrorKind kind, const std::string& message) const;
 
  private:
