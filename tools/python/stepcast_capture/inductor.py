@@ -3,9 +3,11 @@ are Inductor's own. Only the compilation and the launch of its kernels are repla
 from __future__ import annotations
 
 import math
+import os
 import re
 import time
 from collections.abc import Callable
+from types import CodeType
 from typing import Any
 
 import torch
@@ -13,7 +15,7 @@ from torch.utils._python_dispatch import _disable_current_modes
 
 from stepcast_capture.call_site import source_line
 from stepcast_capture.dispatch import FakeGpu
-from stepcast_capture.patching import Call, after_import, member, replace, replaces, returning, supply
+from stepcast_capture.patching import REPLACED, Call, after_import, member, replace, replaces, returning, supply
 from stepcast_capture.recorder import Recorder
 from stepcast_capture.settings import SECONDS_BETWEEN_REPORTS, say
 
@@ -77,6 +79,12 @@ def install_on_cpus(recorder: Recorder) -> None:
 def _hide_compilation(convert_frame: Any, prepare: Callable[[], None]) -> None:
     reported_at = [-math.inf]
 
+    @replaces(convert_frame.trace_rules, "check")
+    def skips_the_recorder(call: Call, obj: Any) -> bool:
+        """Keeps Dynamo from compiling the recorder's functions, which replace native or skipped ones of PyTorch and run
+        between compiled graphs. The functions that they call, and those of stand-ins, are still compiled."""
+        return isinstance(obj, CodeType) and os.path.dirname(obj.co_filename) == os.path.dirname(__file__) or call()
+
     @replaces(convert_frame, "_compile")
     def unrecorded(call: Call) -> Any:
         prepare()
@@ -96,7 +104,13 @@ def _once(function: Callable[[], None]) -> Callable[[], None]:
 def _adapt_dynamo() -> None:
     from torch._dynamo.device_interface import CudaInterface
     from torch._dynamo.output_graph import OutputGraph
+    from torch._dynamo.variables import torch as functions
     from torch._functorch import config
+    # Dynamo folds queries such as torch.cuda.is_available() into constants, and knows them by their function objects.
+    # Add their replacements, which would otherwise break the graph.
+    for name in ("constant_fold_functions", "constant_fold_functions_need_guards"):
+        folded = member(functions, name)
+        folded.update({new: None for _, original, new in REPLACED if any(original is each for each in folded)})
     # Compile the backward graph together with the forward graph, while recording is suspended; a lazy compilation would
     # be recorded as part of the step. Disable graph-safe RNG, which needs a real CUDA generator.
     replace(config, force_non_lazy_backward_lowering=True, graphsafe_rng_functionalization=False)

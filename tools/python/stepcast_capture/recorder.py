@@ -74,7 +74,8 @@ class Recorder(TorchDispatchMode):
         self.on_operator: Callable[[Operator, list[Tensor], list[Tensor]], None] = lambda *operator: None
         self._other_threads = OtherThreads()
         self.workspaces: Workspaces | None = None  # tracks the workspace memory of GPU libraries; None on CPU ranks
-        hide_from_dynamo(type(self).__torch_dispatch__)
+        for entry in (type(self).__torch_dispatch__, Recorder.record, CallSites.here):
+            hide_from_dynamo(entry)
 
     @classmethod
     def ignore_compile_internals(cls) -> bool:
