@@ -241,6 +241,16 @@ class Manual(unittest.TestCase):
         # Generated output does not count, since the program decides its length.
         self.assertLessEqual(count_words(hand_written(ROOT / "README.md")), 700)
 
+    def test_readme_shows_whole_answers(self) -> None:
+        self.assertEqual([line for line in COMMAND.findall((ROOT / "README.md").read_text()) if "|" in line], [])
+
+    def test_readme_has_the_blind_errors_of_the_manual(self) -> None:
+        def rows(page: pathlib.Path) -> list[list[str]]:
+            """Returns the job, error, baseline, runs and release of each kind of job. The total is bold."""
+            [table] = re.findall(r"^\| job \| median error .*\n.*\n((?:\|.*\n)+)", page.read_text(), re.M)
+            return [line.split("|")[1:6] for line in table.splitlines() if "**" not in line]
+        self.assertEqual(rows(ROOT / "README.md"), rows(MANUAL / "accuracy.md"))
+
     def test_architecture_names_every_module(self):
         declarations = (ROOT / "CMakeLists.txt").read_text() + (ROOT / "kernels/CMakeLists.txt").read_text()
         modules = re.findall(r"^ *stepcast_module\(([\w/]+)", declarations, re.M)

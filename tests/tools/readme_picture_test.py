@@ -39,7 +39,7 @@ def picture_of(page: pathlib.Path) -> bytes:
 
 class ReadmePicture(unittest.TestCase):
     def test_it_shows_the_current_report(self) -> None:
-        [command] = re.findall(r"^\$ stepcast (.* --report page\.html)", (ROOT / "README.md").read_text(), re.M)
+        [command] = re.findall(r"`stepcast ([^`]* --report page\.html)`", (ROOT / "README.md").read_text())
         with tempfile.TemporaryDirectory() as folder:
             subprocess.run([STEPCAST, *command.split(), "--today", TODAY], cwd=folder, check=True, capture_output=True)
             page = pathlib.Path(folder, "page.html")
