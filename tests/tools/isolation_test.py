@@ -12,6 +12,7 @@ import socket
 import sqlite3
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 from collections.abc import Iterator
@@ -45,11 +46,14 @@ def setUpModule() -> None:
     PREFIX = pathlib.Path(tempfile.mkdtemp())
     unittest.addModuleCleanup(shutil.rmtree, PREFIX)
     program = pathlib.Path(os.environ["STEPCAST_BINARY"])
-    for file in program, program.with_name("libstepcast_preload.so"), FOLDER / "scripts/file_operations.py":
+    for file in (program, program.with_name("libstepcast_preload.so"), FOLDER / "scripts/file_operations.py",
+                 FOLDER / "scripts/ordinary_operations.py"):
         shutil.copy(file, PREFIX)
     for folder in "topologies", "models", "scenarios", "tools/python":
         shutil.copytree(FOLDER.parents[1] / folder, PREFIX / folder)
     subprocess.run(["chmod", "-R", "a+rX", PREFIX], check=True)
+    (PREFIX / "caches").mkdir()
+    (PREFIX / "caches").chmod(0o1777)
 
 
 def processes_in(folder: pathlib.Path) -> list[str]:
@@ -64,6 +68,8 @@ def processes_in(folder: pathlib.Path) -> list[str]:
 
 class Isolated(unittest.TestCase):
     user, mechanism = USERS[0], ""
+    groups: tuple[int, ...] = ()
+    keeps_cache = False  # Whether the recorder's bytecode outlasts a project, which saves time.
 
     def setUp(self) -> None:
         self.home = pathlib.Path(tempfile.mkdtemp()).resolve()
@@ -103,16 +109,22 @@ class Isolated(unittest.TestCase):
         if os.geteuid() == 0:
             subprocess.run(["chown", "-hR", f"{self.user}:{self.user}", self.home], check=True)
 
-    def start(self, *words: Any, captured: bool = True, flags: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+    def start(self, *words: Any, captured: bool = True, flags: tuple[str, ...] = (),
+              caller: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+        """Starts a command, with or without stepcast. `caller` is a command that runs its further arguments."""
         if self.user == NOBODY and not CAN_BE_NOBODY:
             self.skipTest("the user nobody cannot run programs here")
         capture = [PREFIX / "stepcast", "capture", "--topology", "h100", "-o", self.home / "results/run.json", *flags]
         variables = {"PATH": "/usr/bin:/bin", "HOME": self.home, "TMPDIR": self.temporary, "STEPCAST_HOME": PREFIX,
                      "STEPCAST_ISOLATION": self.mechanism}
-        user: Any = {"user": self.user, "group": self.user, "extra_groups": []} if os.geteuid() == 0 else {}
-        return subprocess.Popen([*capture, "--", *words] if captured else words, cwd=self.project, env=variables,
-                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                **user)
+        if self.keeps_cache:
+            variables["XDG_CACHE_HOME"] = PREFIX / f"caches/{self.user}"
+        user: Any = {"user": self.user, "group": self.user, "extra_groups": self.groups} if os.geteuid() == 0 else {}
+        if caller[:1] == ("unshare",):  # Only root can mount, so the caller changes the user afterwards.
+            caller, user = (*caller, "setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--clear-groups"), {}
+        return subprocess.Popen([*caller, *([*capture, "--"] if captured else []), *words], cwd=self.project,
+                                env=variables, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                stderr=subprocess.STDOUT, text=True, **user)
 
     def skip_if_unavailable(self, output: str) -> None:
         if any(excuse in output for excuse in EXCUSES):
@@ -259,7 +271,7 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
         self.make_project()
         os.chown(self.project / "last.pt", NOBODY, 12345)
         output = self.output("sh", "-c", "echo 2 >> last.pt; cat last.pt")
-        self.assertRegex(output, r"(?s)do not support the change to \S*/last.pt, .* starts again.*weights2")
+        self.assertRegex(output, r"(?s)do not support the access to \S*/last.pt, .* starts again.*weights2")
 
     @unittest.skipUnless(CAN_MOUNT, "it needs root and a mount namespace")
     def test_a_mount_below_the_project_is_read_and_protected(self) -> None:
@@ -279,6 +291,220 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
             self.make_project()
             output = self.output("unshare", "--mount", "sh", "-c", script, captured=False, code=0)
             self.assertRegex(output, r"(?s)/tmp: no space left on the device.*set TMPDIR.*code 5 \.\n")
+
+
+class ComparedWithARealRun(Isolated):
+    keeps_cache = True
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.real_outputs: dict[tuple[int, str], str] = {}
+
+    def assert_as_real(self, script: str, starts: int = 1, **options: Any) -> str:
+        """Checks that a shell script prints the same with and without stepcast, and that stepcast starts it `starts`
+        times. Returns the output of stepcast. The real run comes last, since it changes the files."""
+        words = "bash", "-c", f"echo BEGIN; {script}; echo END"
+        output = self.output(*words, **options)
+        if (key := (self.user, script)) not in self.real_outputs:
+            self.real_outputs[key] = self.start(*words, captured=False, **options).communicate()[0]
+        self.assertIn(self.real_outputs[key], output[output.rfind("BEGIN\n"):], output)
+        self.assertEqual(output.count("really runs"), starts, output)
+        return output
+
+    def assert_operations(self, *names: str, **options: Any) -> None:
+        output = self.assert_as_real(f"{PYTHON} {PREFIX}/ordinary_operations.py {' '.join(names)}", **options)
+        self.assertIn(f"\n{names[-1]}: ", output)
+
+
+class Endpoints(ComparedWithARealRun):
+    """The servers of these tests reply with their request in upper case."""
+
+    def assert_untouched(self, before: Any) -> None:
+        after = tree_of(self.home / "work")
+        for name in "requests", "replies":  # A write to a FIFO advances its times, so only its mode is compared.
+            self.assertEqual(after.pop(path := str(self.project / name))[0], before.pop(path)[0])
+        self.assertEqual((after, processes_in(self.home), [*self.temporary.iterdir()]), (before, [], []))
+
+    def serve(self, path: str, kind: int) -> None:
+        def answer() -> None:
+            with server, contextlib.suppress(OSError):
+                while kind == socket.SOCK_STREAM:
+                    with server.accept()[0] as client:
+                        client.send(client.recv(99).upper())
+                while (request := server.recvfrom(99))[0]:
+                    server.sendto(request[0].upper(), request[1])
+
+        server = socket.socket(socket.AF_UNIX, kind)
+        server.bind(str(self.project / path))
+        if kind == socket.SOCK_STREAM:
+            server.listen()
+        self.addCleanup(server.shutdown, socket.SHUT_RDWR)
+        threading.Thread(target=answer, daemon=True).start()
+
+    def make_servers(self) -> None:
+        self.make_project()
+        (self.project / "run").mkdir()
+        for path in "echo.sock", "run/echo.sock":
+            self.serve(path, socket.SOCK_STREAM)
+        self.serve("echo.dgram", socket.SOCK_DGRAM)
+        with socket.socket(socket.AF_UNIX) as stale:
+            stale.bind(str(self.project / "stale.sock"))
+        for name in "requests", "replies", "unused":
+            os.mkfifo(self.project / name)
+        self.hand_over()
+        # The server pauses after each reply, so that the next request has to wait for a reader.
+        loop = ("import pathlib, time\nwhile True:\n"
+                " pathlib.Path('replies').write_text(pathlib.Path('requests').read_text().upper()); time.sleep(0.03)")
+        server = self.enterContext(subprocess.Popen([PYTHON, "-Sc", loop], cwd=self.project,
+                                                    stderr=subprocess.DEVNULL))
+        self.addCleanup(server.kill)
+
+    def test_existing_sockets_and_fifos_reach_their_servers(self) -> None:
+        for setting in self.settings():
+            with setting:
+                self.make_servers()
+                self.assert_operations("existing_socket", "existing_datagram_socket", "existing_fifos",
+                                       "fifo_without_reader", "replaced_endpoints")
+
+    def test_what_an_overlay_cannot_reach_starts_the_fallback(self) -> None:
+        self.mechanism = "overlay"
+        cases = {"reply_by_path": USERS[-1], "renamed_fifo": USERS[-1], "socket_in_renamed_folder": USERS[0]}
+        for name, self.user in cases.items():
+            with self.subTest(name):
+                self.make_servers()
+                self.assert_operations(name, starts=2)
+
+    def test_a_static_program_does_not_wait_in_vain(self) -> None:
+        source = '#include <stdio.h>\nint main() { return putchar(getc(fopen("replies", "r"))) < 0; }'
+        subprocess.run(["cc", "-static", "-xc", "-", "-o", PREFIX / "reader"], input=source, text=True, check=True)
+        (PREFIX / "reader").chmod(0o755)
+        self.user, self.mechanism = USERS[-1], "overlay"
+        self.make_servers()
+        (self.project / "requests").write_text("x")
+        self.assertRegex(self.output("timeout", "60", PREFIX / "reader"), r"(?s)access to \S*/replies, .*\nX\n")
+
+
+class OrdinaryScripts(ComparedWithARealRun):
+    def make_files(self) -> None:
+        self.make_project()
+        (self.project / "job.lock").touch()
+        (self.project / "step.pt").write_text("step")
+        os.link(self.project / "step.pt", self.project / "best.pt")
+        if not (PREFIX / "libbase.so").exists():
+            subprocess.run(["cc", "-shared", "-xc", "-", "-o", PREFIX / "libbase.so"], check=True, text=True,
+                           input="int base() { return 20; }")
+        (self.project / "lib").mkdir()
+        shutil.copy(PREFIX / "libbase.so", self.project / "lib")
+        self.hand_over()
+
+    def test_own_sockets_earlier_readers_and_new_libraries_work(self) -> None:
+        for setting in self.settings():
+            with setting:
+                self.make_files()
+                self.assert_operations("fork_server", "own_stream_socket", "own_datagram_sockets", "earlier_readers",
+                                       "earlier_database_reader", "earlier_lock", "one_hard_link", "linked_libraries")
+
+    def test_a_long_temporary_folder_does_not_limit_sockets(self) -> None:
+        self.temporary, self.mechanism = self.home / ("long" * 30), "library"
+        self.make_project()
+        self.assert_operations("own_stream_socket", "own_datagram_sockets")
+
+    def test_hard_links_stay_one_file(self) -> None:
+        for setting in self.settings(("overlay", "landlock")):
+            with setting:
+                self.make_files()
+                self.assert_operations("both_hard_links", starts=2 if self.mechanism == "overlay" else 1)
+
+    @unittest.skipIf(os.geteuid() != 0, "only root can give a user more groups")
+    def test_a_file_is_given_to_a_supplementary_group(self) -> None:
+        self.user, self.groups = NOBODY, (4001, 4002)
+        for self.mechanism in MECHANISMS:
+            with self.subTest(self.mechanism):
+                self.make_project()
+                self.assert_operations("supplementary_group")
+
+
+class InheritedDescriptors(ComparedWithARealRun):
+    def assert_inherited(self, opening: str, script: str, **options: Any) -> None:
+        """Runs `script` with the descriptors that the shell command `opening` opens, which must change no file."""
+        self.assert_as_real(script, caller=("bash", "-c", f'{opening}; exec "$@"', "bash"), **options)
+
+    def make_files(self) -> None:
+        self.make_project()
+        for name in "job.log", "state", "list", "job.lock", "a/kept":
+            (self.project / name).write_text("one\ntwo\nthree\n")
+        self.hand_over()
+
+    def test_writes_are_seen_but_discarded(self) -> None:
+        opening = "exec 3>>job.log 4<>state 5>&4 6<list 7<a 8<job.lock 9< <(echo piped); read <&6; flock 8"
+        script = f"""echo four >&3; echo five >> /dev/fd/3; cat job.log; printf 1 >&4; printf 2 >&5; cat state
+            cat <&6; echo gone > /dev/fd/6; cat list; flock -n 8 && echo held; flock -n job.lock true || echo busy
+            {PYTHON} -Sc 'import os; os.fchmod(6, 0o600); os.unlink("kept", dir_fd=7); os.ftruncate(3, 2)'
+            stat -c '%a %s' list job.log; ls a; cat /dev/fd/9"""
+        for setting in self.settings():
+            with setting:
+                self.make_files()
+                self.assert_inherited(opening, script)
+
+    def test_a_file_that_cannot_be_opened_again_is_protected_too(self) -> None:
+        for setting in self.settings(("overlay", "library")):
+            with setting:
+                self.make_files()
+                with open(self.project / "huge.log", "wb") as file:
+                    file.truncate(1 << 30)
+                self.hand_over()
+                # The name by which descriptor 4 was opened is gone, but the file is still the user's under another.
+                first = self.home / "first"
+                os.link(self.project / "state", first)
+                caller = "bash", "-c", f'exec 3>>huge.log 4<>{first}; rm {first}; "$@"; echo after; cat state', "bash"
+                before = tree_of(self.project)[f"{self.project}/huge.log"]
+                output = self.start("sh", "-ec", "echo x >&3; printf ONE >&4; stat -Lc %s /dev/fd/3; cat /dev/fd/4",
+                                    caller=caller).communicate()[0]
+                self.skip_if_unavailable(output)
+                self.assertRegex(output, rf"(?s)\n{(1 << 30) + 2}\nONE\ntwo\n.*after\none\ntwo\n")
+                self.assertEqual(tree_of(self.project)[f"{self.project}/huge.log"], before)
+
+    def test_a_second_start_reads_the_same_input(self) -> None:
+        self.mechanism = "overlay"
+        self.make_files()
+        os.link(self.project / "state", self.project / "twin")
+        self.assert_inherited("exec 3<list 4< <(echo piped); wait $!", "cat <&3; cat <&4; echo >> state; cat twin",
+                              starts=2)
+
+
+@unittest.skipUnless(CAN_MOUNT, "it needs root and a mount namespace")
+class Mounts(ComparedWithARealRun):
+    keeps_cache = False
+
+    def test_a_mount_below_a_folder_that_scripts_write_to_needs_no_second_start(self) -> None:
+        for setting in self.settings(("overlay",)):
+            for folder in self.temporary, self.home, self.project:
+                with self.subTest(user=self.user, folder=folder):
+                    self.make_project()
+                    source, point = self.home / "work/source", folder / "mounted data"
+                    for path in source, point:
+                        path.mkdir()
+                    (source / "data").write_text("old\n")
+                    self.hand_over()
+                    caller = "unshare", "--mount", "sh", "-c", f'mount --bind {source} "$0"; exec "$@"', str(point)
+                    output = self.assert_as_real(f"mktemp > /dev/null; mkdir ~/new; mv ~/new .; cd '{point}'; "
+                                                 "echo new >> data; mv data moved; cat moved; ls", caller=caller)
+                    if self.user == 0:
+                        self.assertIn("(isolation: overlay)", output)
+                    else:
+                        self.assertIn(f"overlays are not used, because {point} is mounted below /", output)
+
+    def assert_untouched(self, before: Any) -> None:
+        self.assertEqual(tree_of(self.home / "work"), before)
+        self.assertEqual([path.name for path in self.temporary.iterdir() if path.name != "mounted data"], [])
+
+    def test_a_mounted_file_is_named(self) -> None:
+        self.mechanism = "overlay"
+        self.make_project()
+        (point := self.home / "settings").touch()
+        caller = "unshare", "--mount", "sh", "-c", 'mount --bind last.pt "$0"; exec "$@"', str(point)
+        self.assertIn(f"because {point} is mounted below", self.assert_as_real("echo 2 >> ~/settings; cat ~/settings",
+                                                                               caller=caller))
 
 
 class Processes(Isolated):

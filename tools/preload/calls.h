@@ -5,6 +5,7 @@
 #include <type_traits>
 
 #include "tools/preload/kernel.h"
+#include "tools/preload/overlays.h"
 #include "tools/preload/settings.h"
 #include "tools/preload/view.h"
 
@@ -25,11 +26,6 @@ auto reading(int folder, const char* path, bool follows_link, const Call& call) 
   else
     return Result{-1};
 }
-
-/// Records a failed write to `path` if, judging by errno, stepcast's file isolation may have caused
-/// the failure: either an overlay mount, or a read-only folder that has no overlay. stepcast then
-/// restarts the command, and this preload library redirects the command's writes.
-void note_refusal(int folder, const char* path);
 
 /// Runs a call that modifies `path`: `redirected()` if write redirection is enabled, and otherwise
 /// `plain()`. If `plain()` fails, note_refusal() checks whether the file isolation may be the

@@ -1,7 +1,5 @@
 // Wraps the functions that create, remove or rename a path, or that change a file's attributes.
-#include <sys/socket.h>
 #include <sys/time.h>
-#include <sys/un.h>
 #include <sys/xattr.h>
 #include <utime.h>
 
@@ -9,6 +7,8 @@
 
 #include "tools/preload/calls.h"
 #include "tools/preload/changes.h"
+#include "tools/preload/endpoints.h"
+#include "tools/preload/groups.h"
 #include "tools/preload/protocol.h"
 #include "tools/preload/wrapping.h"
 
@@ -16,10 +16,6 @@ namespace stepcast::preload {
 namespace {
 
 bool follows(int flags) { return (flags & AT_SYMLINK_NOFOLLOW) == 0; }
-
-Path link_to(int descriptor) {
-  return Path("/proc/self/fd/").append_number(static_cast<unsigned>(descriptor));
-}
 
 /// Calls create(directory descriptor, path). If write redirection is enabled, passes the redirected
 /// path instead of `path`.
@@ -33,9 +29,10 @@ int creating(int folder, const char* path, const Create& create) {
 }
 
 /// Calls change(directory descriptor, path). If write redirection is enabled, passes the path of a
-/// private copy of the file instead of `path`.
+/// private copy of the file instead of `path`. A user's FIFO or socket stays as it is.
 template <class Change>
 int updating(int folder, const char* path, int flags, const Change& change) {
+  if (Path original; find_users_endpoint(folder, path, follows(flags), original)) return 0;
   const auto change_real = [&](const char* real) { return change(AT_FDCWD, real); };
   return changing(
       folder, path, [&] { return change(folder, path); },
@@ -66,50 +63,28 @@ const timespec* converted(const timeval* times, timespec (&into)[2]) {
   return into;
 }
 
-/// Returns the path in the address of a Unix socket, or an empty one for any other address.
-Path socket_path(const sockaddr* address, socklen_t size) {
-  constexpr std::size_t kStart = offsetof(sockaddr_un, sun_path);
-  Path path;
-  if (address == nullptr || size <= kStart || address->sa_family != AF_UNIX) return path;
-  const char* const text = reinterpret_cast<const sockaddr_un*>(address)->sun_path;
-  return path.append(text, strnlen(text, size - kStart));
+/// Calls change(group), which works like chown() on the file that the other arguments name. If the
+/// user namespace rejects a group that the user belongs to, emulates the change (groups.h).
+template <class Change>
+int changing_group(int folder, const char* path, int flags, gid_t group, const Change& change) {
+  constexpr auto kSameGroup = static_cast<gid_t>(-1);
+  const int result = change(group);
+  if (!has_unmapped_groups() || group == kSameGroup || (result != 0 && errno != EINVAL))
+    return result;
+  if (result != 0 && !is_unmapped_group(group)) return failure(EPERM);
+  if (result != 0 && change(kSameGroup) != 0) return -1;
+  store_group(folder, path, flags, group);
+  return 0;
 }
 
-int call_with_address(long number, int socket, const Path& path) {
-  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-  if (path.size() >= sizeof address.sun_path) return failure(ENAMETOOLONG);
-  std::memcpy(address.sun_path, path.text(), path.size());
-  return kernel::call(number, socket, &address, sizeof address);
-}
-
-/// Binds a Unix socket at the redirected path `entry`. A socket address is limited to 108 bytes,
-/// and programs pass it to other programs. The socket is therefore bound to a short path in the
-/// scratch folder. `entry` becomes a symbolic link that records the short path, as it would for a
-/// renamed file (kMoved in view.h).
-int bind_entry(int socket, const char* entry) {
-  struct stat facts {};
-  if (kernel::call(SYS_fstat, socket, &facts) != 0) return -1;
-  Path path(settings().scratch, "socket-");
-  path.append_number(static_cast<unsigned>(facts.st_ino));
-  if (call_with_address(SYS_bind, socket, path) != 0) return -1;
-  return kernel::symlink(Path(kMoved).append(path.text()).text(), entry);
+/// Must be called before `path` gets a new name. An overlay would give that name to a copy, and
+/// the copy of a FIFO or socket has no peer.
+void check_new_name(int folder, const char* path) {
+  if (Path original; find_users_endpoint(folder, path, false, original))
+    abandon_overlays(folder, path);
 }
 
 }  // namespace
-
-// The errno values below can come from the overlay mounts that isolate the command's writes. They
-// occur when the command writes to a folder without an overlay, moves a file between overlays,
-// renames a folder, changes an overlay's mount point, or changes a file whose owner or group is not
-// mapped in the user namespace.
-void note_refusal(int folder, const char* path) {
-  const bool may_be_the_overlays = errno == EROFS || errno == EXDEV || errno == EOVERFLOW ||
-                                   errno == EACCES || errno == EBUSY || errno == EIO;
-  const bool is_device = below(path, "/proc") || below(path, "/sys") ||
-                         (below(path, "/dev") && !below(path, kSharedMemoryFolder));
-  // Ignore __pycache__: Python tries to write it next to every module, and tolerates a failure.
-  if (may_be_the_overlays && !is_device && std::strstr(path, "__pycache__") == nullptr)
-    add_to_list(kRefusalsFile, folder, path);
-}
 
 STEPCAST_WRAP(int, mkdirat, (int folder, const char* path, mode_t mode)) {
   return creating(folder, path, [&](int in, const char* real) {
@@ -151,27 +126,6 @@ STEPCAST_WRAP(int, mkfifo, (const char* path, mode_t mode)) {
   return wrapped_mkfifoat(AT_FDCWD, path, mode);
 }
 
-STEPCAST_WRAP(int, bind, (int socket, const sockaddr* address, socklen_t size)) {
-  const Path path = socket_path(address, size);
-  return changing(
-      AT_FDCWD, path.empty() ? nullptr : path.text(),
-      [&] { return STEPCAST_NEXT(bind)(socket, address, size); },
-      [&] {
-        const int result = create_at(AT_FDCWD, path.text(), [&](const char* real) {
-          return to_view(Path().assign(real)) ? bind_entry(socket, real)
-                                              : call_with_address(SYS_bind, socket, Path(real));
-        });
-        return result != 0 && errno == EEXIST ? failure(EADDRINUSE) : result;
-      });
-}
-STEPCAST_WRAP(int, connect, (int socket, const sockaddr* address, socklen_t size)) {
-  const Path path = socket_path(address, size);
-  return reading(AT_FDCWD, path.text(), true, [&](int, const char* real) {
-    return real == path.text() ? STEPCAST_NEXT(connect)(socket, address, size)
-                               : call_with_address(SYS_connect, socket, Path(real));
-  });
-}
-
 STEPCAST_WRAP(int, unlinkat, (int folder, const char* path, int flags)) {
   return changing(
       folder, path, [&] { return kernel::unlink(path, flags, folder); },
@@ -188,6 +142,7 @@ STEPCAST_WRAP(int, remove, (const char* path)) {
 
 STEPCAST_WRAP(int, renameat2,
               (int from_folder, const char* from, int to_folder, const char* to, unsigned flags)) {
+  check_new_name(from_folder, from);
   const int result = changing(
       from_folder, from,
       [&] { return kernel::call(SYS_renameat2, from_folder, from, to_folder, to, flags); },
@@ -206,6 +161,7 @@ STEPCAST_WRAP(int, rename, (const char* from, const char* to)) {
 
 STEPCAST_WRAP(int, linkat,
               (int from_folder, const char* from, int to_folder, const char* to, int flags)) {
+  check_new_name(from_folder, from);
   return changing(
       to_folder, to,
       [&] { return kernel::call(SYS_linkat, from_folder, from, to_folder, to, flags); },
@@ -243,8 +199,10 @@ STEPCAST_WRAP(int, fchmod, (int file, mode_t mode)) {
 }
 
 STEPCAST_WRAP(int, fchownat, (int folder, const char* path, uid_t user, gid_t group, int flags)) {
-  return updating(folder, path, flags, [&](int in, const char* real) {
-    return kernel::call(SYS_fchownat, in, real, user, group, flags);
+  return changing_group(folder, path, flags, group, [&](gid_t mapped) {
+    return updating(folder, path, flags, [&](int in, const char* real) {
+      return kernel::call(SYS_fchownat, in, real, user, mapped, flags);
+    });
   });
 }
 STEPCAST_WRAP(int, chown, (const char* path, uid_t user, gid_t group)) {
@@ -255,7 +213,12 @@ STEPCAST_WRAP(int, lchown, (const char* path, uid_t user, gid_t group)) {
 }
 STEPCAST_WRAP(int, fchown, (int file, uid_t user, gid_t group)) {
   return updating_open_file(
-      file, [&] { return kernel::call(SYS_fchown, file, user, group); },
+      file,
+      [&] {
+        return changing_group(file, "", AT_EMPTY_PATH, group, [&](gid_t mapped) {
+          return kernel::call(SYS_fchown, file, user, mapped);
+        });
+      },
       [&](const char* path) { return wrapped_chown(path, user, group); });
 }
 

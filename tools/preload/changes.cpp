@@ -3,6 +3,9 @@
 #include <cstdio>
 
 #include "tools/preload/copies.h"
+#include "tools/preload/endpoints.h"
+#include "tools/preload/readers.h"
+#include "tools/preload/settings.h"
 
 namespace stepcast::preload {
 namespace {
@@ -84,12 +87,34 @@ int create_file(const Place& place, int flags, mode_t mode) {
   return -1;
 }
 
+/// Returns whether the original of `place` is in the scratch folder, so that it needs no copy.
+bool has_own_original(const Place& place) {
+  return !place.is_folder() && below(place.original.text(), settings().scratch) != nullptr;
+}
+
+/// Lets the other hard links and the earlier readers of a user's file see its new copy.
+void share_copy(const Path& original, const Path& copy) {
+  const KeepErrno kept;
+  struct stat facts {};
+  if (kernel::lstat(original.text(), facts) != 0 || !S_ISREG(facts.st_mode)) return;
+  if (facts.st_nlink > 1)
+    kernel::call(SYS_linkat, kernel::own(AT_FDCWD), copy.text(), AT_FDCWD,
+                 shared_copy_of(facts).text(), 0);
+  move_descriptors(facts, copy);
+  if (facts.st_size > 0) move_mappings(original, copy);
+}
+
 }  // namespace
+
+bool is_users_endpoint(const Place& place) {
+  return is_endpoint(place.type) && !place.is_direct && place.entry != Entry::kOwn &&
+         !has_own_original(place);
+}
 
 bool may_write(const char* path) { return kernel::access(path, W_OK) == 0 || errno == EROFS; }
 
 bool make_own(Place& place, bool keeps_data) {
-  if (place.is_direct) return true;
+  if (place.is_direct || has_own_original(place)) return true;
   if (!prepare_parents(place.name)) return false;
   if (place.is_folder()) {
     if (!prepare_entry(place)) return false;
@@ -97,6 +122,7 @@ bool make_own(Place& place, bool keeps_data) {
     const Path copy = unfinished_entry_of(place.name);
     if (!copy_file(place.original, copy, keeps_data) || replace_entry(place, copy) != 0)
       return false;
+    share_copy(place.original, entry_of(place.name));
   }
   place.real = entry_of(place.name);
   place.entry = Entry::kOwn;
@@ -134,7 +160,10 @@ int open_to_write(int folder, const char* path, int flags, mode_t mode) {
     if (place.is_folder() && !is_unnamed) return failure(EISDIR);
     if (place.is_folder() || place.type == S_IFREG) return open();
   }
-  return open();  // Opening a pipe waits for its reader, so the lock is released first.
+  // Opening a pipe waits for its reader, so the lock is released first.
+  const int file = open();
+  const bool is_denied = file < 0 && errno == EACCES && is_users_endpoint(place);
+  return is_denied ? open_endpoint(place.real, flags) : file;
 }
 
 int unlink_at(int folder, const char* path, int flags) {
@@ -188,12 +217,16 @@ int link_at(int from_folder, const char* from_path, int to_folder, const char* t
   // Reject the hard link if writes to the file are redirected but writes to the link would not be.
   // The command could otherwise modify the user's original file through the link.
   if (to.is_direct && !from.is_direct) return failure(EXDEV);
-  if (!make_own(from, true)) return -1;
+  // A copy of a FIFO or socket would have no peer, so the new name refers to the original.
+  const bool refers = is_users_endpoint(from);
+  if (!refers && !make_own(from, true)) return -1;
   const Path built = begin_creating(to);
-  if (built.empty() || kernel::call(SYS_linkat, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
-                                    built.text(), from.is_direct ? flags : 0) != 0)
-    return -1;
-  return finish_creating(to, built);
+  if (built.empty()) return -1;
+  const int result =
+      refers ? kernel::symlink(Path(kMoved).append(from.real.text()).text(), built.text())
+             : kernel::call(SYS_linkat, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
+                            built.text(), from.is_direct ? flags : 0);
+  return result == 0 ? finish_creating(to, built) : -1;
 }
 
 }  // namespace stepcast::preload

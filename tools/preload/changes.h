@@ -22,6 +22,9 @@ Path begin_creating(const Place& place);
 /// Moves the new file or folder at `built`, the result of begin_creating(), to `place`.
 int finish_creating(const Place& place, const Path& built);
 
+/// Returns whether `place` is a FIFO or socket of the user's, rather than one of the command's.
+bool is_users_endpoint(const Place& place);
+
 /// Returns whether the user has permission to write `path`, ignoring read-only mounts.
 bool may_write(const char* path);
 
@@ -38,13 +41,15 @@ int create_at(int folder, const char* path, const Create& create) {
 }
 
 /// Makes a private copy of the file or folder `path` if necessary, and calls `change` with the real
-/// path of the copy. `change` may modify its data or attributes.
+/// path of the copy. `change` may modify its data or attributes. A user's FIFO or socket stays as
+/// it is, because a copy would have no peer.
 template <class Change>
 int change_at(int folder, const char* path, bool follows_link, const Change& change) {
   const ChangeLock lock;
   Place place;
   if (!locate(folder, path, follows_link, place)) return -1;
   if (!place.exists()) return failure(ENOENT);
+  if (is_users_endpoint(place)) return 0;
   return make_own(place, true) ? change(place.real.text()) : -1;
 }
 

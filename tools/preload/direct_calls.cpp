@@ -31,12 +31,8 @@ constexpr unsigned long kWaitKillable = 1UL << 5;
 /// is empty or cannot be read.
 bool path_of_caller(const seccomp_notif& call, int argument, Path& path) {
   const Path process = Path("/proc/").append_number(call.pid);
-  const kernel::File memory(Path(process.text(), "mem").text(), O_RDONLY);
   Path given;
-  const int size = kernel::call(SYS_pread64, memory.number(), given.buffer(), std::size_t{PATH_MAX},
-                                call.data.args[argument + 1]);
-  if (size <= 0 || given.buffer()[0] == 0) return false;
-  given.resize(strnlen(given.buffer(), static_cast<std::size_t>(size)));
+  if (!kernel::read_string(process.text(), call.data.args[argument + 1], given)) return false;
   const auto folder = static_cast<int>(call.data.args[argument]);
   if (const char* const own = below(given.text(), "/proc/self"))
     path = Path(process).append(own);

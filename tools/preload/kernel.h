@@ -3,6 +3,7 @@
 #pragma once
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -31,6 +32,11 @@ class KeepErrno {
  private:
   int number_ = errno;
 };
+
+/// Returns the link in /proc that leads to the open file `descriptor`.
+inline Path link_to(int descriptor) {
+  return Path("/proc/self/fd/").append_number(static_cast<unsigned>(descriptor));
+}
 
 namespace kernel {
 
@@ -80,8 +86,7 @@ inline bool path_of(int descriptor, Path& path) {
     path.resize(size < 1 ? 0 : static_cast<std::size_t>(size) - 1);
     return size >= 1;
   }
-  Path link("/proc/self/fd/");
-  if (read_link(link.append_number(static_cast<unsigned>(descriptor)).text(), path)) return true;
+  if (read_link(link_to(descriptor).text(), path)) return true;
   errno = EBADF;
   return false;
 }
@@ -90,6 +95,7 @@ inline bool path_of(int descriptor, Path& path) {
 class File {
  public:
   File(const char* path, int flags, mode_t mode = 0) : number_(open(path, flags, mode)) {}
+  explicit File(int number) : number_(number) {}
   ~File() {
     const KeepErrno kept;
     if (is_open()) call(SYS_close, number_);
@@ -102,6 +108,30 @@ class File {
  private:
   int number_;
 };
+
+/// Reads the null-terminated string at `offset` in `file`. Returns false if it is empty or cannot
+/// be read.
+inline bool read_string(const File& file, unsigned long offset, Path& text) {
+  const int size = call(SYS_pread64, file.number(), text.buffer(), std::size_t{PATH_MAX}, offset);
+  return !text.resize(size <= 0 ? 0 : strnlen(text.buffer(), static_cast<std::size_t>(size)))
+              .empty();
+}
+
+/// Reads a string from the memory of the process or thread whose folder in /proc is `process`.
+inline bool read_string(const char* process, unsigned long address, Path& text) {
+  return read_string(File(Path(process, "mem").text(), O_RDONLY), address, text);
+}
+
+/// Returns the lock that `descriptor` holds through flock(): LOCK_EX, LOCK_SH, or 0 for none.
+inline int lock_of(int descriptor) {
+  const File file(
+      Path("/proc/self/fdinfo/").append_number(static_cast<unsigned>(descriptor)).text(), O_RDONLY);
+  Path facts;
+  const char* const lock =
+      read_string(file, 0, facts) ? std::strstr(facts.text(), "FLOCK") : nullptr;
+  if (lock == nullptr) return 0;
+  return std::strstr(lock, "WRITE") != nullptr ? LOCK_EX : LOCK_SH;
+}
 
 }  // namespace kernel
 }  // namespace stepcast::preload

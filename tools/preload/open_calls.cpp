@@ -9,6 +9,7 @@
 
 #include "tools/preload/calls.h"
 #include "tools/preload/changes.h"
+#include "tools/preload/endpoints.h"
 #include "tools/preload/protocol.h"
 #include "tools/preload/wrapping.h"
 
@@ -37,26 +38,64 @@ int flags_of(const char* mode) {
   return access | start | (has('x') ? O_EXCL : 0) | (has('e') ? O_CLOEXEC : 0);
 }
 
+/// Returns whether `path` is a FIFO, for a call that is about to open it.
+bool is_fifo(const char* path) {
+  const KeepErrno kept;
+  struct stat facts {};
+  return stat(path, &facts) == 0 && S_ISFIFO(facts.st_mode);
+}
+
+/// Calls `open`, which opens `path` with `flags` on the overlay mounts and returns a descriptor or
+/// -1. Makes up for the ways in which an overlay differs from the user's file system.
+template <class Open>
+int open_in_overlay(int folder, const char* path, int flags, const Open& open) {
+  const bool follows_link = (flags & O_NOFOLLOW) == 0;
+  struct stat facts {};
+  if (const KeepErrno kept; has_overlays() && (flags & (O_PATH | O_DIRECTORY | O_EXCL)) == 0)
+    kernel::call(SYS_newfstatat, folder, path, &facts, follows_link ? 0 : AT_SYMLINK_NOFOLLOW);
+  if (Path original;
+      S_ISFIFO(facts.st_mode) && find_users_endpoint(folder, path, follows_link, original))
+    return open_endpoint(original, flags);
+  if (S_ISREG(facts.st_mode)) check_hard_links(folder, path, facts);
+  const int file = open();
+  if (file < 0 && changes_something(flags)) note_refusal(folder, path);
+  if (file >= 0 && S_ISREG(facts.st_mode) && (flags & O_ACCMODE) != O_RDONLY)
+    note_written(file, facts);
+  return file;
+}
+
+/// Returns a stream for the descriptor `file`, which it takes over. The stream comes from
+/// open(path, mode), since freopen() must reuse the caller's stream.
+template <class Open>
+FILE* stream_for(int file, const char* mode, const Open& open) {
+  const kernel::File owned(file);
+  if (!owned.is_open()) return nullptr;
+  Path without_x;  // the mode without "x" (exclusive), since the file now exists
+  for (const char* letter = mode; *letter != 0; ++letter)
+    if (*letter != 'x') without_x.append(letter, 1);
+  if (struct stat facts{}; kernel::call(SYS_fstat, file, &facts) != 0 || !S_ISFIFO(facts.st_mode))
+    return open(link_to(file).text(), without_x.text());
+  // A FIFO cannot be opened again: Landlock may deny that, and its peer may be gone by now.
+  FILE* const stream = open("/dev/null", without_x.text());
+  if (stream != nullptr) kernel::call(SYS_dup3, file, fileno(stream), flags_of(mode) & O_CLOEXEC);
+  return stream;
+}
+
 /// Opens a stdio stream at the redirected location of `path`, by calling open(real path, mode).
 template <class Open>
 FILE* open_stream(const char* path, const char* mode, const Open& open) {
   if (path == nullptr) return open(path, mode);
   const int flags = flags_of(mode);
   FILE* stream = nullptr;
-  if (!changes_something(flags)) {
+  if (redirects() ? changes_something(flags) : is_fifo(path))
+    return stream_for(open_at(AT_FDCWD, path, flags | O_CLOEXEC, 0666), mode, open);
+  if (redirects())
     stream = reading(AT_FDCWD, path, true, [&](int, const char* real) { return open(real, mode); });
-  } else if (!redirects()) {
-    stream = open(path, mode);
-    if (stream == nullptr) note_refusal(AT_FDCWD, path);
-  } else if (const int file = open_to_write(AT_FDCWD, path, flags | O_CLOEXEC, 0666); file >= 0) {
-    Path without_x;  // the mode without "x" (exclusive), since the file now exists
-    for (const char* letter = mode; *letter != 0; ++letter)
-      if (*letter != 'x') without_x.append(letter, 1);
-    stream = open(Path("/proc/self/fd/").append_number(static_cast<unsigned>(file)).text(),
-                  without_x.text());
-    const KeepErrno kept;
-    close(file);
-  }
+  else
+    open_in_overlay(AT_FDCWD, path, flags, [&] {
+      stream = open(path, mode);
+      return stream == nullptr ? -1 : fileno(stream);
+    });
   if (stream != nullptr) note_read(AT_FDCWD, path, flags);
   return stream;
 }
@@ -95,13 +134,24 @@ int open_at(int folder, const char* path, int flags, mode_t mode) {
   const auto open = [&](int real_folder, const char* real) {
     return STEPCAST_NEXT(openat)(real_folder, real, flags, mode);
   };
-  const int file = changes_something(flags)
-                       ? changing(
-                             folder, path, [&] { return open(folder, path); },
-                             [&] { return open_to_write(folder, path, flags, mode); })
-                       : reading(folder, path, (flags & O_NOFOLLOW) == 0, open);
+  if (path == nullptr) return open(folder, path);
+  int file = -1;
+  if (!redirects())
+    file = open_in_overlay(folder, path, flags, [&] { return open(folder, path); });
+  else if (changes_something(flags))
+    file = open_to_write(folder, path, flags, mode);
+  else
+    file = reading(folder, path, (flags & O_NOFOLLOW) == 0, open);
   if (file >= 0) note_read(folder, path, flags);
   return file;
+}
+
+/// Opens the existing file `path` as the command sees it. stepcast calls this function to replace
+/// the descriptors that the command inherits, so a failure does not start the fallback.
+extern "C" [[gnu::visibility("default")]] int stepcast_open_isolated(const char* path, int flags) {
+  if (redirects() && changes_something(flags)) return open_to_write(AT_FDCWD, path, flags, 0);
+  return reading(AT_FDCWD, path, true,
+                 [&](int, const char* real) { return kernel::open(real, flags); });
 }
 
 STEPCAST_WRAP(int, open, (const char* path, int flags, ...)) {
@@ -143,8 +193,8 @@ STEPCAST_WRAP(FILE*, fopen, (const char* path, const char* mode)) {
 STEPCAST_ALSO(fopen64, fopen);
 
 STEPCAST_WRAP(FILE*, freopen, (const char* path, const char* mode, FILE* stream)) {
-  Path same("/proc/self/fd/");  // Without a path, freopen() changes the mode of the same file.
-  if (path == nullptr) path = same.append_number(static_cast<unsigned>(fileno(stream))).text();
+  Path same;  // Without a path, freopen() changes the mode of the same file.
+  if (path == nullptr) path = (same = link_to(fileno(stream))).text();
   return open_stream(path, mode, [&](const char* real, const char* real_mode) {
     return STEPCAST_NEXT(freopen)(real, real_mode, stream);
   });

@@ -52,7 +52,7 @@ class Path {
     std::memmove(text_ + size_, text, size);
     return resize(size_ + size);
   }
-  Path& append_number(unsigned number) {
+  Path& append_number(unsigned long number) {
     if (number >= 10) append_number(number / 10);
     const char digit = static_cast<char>('0' + number % 10);
     return append(&digit, 1);

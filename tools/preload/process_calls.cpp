@@ -9,6 +9,8 @@
 #include <cstdlib>
 
 #include "tools/preload/calls.h"
+#include "tools/preload/dependencies.h"
+#include "tools/preload/endpoints.h"
 #include "tools/preload/protocol.h"
 #include "tools/preload/python_hook.h"
 #include "tools/preload/wrapping.h"
@@ -17,12 +19,20 @@ namespace stepcast::preload {
 namespace {
 
 using Words = char* const*;
-constexpr char kPreload[] = "LD_PRELOAD=";
+constexpr char kPreload[] = "LD_PRELOAD=", kLibraryPath[] = "LD_LIBRARY_PATH=";
 
 std::size_t count_of(Words words) {
   std::size_t count = 0;
   while (words != nullptr && words[count] != nullptr) ++count;
   return count;
+}
+
+/// Returns the value of LD_LIBRARY_PATH in `environment`, or "" if it is not set.
+const char* library_path_in(Words environment) {
+  for (std::size_t i = count_of(environment); i > 0; --i)
+    if (starts_with(environment[i - 1], kLibraryPath))
+      return environment[i - 1] + std::strlen(kLibraryPath);
+  return "";
 }
 
 constinit const char* g_own_path = "";
@@ -58,6 +68,38 @@ auto with_settings(Words environment, const Start& start) {
   Path preload(kPreload);
   if (std::strstr(others, g_own_path) == nullptr) preload.append(g_own_path).append(":");
   *end++ = preload.append(others).text();
+  *end = nullptr;
+  return start(const_cast<Words>(all));
+}
+
+/// Returns the variable LD_LIBRARY_PATH with which the loader finds the redirected libraries that
+/// `program` needs, or an empty text if `environment` needs no change.
+[[gnu::noinline]] Path library_path_for(const char* program, Words environment) {
+  const KeepErrno kept;
+  const char* const given = library_path_in(environment);
+  Place place;
+  Dependencies found;
+  if (locate(AT_FDCWD, program, true, place)) find_dependencies(place, given, found);
+  if (found.names.empty()) return {};
+  return Path(kLibraryPath)
+      .append(found.folders.text())
+      .append(*given == 0 ? "" : ":")
+      .append(given);
+}
+
+/// Calls `start` with `environment`, or with a copy in which the loader finds the redirected
+/// libraries that `program` needs.
+template <class Start>
+int with_libraries(const char* program, Words environment, const Start& start) {
+  const Path variable =
+      redirects() && program != nullptr ? library_path_for(program, environment) : Path();
+  if (variable.empty() || variable.is_too_long()) return start(environment);
+  const std::size_t count = count_of(environment);
+  auto** const all = static_cast<const char**>(alloca((count + 2) * 8));
+  const char** end = all;
+  for (std::size_t i = 0; i < count; ++i)
+    if (!starts_with(environment[i], kLibraryPath)) *end++ = environment[i];
+  *end++ = variable.text();
   *end = nullptr;
   return start(const_cast<Words>(all));
 }
@@ -98,14 +140,16 @@ Path searched(const char* name) {
 /// preloads this library.
 template <class Start>
 int starting(const char* path, bool is_searched, Words environment, const Start& start) {
+  const Path found = is_searched ? searched(path) : Path();
+  const char* const program = is_searched ? found.text() : path;
   const auto start_real = [&](int, const char* real) {
-    return with_settings(environment, [&](Words complete) { return start(real, complete); });
+    return with_libraries(program, environment, [&](Words extended) {
+      return with_settings(extended, [&](Words complete) { return start(real, complete); });
+    });
   };
-  if (!is_searched) return reading(AT_FDCWD, path, true, start_real);
-  const Path found = searched(path);
-  return std::strchr(found.text(), '/') == nullptr
+  return is_searched && std::strchr(program, '/') == nullptr
              ? start_real(AT_FDCWD, path)
-             : reading(AT_FDCWD, found.text(), true, start_real);
+             : reading(AT_FDCWD, program, true, start_real);
 }
 
 /// Calls `start` with the variadic arguments of execl() as an array. `others` is advanced past
@@ -123,15 +167,25 @@ int with_words(const char* first, va_list others, const Start& start) {
   return start(const_cast<Words>(words), others);
 }
 
-/// Returns the path of a shared library after applying file redirection. The result is valid until
-/// this thread calls the function again.
-[[gnu::noinline]] const char* real_library(const char* path) {
+/// Returns the path to pass to dlopen() for the shared library `path`, after applying file
+/// redirection. The result is valid until this thread calls the function again.
+[[gnu::noinline]] const char* real_library(const char* path, int flags) {
   static thread_local char real[PATH_MAX + 1];
-  if (path == nullptr || std::strchr(path, '/') == nullptr) return path;
+  if (path == nullptr) return path;
   stop_unrecorded_pytorch(path);
   if (!redirects() || std::strchr(path, '$') != nullptr) return path;
+  const KeepErrno kept;
+  const char* const library_path = library_path_in(environ);
   Place place;
-  if (!locate(AT_FDCWD, path, true, place) || place.is_as_given) return path;
+  // The loader has more rules for a name without a folder, so only a redirected match replaces it.
+  if (std::strchr(path, '/') != nullptr
+          ? !locate(AT_FDCWD, path, true, place)
+          : find_library(path, library_path, place).empty() || place.is_as_given)
+    return path;
+  Dependencies found;
+  if ((flags & RTLD_NOLOAD) == 0) find_dependencies(place, library_path, found);
+  if (found.names.empty() && place.is_as_given) return path;
+  if (!found.names.empty()) place.real = write_loader_stub(place, found);
   return static_cast<char*>(std::memcpy(real, place.real.text(), place.real.size() + 1));
 }
 
@@ -204,6 +258,8 @@ STEPCAST_WRAP(int, posix_spawnp,
 STEPCAST_WRAP(int, posix_spawn_file_actions_addopen,
               (posix_spawn_file_actions_t * files, int number, const char* path, int flags,
                mode_t mode)) {
+  if (Path original; find_users_endpoint(AT_FDCWD, path, true, original))
+    abandon_overlays(AT_FDCWD, path);
   if (redirects() && (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) != 0) {
     const int file = open_at(AT_FDCWD, path, flags | O_CLOEXEC | O_NONBLOCK, mode);
     if (file < 0) return errno;
@@ -239,7 +295,7 @@ STEPCAST_WRAP(FILE*, popen, (const char* command, const char* mode)) {
 // This must be a tail call: dlopen() finds its caller by the return address, and searches that
 // caller's RUNPATH.
 STEPCAST_WRAP(void*, dlopen, (const char* path, int flags)) {
-  return STEPCAST_NEXT(dlopen)(real_library(path), flags);
+  return STEPCAST_NEXT(dlopen)(real_library(path, flags), flags);
 }
 
 }  // namespace stepcast::preload

@@ -21,15 +21,19 @@ inline constexpr const char* kSharedMemoryVariable = "STEPCAST_SHM_CHANGES";
 /// under the recorder.
 inline constexpr const char* kRecorderVariable = "STEPCAST_RECORDER";
 inline constexpr const char* kSettingsVariable = "STEPCAST_SETTINGS";
+/// The variable that lists the user's groups which the user namespace does not map, as ",ID,ID,".
+inline constexpr const char* kGroupsVariable = "STEPCAST_GROUPS";
 
 /// The file in the scratch folder that lists the absolute paths which the command has read. Each
 /// ends with a null character.
 inline constexpr const char* kReadsFile = "reads";
-/// The file in the scratch folder that lists the paths which the command failed to modify, possibly
+/// The file in the scratch folder that lists the paths which the command failed to access, possibly
 /// because of the overlay mounts. It has the same format as kReadsFile.
 inline constexpr const char* kRefusalsFile = "refusals";
 /// The file in the scratch folder that a process locks while it changes the redirected tree.
 inline constexpr const char* kLockFile = "lock";
+/// The socket in the scratch folder on which stepcast's broker listens (broker_messages.h).
+inline constexpr const char* kBrokerFile = "broker";
 
 /// Folder listings omit names with this prefix, which stepcast uses for its scratch folders.
 inline constexpr const char* kHiddenPrefix = ".stepcast-";

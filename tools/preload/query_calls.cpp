@@ -2,11 +2,13 @@
 #include <sys/inotify.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
 #include <cstdlib>
 
 #include "tools/preload/calls.h"
+#include "tools/preload/groups.h"
 #include "tools/preload/wrapping.h"
 
 namespace stepcast::preload {
@@ -54,7 +56,12 @@ char* returned(const Path& path, char* buffer, std::size_t size) {
 STEPCAST_WRAP(int, fstatat, (int folder, const char* path, struct stat* facts, int flags)) {
   return stat_at(
       folder, path, flags,
-      [&](int in, const char* real) { return STEPCAST_NEXT(fstatat)(in, real, facts, flags); },
+      [&](int in, const char* real) {
+        const int result = STEPCAST_NEXT(fstatat)(in, real, facts, flags);
+        if (result == 0 && has_unmapped_groups())
+          apply_stored_group(in, real, flags, facts->st_dev, facts->st_ino, facts->st_gid);
+        return result;
+      },
       [&](const timespec& time) { facts->st_mtim = time; });
 }
 STEPCAST_ALSO(fstatat64, fstatat);
@@ -86,7 +93,13 @@ STEPCAST_WRAP(int, statx,
               (int folder, const char* path, int flags, unsigned mask, struct statx* facts)) {
   return stat_at(
       folder, path, flags,
-      [&](int in, const char* real) { return STEPCAST_NEXT(statx)(in, real, flags, mask, facts); },
+      [&](int in, const char* real) {
+        const int result = STEPCAST_NEXT(statx)(in, real, flags, mask, facts);
+        if (result == 0 && has_unmapped_groups())
+          apply_stored_group(in, real, flags, makedev(facts->stx_dev_major, facts->stx_dev_minor),
+                             facts->stx_ino, facts->stx_gid);
+        return result;
+      },
       [&](const timespec& time) {
         facts->stx_mtime.tv_sec = time.tv_sec;
         facts->stx_mtime.tv_nsec = static_cast<unsigned>(time.tv_nsec);

@@ -50,6 +50,7 @@ void read_settings(Settings& into) {
   into.changes = value_of(kChangesVariable);
   into.shared_memory_changes = value_of(kSharedMemoryVariable);
   into.recorder = value_of(kRecorderVariable);
+  into.groups = value_of(kGroupsVariable);
   value_of(kSettingsVariable);
 }
 
@@ -65,6 +66,12 @@ const Settings& settings() {
     is_read.store(true, std::memory_order_release);
   }
   return read;
+}
+
+Path scratch_file_for(const char* kind, unsigned long first, unsigned long second) {
+  Path path(settings().scratch, kind);
+  path.append("-").append_number(first).append("-").append_number(second);
+  return path;
 }
 
 void add_to_list(const char* list, int folder, const char* path) {

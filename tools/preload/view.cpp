@@ -154,7 +154,15 @@ class Walk {
     if (!exists && !place_.original.empty() && errno != ENOENT) return false;
     place_.type = exists ? facts.st_mode & S_IFMT : 0;
     if (!exists) place_.original.assign("");
+    if (place_.type == S_IFREG && facts.st_nlink > 1 && !place_.is_direct) use_shared_copy(facts);
     return true;
+  }
+
+  void use_shared_copy(const struct stat& original) {
+    const Path copy = shared_copy_of(original);
+    if (kernel::access(copy.text(), F_OK) != 0) return;
+    place_.original = copy;
+    place_.is_as_given = false;
   }
 
   void find_real() {
@@ -229,6 +237,10 @@ Path entry_of(const Path& name) {
   Path entry(in_shared_memory != nullptr ? settings().shared_memory_changes : settings().changes);
   entry.append(in_shared_memory != nullptr ? in_shared_memory : name.text());
   return entry;
+}
+
+Path shared_copy_of(const struct stat& original) {
+  return scratch_file_for("copy", original.st_dev, original.st_ino);
 }
 
 Path unfinished_entry_of(const Path& name) {

@@ -8,6 +8,9 @@
 //   a link to kDeleted            The command has deleted it.
 //   a link to kMoved + PATH       The command has renamed the user's file PATH to this name.
 // So deleting and renaming copy no data, however large a checkpoint is.
+//
+// Two kinds of files are stored directly in the scratch folder, and take the place of an original:
+// a socket that the command has bound, and the copy that all hard links of a user's file share.
 #pragma once
 
 #include <sys/stat.h>
@@ -68,6 +71,10 @@ bool locate_to_read(int folder, const char* path, bool follows_link, Place& plac
 /// Returns the path at which the overlay stores the isolated command's version of the file `name`,
 /// whether or not such a version exists.
 Path entry_of(const Path& name);
+
+/// Returns the path of the copy that all hard links of the user's file with the status `original`
+/// share, whether or not such a copy exists.
+Path shared_copy_of(const struct stat& original);
 
 /// Returns an unused temporary path next to the place where the command's version of the file
 /// `name` is stored (entry_of()). A new file or folder is built at this path, and then renamed into

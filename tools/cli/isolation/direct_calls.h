@@ -11,12 +11,21 @@
 
 namespace stepcast::cli {
 
+/// Returns the address of a symbol of the preload library, or null. The first call loads the
+/// library, so a DirectCalls object must have configured it in this process or its parent.
+void* library_symbol(const char* name);
+
+template <class Function>
+Function* library_function(const char* name) {
+  return reinterpret_cast<Function*>(library_symbol(name));
+}
+
 /// Lets the preloaded library redirect the system calls that a command makes without the C library.
 class DirectCalls {
  public:
   /// Copies the STEPCAST_* entries of `variables` (from prepare_library()) into this process's
-  /// environment, and loads the preload library. If the variables disable write redirection, the
-  /// library is not loaded and no system call is trapped.
+  /// environment, and loads the preload library. If the variables disable write redirection, no
+  /// system call is trapped.
   explicit DirectCalls(const std::vector<std::string>& variables);
 
   /// Runs `start`, which must not return, in a child process. Returns the child's PID, or -1 on
@@ -28,9 +37,16 @@ class DirectCalls {
   int listener() const { return listener_; }
   void answer_one() const { answer_(listener_); }
 
+  /// Returns whether the command runs on overlays, so that check_waits() is needed.
+  bool can_wait_in_vain() const { return check_ != nullptr; }
+  /// Starts the fallback if a thread of `process` has bypassed the C library to open a user's FIFO.
+  /// On an overlay, that call would never return.
+  void check_waits(pid_t process) const;
+
  private:
   int (*trap_)() = nullptr;
   void (*answer_)(int) = nullptr;
+  void (*check_)(const char*) = nullptr;
   int listener_ = -1;
 };
 

@@ -14,7 +14,9 @@
 
 #include "sim/base/plain_text.h"
 #include "tools/cli/common/abort.h"
+#include "tools/cli/isolation/inherited_descriptors.h"
 #include "tools/cli/isolation/mechanism.h"
+#include "tools/cli/isolation/namespaces.h"
 #include "tools/cli/isolation/process_tree.h"
 #include "tools/cli/isolation/system_call.h"
 #include "tools/preload/protocol.h"
@@ -25,18 +27,24 @@ namespace {
 /// The exit codes of `env` when it cannot start a program.
 constexpr int kNotExecutable = 126, kNotFound = 127;
 
+/// The first character of a setup failure that is the message of a MountInTheWay.
+constexpr char kMountMark = '\1';
+
 /// The sandbox mechanism to try first. If overlay mounts fail to handle one of the script's writes,
 /// it changes to kReadOnly. A search that captures the script many times then does not repeat the
 /// failed attempt.
 Mechanism g_first_mechanism = Mechanism::kOverlay;
 
 /// Prints `introduction`, followed by a description of what the sandbox protects from the user's
-/// script. The description is omitted if the previous call had the same one.
-void announce(const std::string& introduction, Mechanism mechanism, bool closes_network) {
+/// script. The description is omitted if the previous call had the same one. `obstacle` names the
+/// mount that has ruled out overlays, if any.
+void announce(const std::string& introduction, Mechanism mechanism, bool closes_network,
+              const std::string& obstacle) {
   static std::string announced;
   const std::string protection =
       " " + protection_text(mechanism) +
-      (closes_network ? " The network is closed." : " Remote storage is not protected.");
+      (closes_network ? " The network is closed." : " Remote storage is not protected.") +
+      (obstacle.empty() ? "" : "\nisolation: overlays are not used, because " + obstacle);
   const bool is_news = std::exchange(announced, protection) != protection;
   if (introduction.empty() && !is_news) return;
   std::fprintf(stderr, "%s%s\n",
@@ -88,6 +96,12 @@ std::string own_preloads(const UserCommand& command) {
   _exit(kNotExecutable);
 }
 
+/// Sends `reason` to stepcast's main process, and exits without starting the command.
+[[noreturn]] void report_failure(const Descriptor& pipe, const std::string& reason) {
+  std::ignore = write(pipe.number(), reason.data(), reason.size());
+  _exit(kNotExecutable);
+}
+
 /// One attempt to run a command under a given isolation mechanism.
 class Attempt {
  public:
@@ -111,15 +125,18 @@ class Attempt {
       for (const int number : {STDOUT_FILENO, STDERR_FILENO}) dup2(output_.writer.number(), number);
       try {
         if (!command.folder.empty()) std::filesystem::current_path(command.folder);
+        const std::vector<InheritedDescriptor> inherited = inherited_descriptors();
         enter(mechanism, scratch, command.closes_network);
+        isolate_descriptors(inherited, scratch.folder());
+      } catch (const MountInTheWay& error) {
+        report_failure(setup.writer, kMountMark + std::string(error.what()));
       } catch (const std::exception& error) {
-        std::ignore = write(setup.writer.number(), error.what(), std::strlen(error.what()));
-        _exit(kNotExecutable);
+        report_failure(setup.writer, error.what());
       }
       become(command, variables);
     };
     processes_.emplace(
-        start, [&] { scratch.remove(); }, variables);
+        start, [&] { scratch.remove(); }, variables, scratch.folder());
     setup.writer.close();
     output_.writer.close();
     setup_failure_ = read_some(setup.reader);
@@ -148,7 +165,7 @@ class Attempt {
             .withheld_output = is_quiet_ ? last_output_ : ""};
   }
 
-  /// Returns a path that the command tried to modify in a way that the overlay file systems do not
+  /// Returns a path that the command tried to access in a way that the overlay file systems do not
   /// support, or "" if there is none.
   std::string refused_path() const {
     const std::filesystem::path list = scratch_.folder() / preload::kRefusalsFile;
@@ -198,6 +215,7 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
     throw Error(ErrorKind::kIo,
                 command.folder + ": the command's folder is gone; capture it again");
   std::optional<Mechanism> requested = requested_mechanism();
+  std::string obstacle;
   for (Mechanism mechanism = requested.value_or(g_first_mechanism);;
        mechanism = static_cast<Mechanism>(static_cast<int>(mechanism) + 1)) {
     if (command.closes_network && mechanism >= Mechanism::kLandlock)
@@ -208,21 +226,26 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
                     : "--no-network needs namespaces, which cannot be used here; close the network "
                       "from outside, such as with `docker run --network none`");
     Attempt attempt(command, mechanism, scratch_, shared_folder());
+    if (attempt.setup_failure().starts_with(kMountMark)) {
+      obstacle = attempt.setup_failure().substr(1);
+      requested.reset();
+      continue;
+    }
     if (!attempt.setup_failure().empty()) {
       if (!requested && mechanism != Mechanism::kLibrary) continue;
       throw Error(ErrorKind::kUnsupported,
                   "the isolation is not available: " + attempt.setup_failure() +
                       (requested ? "; unset STEPCAST_ISOLATION to use another" : ""));
     }
-    announce(introduction, mechanism, command.closes_network);
+    announce(introduction, mechanism, command.closes_network, obstacle);
     Ending ending = attempt.finish();
     abort_if_interrupted();
     if (attempt.is_disk_full()) abort_for_full_disk();
     if (const std::string path = attempt.refused_path(); !path.empty()) {
       std::fprintf(stderr,
-                   "isolation: overlays do not support the change to %s, so ignore any error "
-                   "above. The command "
-                   "starts again; STEPCAST_ISOLATION=read-only would skip the first attempt\n",
+                   "isolation: overlays do not support the access to %s, so ignore any error "
+                   "above. The command starts again; STEPCAST_ISOLATION=read-only would skip the "
+                   "first attempt\n",
                    path.c_str());
       requested.reset();
       g_first_mechanism = Mechanism::kReadOnly;

@@ -37,6 +37,21 @@ std::string preloadable_library(const Scratch& scratch) {
   return link;
 }
 
+bool has_mounts(Mechanism mechanism) {
+  return mechanism == Mechanism::kOverlay || mechanism == Mechanism::kReadOnly;
+}
+
+/// Returns the value of preload::kGroupsVariable.
+std::string unmapped_groups(Mechanism mechanism) {
+  if (!has_mounts(mechanism) || geteuid() == 0) return "";
+  std::vector<gid_t> groups(checked(getgroups(0, nullptr), "getgroups"));
+  checked(getgroups(static_cast<int>(groups.size()), groups.data()), "getgroups");
+  std::string list;
+  for (const gid_t group : groups)
+    if (group != getegid()) list += "," + std::to_string(group);
+  return list.empty() ? "" : list + ",";
+}
+
 }  // namespace
 
 std::optional<Mechanism> requested_mechanism() {
@@ -66,13 +81,12 @@ void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
   // Forbid new privileges: sudo would run a program without the preloaded library. Landlock also
   // requires this setting.
   checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
-  const bool has_mounts = mechanism == Mechanism::kOverlay || mechanism == Mechanism::kReadOnly;
   // If possible, use Landlock in addition to read-only mounts. Landlock also protects file systems
   // that are mounted later, and files reached through other processes' entries in /proc.
-  const bool has_landlock =
-      mechanism == Mechanism::kLandlock || (has_mounts && landlock_version() >= kLandlockWithMoves);
+  const bool has_landlock = mechanism == Mechanism::kLandlock ||
+                            (has_mounts(mechanism) && landlock_version() >= kLandlockWithMoves);
   std::vector<std::filesystem::path> writable;
-  if (has_mounts)
+  if (has_mounts(mechanism))
     writable = enter_read_only_mounts(scratch, mechanism == Mechanism::kOverlay, has_landlock);
   if (closes_network) close_network();
   writable.insert(writable.end(), {scratch.folder(), scratch.cache(), "/dev", "/proc"});
@@ -92,9 +106,11 @@ std::vector<std::string> prepare_library(Mechanism mechanism, const Scratch& scr
   };
   return {variable("LD_PRELOAD", preloadable_library(scratch) +
                                      (other_preloads.empty() ? "" : ":" + other_preloads)),
-          variable(kScratchVariable, scratch.folder()), variable(kCacheVariable, scratch.cache()),
+          variable(kScratchVariable, scratch.folder()),
+          variable(kCacheVariable, scratch.cache()),
           variable(kChangesVariable, redirects ? changes : ""),
-          variable(kSharedMemoryVariable, redirects ? scratch.shared_memory() : "")};
+          variable(kSharedMemoryVariable, redirects ? scratch.shared_memory() : ""),
+          variable(kGroupsVariable, unmapped_groups(mechanism))};
 }
 
 }  // namespace stepcast::cli

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <csignal>
 #include <filesystem>
 #include <fstream>
@@ -14,6 +15,7 @@
 #include <sstream>
 #include <vector>
 
+#include "tools/cli/isolation/broker.h"
 #include "tools/cli/isolation/direct_calls.h"
 #include "tools/cli/isolation/system_call.h"
 
@@ -61,18 +63,21 @@ class Supervisor {
 
   /// Waits until the command has ended or the pipe `lifeline` becomes readable. That happens when
   /// the parent process asks the supervisor to stop, or dies.
-  void watch(int lifeline, const DirectCalls& calls) {
+  void watch(int lifeline, const DirectCalls& calls, Broker& broker) {
     constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
     // A shell script may start training in the background and exit, so keep waiting for processes
     // in its session and for Python processes.
     const auto may_train = [&](const Process& process) {
       return process.session == first_ || process.name.starts_with("python");
     };
-    pollfd waited[] = {{lifeline, POLLIN, 0}, {calls.listener(), POLLIN, 0}};
+    pollfd waited[] = {
+        {lifeline, POLLIN, 0}, {calls.listener(), POLLIN, 0}, {broker.listener(), POLLIN, 0}};
     while (true) {
       poll(waited, std::size(waited),
            code_ ? kMillisecondsBetweenSearches : kMillisecondsBetweenChecks);
       if (waited[0].revents != 0) return;
+      broker.answer();
+      check_waits(calls);
       if ((waited[1].revents & POLLIN) != 0)
         calls.answer_one();
       else if (!reap() || (code_ && std::ranges::none_of(descendants(), may_train)))
@@ -90,6 +95,15 @@ class Supervisor {
   }
 
  private:
+  /// Looks for processes that wait in vain for a FIFO, unless that was done recently.
+  void check_waits(const DirectCalls& calls) {
+    constexpr std::chrono::seconds kInterval{2};
+    if (!calls.can_wait_in_vain() || std::chrono::steady_clock::now() - last_check_ < kInterval)
+      return;
+    for (const Process& process : descendants()) calls.check_waits(process.id);
+    last_check_ = std::chrono::steady_clock::now();
+  }
+
   /// Reaps the child processes that have exited, and returns whether any child is still running.
   bool reap() {
     int status = 0;
@@ -101,15 +115,18 @@ class Supervisor {
 
   const pid_t first_;
   std::optional<int> code_;
+  std::chrono::steady_clock::time_point last_check_ = std::chrono::steady_clock::now();
 };
 
 [[noreturn]] void supervise(int lifeline, const std::function<void()>& start,
                             const std::function<void()>& on_orphaned,
-                            const std::vector<std::string>& library_variables) noexcept {
+                            const std::vector<std::string>& library_variables,
+                            const std::filesystem::path& scratch) noexcept {
   setsid();
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   prctl(PR_SET_NAME, "supervisor");  // Rename the process so that it survives `pkill -9 stepcast`.
   DirectCalls calls(library_variables);
+  Broker broker(scratch);
   const pid_t first = calls.start_child([&] {
     setsid();
     start();
@@ -122,7 +139,7 @@ class Supervisor {
         number != lifeline && entry.is_fifo())
       close(number);
   Supervisor supervisor(first);
-  supervisor.watch(lifeline, calls);
+  supervisor.watch(lifeline, calls, broker);
   const int code = supervisor.kill_all();
   pollfd line{.fd = lifeline, .events = POLLIN, .revents = 0};
   if (poll(&line, 1, 0) > 0 && (line.revents & POLLHUP) != 0) on_orphaned();
@@ -140,14 +157,15 @@ Pipe::Pipe() {
 
 ProcessTree::ProcessTree(const std::function<void()>& start,
                          const std::function<void()>& on_orphaned,
-                         const std::vector<std::string>& library_variables) {
+                         const std::vector<std::string>& library_variables,
+                         const std::filesystem::path& scratch) {
   Pipe lifeline;
   // Reset SIGCHLD, because waitpid() returns no exit status while the signal is ignored.
   std::signal(SIGCHLD, SIG_DFL);
   supervisor_ = checked(fork(), "cannot start a process");
   if (supervisor_ == 0) {
     lifeline.writer.close();
-    supervise(lifeline.reader.number(), start, on_orphaned, library_variables);
+    supervise(lifeline.reader.number(), start, on_orphaned, library_variables, scratch);
   }
   lifeline_ = std::move(lifeline.writer);
 }
