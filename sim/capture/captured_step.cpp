@@ -15,6 +15,7 @@
 #include "sim/capture/recorded_kernels.h"
 #include "sim/capture/recorded_program.h"
 #include "sim/program/verify.h"
+#include "sim/workload/uncertain_tokens.h"
 
 namespace stepcast {
 namespace {
@@ -81,6 +82,30 @@ void add_parallelism(const Degrees& degrees, StepFacts& facts) {
   regime.recompute = degrees.recomputes ? 1 : 0;
 }
 
+void warn_of_doubts(const RankHeader& header, StatedBatch stated, StepFacts& facts) {
+  const auto warn = [&](const char* code, const std::string& subject, const std::string& doubt,
+                        const std::string& remedy) {
+    if (!doubt.empty())
+      facts.add_warning(warning_note(code, subject + ", " + header.batch_source +
+                                               ", may be miscounted: " + doubt + "; set " +
+                                               remedy));
+  };
+  const BatchDoubts doubts = batch_doubts(header, stated);
+  if (doubts.samples == doubts.tokens && header.samples_doubt.empty()) {
+    warn(kUncertainBatchCode, "the batch", doubts.samples,
+         "capture.samples_per_step or capture.tokens_per_step for the cost of a run");
+  } else if (doubts.samples == doubts.tokens) {
+    warn(kUncertainBatchCode, "the batch", doubts.samples,
+         std::string("capture.samples_per_step") +
+             (header.tokens > 0 ? " and capture.tokens_per_step" : "") + " for the cost of a run");
+  } else {
+    warn("uncertain_samples", "the samples of the batch", doubts.samples,
+         "capture.samples_per_step for the cost of a run in samples");
+    warn(kUncertainTokensCode, "the tokens of the batch", doubts.tokens,
+         "capture.tokens_per_step for the cost of a run in tokens");
+  }
+}
+
 void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch stated,
                StepFacts& facts) {
   const auto replicas = static_cast<double>(degrees.replicas());
@@ -110,11 +135,8 @@ void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch sta
         "unknown_batch",
         "the inputs of the model do not show the batch size; set capture.samples_per_step or "
         "capture.tokens_per_step for throughput and the cost of a run"));
-  else if (!is_stated && !header.batch_doubt.empty())
-    facts.add_warning(warning_note(
-        "uncertain_batch",
-        "the batch, " + header.batch_source + ", may be miscounted: " + header.batch_doubt +
-            "; set capture.samples_per_step or capture.tokens_per_step for the cost of a run"));
+  else
+    warn_of_doubts(header, stated, facts);
   facts.regime.seq_len = static_cast<double>(std::max<std::int64_t>(facts.seq_len, 1));
   facts.regime.micro_batch_size = static_cast<double>(std::max<std::int64_t>(header.samples, 1));
 }
@@ -124,6 +146,8 @@ void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch sta
 FeatureFacts counting_of(const RankHeader& header, StatedBatch stated) {
   const std::string source = stated.tokens + stated.samples > 0 ? "" : header.batch_source;
   std::string text = source.empty() ? "" : source + " on each GPU; ";
+  if (!source.empty() && header.packed_sequences > 0)
+    text += "they pack " + counted(header.packed_sequences, "sequence") + "; ";
   if (header.period > 1)
     text += "one step here is a period of " + std::to_string(header.period) + " optimizer steps; ";
   text += "steps 1 to " + std::to_string(header.steps) + " were seen";
@@ -265,6 +289,14 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
 }
 
 }  // namespace
+
+BatchDoubts batch_doubts(const RankHeader& header, StatedBatch stated) {
+  if (stated.tokens + stated.samples == 0 && !header.batch_doubt.empty())
+    return {header.batch_doubt, header.batch_doubt};
+  const std::string samples = stated.samples > 0 ? "" : header.samples_doubt;
+  if (stated.tokens > 0) return {samples, ""};
+  return {samples, header.tokens > 0 ? header.tokens_doubt : samples};
+}
 
 RecordedStep captured_step(Record record, StatedBatch stated, Regime regime,
                            const TimedOperators& timed) {

@@ -15,6 +15,15 @@ struct StatedBatch {
   double tokens = 0, samples = 0;
 };
 
+/// Why the recorded batch may be wrong in each unit. A member is empty if that count is certain.
+struct BatchDoubts {
+  std::string samples, tokens;
+};
+
+/// Returns the doubts of `header` that the user has not settled by stating the batch. A step
+/// without tokens is counted in samples, so both members are then equal.
+BatchDoubts batch_doubts(const RankHeader& header, StatedBatch stated);
+
 /// Builds the step to simulate from `record`. `regime` describes the cluster, and `timed` has the
 /// operator times measured on the cluster's device. Throws Error(kInput) if the recorded ranks'
 /// programs are inconsistent with each other, and Error(kUnsupported) if they cannot be extended to

@@ -116,6 +116,10 @@ struct RankHeader {
   /// The compute capability that the script saw, or 0 if it is the default for `generation` and
   /// `gpu`.
   std::int64_t compute_capability = 0;
+  /// Why `samples` alone, or `tokens` alone, may be wrong; `batch_doubt` concerns both.
+  std::string samples_doubt = {}, tokens_doubt = {};
+  /// The number of sequences that are packed into the `samples`, or 0 if each holds one.
+  std::int64_t packed_sequences = 0;
 
   bool has_warning(std::string_view code) const;
 };

@@ -245,7 +245,10 @@ class RecordReader {
                    .period = fields.integer("period", {.min = 1, .max = 1'000'000}, 1),
                    .parameters_are_per_rank = fields.boolean("parameters_are_per_rank", false),
                    .has_double_backward = fields.boolean("double_backward", false),
-                   .compute_capability = fields.integer("compute_capability", {.max = 999}, 0)};
+                   .compute_capability = fields.integer("compute_capability", {.max = 999}, 0),
+                   .samples_doubt = text("samples_doubt"),
+                   .tokens_doubt = text("tokens_doubt"),
+                   .packed_sequences = fields.integer("packed_sequences", {.max = 1LL << 44}, 0)};
     into.memory.has_expandable_segments = fields.boolean("expandable_segments");
     into.sites =
         read_edit_sites(root, problems, [&](std::string_view raw) { return checked(raw); });

@@ -14,6 +14,7 @@
 #include "sim/report/training_cost.h"
 #include "sim/run/offer.h"
 #include "sim/topology/prices.h"
+#include "sim/workload/uncertain_tokens.h"
 
 namespace stepcast {
 
@@ -83,7 +84,7 @@ std::string rental_remarks(const Scenario& scenario, const WholeRun& run) {
 }  // namespace
 
 void add_run_line(Document& document, const Scenario& scenario, const Report& report) {
-  if (!report.run && report.facts->tokens == 0) return;
+  if (!report.run && (report.facts->tokens == 0 || doubt_about_tokens(*report.facts))) return;
   const TrainingCost cost = training_cost(scenario, report);
   if (!cost.ends)
     return document.line(cost.amount,

@@ -18,6 +18,7 @@
 #include "sim/report/step_answer.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/topology/prices.h"
+#include "sim/workload/uncertain_tokens.h"
 
 namespace stepcast {
 namespace {
@@ -211,7 +212,7 @@ void add_money(Document& document, const Scenario& scenario, const Report& repor
                 report.energy_per_step * steps, report.electricity_per_step * steps, owned * steps);
   };
   document.line("per step", bill_of(1), ", ");
-  if (report.run || report.facts->tokens == 0) return;
+  if (report.run || report.facts->tokens == 0 || doubt_about_tokens(*report.facts)) return;
   const double count = report.facts->counts_tokens() ? 1e12 : 1e9;
   const double steps = report.steps_per_trillion_tokens * (count / 1e12);
   document.line("per " + count_text(count) + " " + report.facts->unit,

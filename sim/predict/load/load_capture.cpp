@@ -54,6 +54,30 @@ void require_same_gpus(const RankHeader& header, const JsonValue& root, const Sc
                      ", and " + reason + "; capture it again with --gpus " + count)});
 }
 
+/// Rejects a run whose length is given in a unit in which the batch is unknown or uncertain.
+void require_batch(const RankHeader& header, const StepFacts& facts, const JsonValue& root,
+                   const Scenario& scenario) {
+  const auto reject = [&](const std::string& message) {
+    throw Error(ErrorKind::kInput, {root.member("capture")->problem(message)});
+  };
+  const StatedBatch stated{static_cast<double>(scenario.capture.tokens_per_step),
+                           static_cast<double>(scenario.capture.samples_per_step)};
+  const bool in_samples = scenario.run.counts_epochs() || !facts.counts_tokens();
+  const BatchDoubts doubts = batch_doubts(header, stated);
+  std::string doubt = in_samples ? doubts.samples : doubts.tokens;
+  if (facts.tokens == 0 || (!doubt.empty() && doubt == header.batch_doubt))
+    reject("does not show the batch size, which the length of a run needs" +
+           (doubt.empty() ? "" : ": " + doubt) +
+           "; set capture.samples_per_step or capture.tokens_per_step");
+  if (doubt.empty() && in_samples && stated.samples == 0 && header.packed_sequences > 0)
+    doubt = "each GPU has " + counted(header.packed_sequences, "sequence") + " in " +
+            counted(header.samples, "row") + ", and a sample may be either";
+  const std::string unit = in_samples ? "samples" : "tokens";
+  if (!doubt.empty())
+    reject("does not show the " + unit + " of a step, which the length of this run needs: " +
+           doubt + "; set capture." + unit + "_per_step");
+}
+
 /// Converts `record` to a RecordedStep. If the scenario's stack does not specify an attention
 /// implementation, also sets it to the implementation found in the record.
 RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scenario) {
@@ -118,9 +142,7 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
   if (captured != scenario.num_gpus)
     if (const std::string reason = change_replicas(record, scenario.num_gpus); !reason.empty())
       reject_count(root, scenario, captured, reason);
-  const std::string caveat = capture.tokens_per_step + capture.samples_per_step > 0
-                                 ? ""
-                                 : record.ranks.front().header.batch_doubt;
+  const RankHeader header = record.ranks.front().header;
   RecordOrigin origin{record.file, captured, is_sharded};
   RecordedStep step = step_in_scenario(std::move(record), std::move(origin), scenario);
   if (captured != scenario.num_gpus)
@@ -130,13 +152,7 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
             ", and each replica is taken to keep its batch" +
             (is_sharded ? "; memory is that of the capture, and more shards need less" : ""),
         {{"captured_gpus", std::to_string(captured)}}));
-  if ((step.facts.tokens == 0 || !caveat.empty()) && scenario.run.has_length())
-    throw Error(ErrorKind::kInput,
-                {root.member("capture")->problem(
-                    "does not show the batch size, which the length of a run needs" +
-                    (caveat.empty() ? "" : ": " + caveat) +
-                    "; set "
-                    "capture.samples_per_step or capture.tokens_per_step")});
+  if (scenario.run.has_length()) require_batch(header, step.facts, root, scenario);
   scenario.recorded = std::make_shared<const RecordedStep>(std::move(step));
   if (captured != scenario.num_gpus && is_sharded &&
       memory_report(scenario, scenario.recorded->job).fit != Fit::kFits)

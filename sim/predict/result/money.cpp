@@ -7,6 +7,7 @@
 #include "sim/predict/result/run_step.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/rank_placement.h"
+#include "sim/workload/uncertain_tokens.h"
 
 namespace stepcast {
 namespace {
@@ -84,6 +85,9 @@ void add_money(const Scenario& scenario, Report& report) {
   report.rent_per_step = topology.price_per_gpu_hour * report.expected_step_time * gpus;
   report.network_per_step = scenario.network_price_per_gpu * places * report.expected_step_time;
   if (!scenario.run.has_length()) return;
+  // Loading a capture checks this too, but --tokens sets the length afterwards.
+  if (const Note* doubt = doubt_about_tokens(*report.facts); doubt && scenario.run.tokens > 0)
+    throw Error(ErrorKind::kInput, {{.file = scenario.file, .message = doubt->text}});
   const RunStep step = run_step(scenario, report);
   report.run =
       scenario.rental_terms ? rented_run(scenario, report, step) : whole_run(scenario.run, step);
