@@ -1,4 +1,5 @@
-"""Makes the recorder replace all that it can, and checks that each replacement accepts its original's parameters.
+"""Makes the recorder replace all that it can, and checks that each replacement accepts its original's parameters, and
+honors, refuses or declares each of them.
 
 It prints a line for each that does not, and then trains with keyword calls. It runs only under `stepcast capture`.
 """
@@ -9,6 +10,7 @@ import sys
 from inspect import Parameter
 
 import torch
+from ignored_arguments import undeclared
 from stepcast_capture import patching
 
 MODULES = """accelerate.commands.launch huggingface_hub.file_download huggingface_hub.hf_api safetensors.torch
@@ -54,6 +56,9 @@ for replaced in patching.REPLACED:
     for name, original, replacement in with_methods(*replaced):
         if error := rejected_call(original, replacement):
             print(f"rejected: {name}{error}")
+        if names := undeclared(name, original, replacement):
+            print(f"rejected: {name} ignores {', '.join(sorted(names))}; honor, refuse or declare it")
+assert undeclared("planted", lambda used, dropped: None, lambda used, dropped: used) == {"dropped"}
 print(f"checked {len(patching.REPLACED)} replacements")
 
 device = sys.argv[1]

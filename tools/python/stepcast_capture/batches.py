@@ -8,15 +8,21 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
+from torch.utils._python_dispatch import _disable_current_modes
 
+from stepcast_capture import drawn_data, row_contents
+from stepcast_capture.log import Operator
 from stepcast_capture.models import Models, local_tensors
-from stepcast_capture.patching import Call, replaces
+from stepcast_capture.other_replica import FirstData, OtherReplica
+from stepcast_capture.recorder import Recorder
+from stepcast_capture.settings import printable
 
 Tensor = Any
 BATCH_NAMES = ("input_ids", "tokens", "idx", "pixel_values", "input_features", "input_values", "sample", "x")
 ATTENTION = re.compile(r"attention|flex|attn")
 LOOKUPS = ("aten.embedding", "aten.index_select", "aten.index")
 MAX_LEVELS = 4  # how deeply an input may be nested in lists and dicts
+MAX_VIEWS = 4  # A concatenation of more tensors is taken to collate samples.
 
 
 @dataclasses.dataclass
@@ -26,11 +32,28 @@ class Batch:
     tokens: int = 0
     seq_len: int = 0
     source: str = ""  # tells the user how the batch size was determined
-    doubt: str = ""  # why the count may be wrong
+    doubt: str = ""  # why both counts may be wrong
+    samples_doubt: str = ""
+    tokens_doubt: str = ""
+    # The evidence for batch_checks.py. A count is 0 if it is not known.
+    rows: int = 0  # the rows of the model's inputs
+    sequences: int = 0  # the sequences whose boundaries those inputs mark
+    layer_rows: int = 0  # the rows that most of the model's GEMMs get
+    drawn: int = 0  # the samples that data loaders have read, if `samples` equals them
+    drawn_tokens: int = 0  # the tokens in those samples, before collation
+    loader: drawn_data.Source | None = None  # the loader that has read the most
 
     def __add__(self, other: Batch) -> Batch:
-        return Batch(self.samples + other.samples, self.tokens + other.tokens, other.seq_len or self.seq_len,
-                     other.source or self.source, other.doubt or self.doubt)
+        counts = ("samples", "tokens", "rows", "sequences", "layer_rows", "drawn", "drawn_tokens")
+        return Batch(**{name: getattr(self, name) + value if name in counts else value or getattr(self, name)
+                        for name, value in vars(other).items()})
+
+    def header(self) -> dict[str, Any]:
+        optional = {"samples_doubt": self.samples_doubt, "tokens_doubt": self.tokens_doubt,
+                    "packed_sequences": self.sequences if self.sequences > self.samples == self.rows else 0}
+        return {"samples": self.samples, "tokens": self.tokens, "seq_len": self.seq_len,
+                "batch_source": printable(self.source), "batch_doubt": self.doubt,
+                **{key: value for key, value in optional.items() if value}}
 
 
 @dataclasses.dataclass
@@ -52,6 +75,10 @@ class ModelCall:
     elements: dict[tuple[int, int], int] = dataclasses.field(default_factory=dict)
     # Maps the address of each tensor of indices to the address of the embedding table that it indexed.
     tables: dict[tuple[int, int], tuple[int, int]] = dataclasses.field(default_factory=dict)
+    sequences: int = 0  # the sequences whose boundaries its inputs mark
+    repeats: str = ""  # why a sample may have several rows
+    input_hash: str = ""  # set only until the first forward pass with gradients
+    gemm_rows: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
 
     def add_lookup(self, table: Tensor, ids: Tensor) -> None:
         self.tables[_place(ids)] = _place(table)
@@ -87,8 +114,9 @@ def _times(calls: list[ModelCall], sizes: list[str], unit: str) -> str:
 
 
 class Batches:
-    def __init__(self, models: Models) -> None:
-        self._models = models
+    def __init__(self, models: Models, recorder: Recorder, other_replica: OtherReplica) -> None:
+        self._models, self._recorder, self._other_replica = models, recorder, other_replica
+        self.first_data, self._has_first_data = FirstData(), False
         self._calls: list[ModelCall] = []  # the calls in the current step
         self._current: ModelCall | None = None
         # The model, source line and array shapes of a model call whose inputs are NumPy arrays. The call is counted
@@ -99,7 +127,11 @@ class Batches:
         self._drawn = [0]  # the number of samples that data loaders have fetched in each step
         self._loader_size = 0  # the size of the largest data loader batch in the latest step that fetched any
         self._rows = 0  # the sum, over all steps so far, of the batch sizes of the model's inputs
-        self._count_drawn_samples()
+        self._loaders: collections.Counter[drawn_data.Source] = collections.Counter()  # their samples in this step
+        self._all_drawn_tokens = 0
+        # Maps the allocation ID of a tensor that was concatenated along its rows to the number of its parts.
+        self._stacked: dict[int, int] = {}
+        drawn_data.observe(self._add_first_draw, self._add_draw)
 
     def add_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
         inputs = list(_named_inputs([*args, kwargs]))
@@ -117,9 +149,37 @@ class Batches:
         self._current.elements = {_place(tensor): tensor.numel() for name, tensor in inputs
                                   if not tensor.is_floating_point() and (tensor is batch or "decoder" not in name)}
         self._calls.append(self._current)
+        with _disable_current_modes():
+            self._read_rows(self._current, batch, [tensor for _, tensor in inputs[1:]])
 
-    def add_operator(self, name: str, inputs: list[Tensor], outputs: list[Tensor],
+    def _read_rows(self, call: ModelCall, batch: Tensor, others: list[Tensor]) -> None:
+        values, allocation = self._recorder.values, self._recorder.log.allocation_of(batch)
+        if allocation and allocation.number in self._stacked:
+            call.repeats = f"the model's input joins {self._stacked[allocation.number]} batches, such as pairs or views"
+        if not call.is_integer or batch.dim() > 2 or batch.is_meta or not batch.numel():
+            return
+        call.sequences = row_contents.packed_sequences(batch, [
+            values.get(other) for other in others if other.dtype in (torch.int32, torch.int64) and other.dim() <= 2 and
+            not other.is_meta and values.knows([other])])
+        if values.knows([batch]):
+            if not self._has_first_data:
+                call.input_hash = drawn_data.hash_of([values.get(batch)])
+            if batch.dim() == 2 and row_contents.has_shared_prompts(values.get(batch)):
+                call.repeats = "several rows of the model's input begin with the same prompt, as pairs do"
+
+    def _follow_stacking(self, operator: Operator) -> None:
+        """Notes tensors that consist of a few equal batches, and those that are computed from them row by row."""
+        shapes = [facts[2] for facts in operator.inputs]
+        for number, _, shape, _, _ in operator.outputs:
+            if operator.name == "aten.cat" and 1 < len(shapes) <= MAX_VIEWS and len(set(shapes)) == 1 and \
+                    len(shape) > 1 and shape[0] > shapes[0][0] and (shapes[0][0] > 1 or len(shapes) == 2):
+                self._stacked[number] = len(shapes)
+            elif shapes and operator.inputs[0][0] in self._stacked and shape[:1] == shapes[0][:1]:
+                self._stacked[number] = self._stacked[operator.inputs[0][0]]
+
+    def add_operator(self, operator: Operator, inputs: list[Tensor], outputs: list[Tensor],
                      in_model_with_gradients: bool) -> None:
+        name = operator.name
         if (task := torch._C._current_graph_task_id()) != -1:
             self._backward_passes.add(task)
             return
@@ -128,8 +188,15 @@ class Batches:
             if outputs[0].shape in shapes:
                 self.add_call(model, (outputs[0],), {}, line)
         self._has_attention = self._has_attention or bool(ATTENTION.search(name))
+        if not operator.site.module:
+            self._follow_stacking(operator)
         if self._current and in_model_with_gradients:
             self._current.has_gradients = True
+            if self.first_data.draws and not self._has_first_data:
+                self.first_data.inputs, self._has_first_data = self._current.input_hash, True
+                self._other_replica.report(self.first_data, is_complete=True)
+            if name in ("aten.mm", "aten.addmm", "aten._scaled_mm"):
+                self._current.gemm_rows[outputs[0].shape[0]] += 1
             self._current.has_features |= "embedding_bag" in name
             if name in LOOKUPS and len(inputs) == 2 and inputs[0].is_floating_point():
                 self._current.add_lookup(*inputs)
@@ -143,6 +210,19 @@ class Batches:
         batch = self._compared_with_loaders(calls) if calls else Batch()
         if not calls and self._drawn[-1]:
             batch = Batch(self._drawn[-1], source=f"{self._drawn[-1]} samples of the data loader")
+        batch.loader = next((loader for loader, _ in self._loaders.most_common(1)), None)
+        if calls:
+            batch.rows = self._of_model(calls).samples
+            batch.layer_rows = sum(rows for call in calls for rows, _ in call.gemm_rows.most_common(1))
+            batch.sequences = sum(call.sequences for call in calls) if all(call.sequences for call in calls) else 0
+            if batch.samples == self._drawn[-1] or batch.samples != batch.rows:
+                batch.drawn = batch.samples
+                # A loader may read ahead, so use the mean length of all its samples.
+                batch.drawn_tokens = self._all_drawn_tokens * batch.drawn // max(sum(self._drawn), 1)
+            else:
+                batch.samples_doubt = batch.samples_doubt or calls[-1].repeats
+        self._loaders.clear()
+        self._stacked.clear()
         self._calls, self._current, self._has_attention = [], None, False
         self._backward_passes.clear()
         self._drawn.append(0)
@@ -156,14 +236,16 @@ class Batches:
 
     def _calls_of_main_model(self) -> list[ModelCall]:
         """Returns this step's calls of the main model, whose inputs define the batch size. A model with token inputs is
-        preferred, and then the model with the most trainable parameters. Calls without gradients are assumed to read no
+        preferred, and then the model with the most updated parameters. Calls without gradients are assumed to read no
         new data, so they count only if no call has gradients."""
         calls = [call for call in self._calls if call.has_gradients] or \
             [call for call in self._calls if call.is_training]
         in_training = {call.model for call in calls if call.is_training}
         # If a model is also called in training mode, treat its calls in eval mode as validation and drop them.
         calls = [call for call in calls if call.is_training or call.model not in in_training]
-        main = max(calls, key=lambda call: (self._is_text(call), call.trained), default=None)
+        updated = self._models.updated_elements()
+        main = max(calls, key=lambda call: (self._is_text(call), updated.get(call.model, 0), call.trained),
+                   default=None)
         return [call for call in calls if main and call.model == main.model]
 
     def _of_model(self, calls: list[ModelCall], unit: str = "samples") -> Batch:
@@ -205,18 +287,15 @@ class Batches:
         is_explained = batch.samples > samples or is_packed or shape[1:2] == (size,)
         source = f"{samples} samples of the data loader, as {self._of_model(calls, 'rows').source}"
         return Batch(samples, batch.tokens, batch.tokens // samples if shape[1:2] == (size,) else batch.seq_len, source,
-                     "" if is_explained else "the data loader draws more samples than the model gets")
+                     samples_doubt="" if is_explained else "the data loader draws more samples than the model gets")
 
-    def _count_drawn_samples(self) -> None:
-        from torch.utils.data._utils import fetch
+    def _add_first_draw(self, digest: str) -> None:
+        if not self._has_first_data:
+            self.first_data.draws.append(digest)
+            self._other_replica.report(self.first_data, is_complete=False)
 
-        def counted(call: Call, self_of_fetcher: Any, indices: Any) -> Any:
-            batch = call()  # Fetch before counting, since an exhausted iterable dataset raises StopIteration.
-            if self_of_fetcher.auto_collation:
-                self._loader_size = max(len(indices), self._loader_size if self._drawn[-1] else 0)
-                self._drawn[-1] += len(indices)
-            return batch
-
-        for fetcher in (fetch._MapDatasetFetcher, fetch._IterableDatasetFetcher):
-            replaces(fetcher, "fetch")(lambda call, possibly_batched_index:
-                                       counted(call, call.args[0], possibly_batched_index))
+    def _add_draw(self, loader: drawn_data.Source, samples: int, tokens: int) -> None:
+        self._all_drawn_tokens += tokens
+        self._loader_size = max(samples, self._loader_size if self._drawn[-1] else 0)
+        self._drawn[-1] += samples
+        self._loaders[loader] += samples

@@ -14,11 +14,12 @@ from torch.testing._internal.distributed import fake_pg  # noqa: F401 (It regist
 
 from stepcast_capture import launchers
 from stepcast_capture.call_site import source_line
-from stepcast_capture.log import bytes_of, dtype_name
+from stepcast_capture.log import Operator, bytes_of, dtype_name
 from stepcast_capture.mailbox import Mailbox
 from stepcast_capture.patching import Call, replace, replace_if_present, replaces, returning
 from stepcast_capture.process_groups import Backends
 from stepcast_capture.recorder import Arguments, Keywords, Recorder, named_arguments
+from stepcast_capture.sequence_splits import SequenceSplits
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail
 from stepcast_capture.values import tensors_in
 
@@ -37,6 +38,7 @@ ROLES = ((r"dp|fsdp|data|replicate|shard|loss|batch", "data"), (r"(^|_)e?tp($|_)
 # activations in the forward pass.
 ROLES_IN_FORWARD = {"all_reduce": "tensor", "reduce_scatter": "tensor", "all_to_all": "experts"}
 LEAST_ACTIVATION_BYTES = 1 << 14
+LEAST_GRADIENT_ELEMENTS = 64  # Smaller reductions are taken to be metrics.
 
 
 @dataclasses.dataclass
@@ -45,6 +47,12 @@ class Group:
     ranks: list[int]
     role: str
     is_described: bool
+    reduces_gradients: bool = False  # whether it has reduced a tensor outside the forward pass of a model
+    scatters: bool = False  # whether it has run a reduce-scatter
+
+
+def role_of(description: str) -> str | None:
+    return next((role for pattern, role in ROLES if re.search(pattern, description.lower())), None)
 
 
 class Collectives:
@@ -57,10 +65,24 @@ class Collectives:
         # Maps an allocation ID to the ID of the pending collective that writes to it. PyTorch's wait_tensor operator
         # removes the entry.
         self._writers: dict[int, int] = {}
+        self._splits = SequenceSplits()
         self._install()
 
     def size_of_role(self, role: str) -> int:
         return max((len(group.ranks) for group in self.groups.values() if group.role == role), default=1)
+
+    def add_operator(self, operator: Operator) -> None:
+        self._splits.add_operator(operator)
+
+    def add_weights(self, weights: list[Tensor]) -> None:
+        """Takes a group without a description to be tensor-parallel if it shards a DTensor among `weights`, but has
+        scattered no gradient as FSDP would."""
+        sharding = {(weight.device_mesh, dim) for weight in weights
+                    for dim, placement in enumerate(getattr(weight, "placements", ())) if placement.is_shard()}
+        for mesh, dim in sharding:
+            group = self.groups.get(mesh.get_group(dim).group_name)
+            if group and not group.is_described and group.role == "data" and not group.scatters:
+                group.role = "tensor"
 
     def run(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
         name, named = func._opname, named_arguments(func, args, kwargs)
@@ -103,6 +125,14 @@ class Collectives:
         if group.role == "experts" and kind in ("all_gather", "reduce_scatter") and log.stream != 0:
             group = self.groups.setdefault(f"{process_group.group_name}:data",
                                            Group(len(self.groups), group.ranks, "data", True))
+        # Sequences may be split over a group that also reduces gradients, so record that traffic in a separate group.
+        route = process_group.group_name, "recv" if kind == "send" else kind
+        may_split = group.role not in ("tensor", "context") and outputs[0].is_floating_point() and (
+            route[1] in ("recv", "all_to_all") or kind == "all_gather" and log.stream == 0 and self._is_in_module())
+        if may_split and route in self._splits.routes:
+            group.role = group.role if group.is_described else "data"
+            group = self.groups.setdefault(f"{process_group.group_name}:context",
+                                           Group(len(self.groups), group.ranks, "context", True))
         if kind in ("send", "recv"):
             peer = group.ranks[named["dst" if kind == "send" else "src"]]
             (self.mailbox.send if kind == "send" else self.mailbox.receive)(peer, outputs)
@@ -113,6 +143,11 @@ class Collectives:
         site = self._recorder.sites.here()
         written = list(filter(None, (log.track(t.untyped_storage(), site, kind) for t in outputs)))
         size = max(bytes_of(inputs), bytes_of(outputs))
+        if may_split and kind != "send" and len(group.ranks) > 1:
+            self._splits.add_result(route, written)
+        group.scatters |= kind == "reduce_scatter"
+        group.reduces_gradients |= "reduce" in kind and not (site.phase == "forward" and site.module) and \
+            sum(tensor.numel() for tensor in inputs) >= LEAST_GRADIENT_ELEMENTS
         is_in_model = site.phase == "forward" and site.module and self._recorder.sites.model_has_weights
         # An all-reduce indicates tensor parallelism only if it takes part in autograd. An all-reduce of a vector
         # quantizer's codebook statistics, for example, does not. PyTorch disables forward-mode AD inside an
@@ -136,6 +171,9 @@ class Collectives:
         if not named.get("async_op", True):
             self._join(self._count)
         return self._count
+
+    def _is_in_module(self) -> bool:
+        return not self._recorder.log.is_in_other_thread() and bool(self._recorder.sites.here().module)
 
     def _mark_replica_traffic(self, kind: str, inputs: list[Tensor], outputs: list[Tensor]) -> None:
         log = self._recorder.log
@@ -162,8 +200,7 @@ class Collectives:
     def _group_of(self, process_group: Any) -> Group:
         name = process_group.group_name
         if name not in self.groups:
-            description = process_group.group_desc.lower()
-            role = next((role for pattern, role in ROLES if re.search(pattern, description)), None)
+            role = role_of(process_group.group_desc)
             self.groups[name] = Group(len(self.groups), dist.get_process_group_ranks(process_group), role or "data",
                                       role is not None)
         return self.groups[name]

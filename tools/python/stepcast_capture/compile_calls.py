@@ -17,6 +17,8 @@ from stepcast_capture.source_files import shown_file
 
 REQUEST = "_stepcast_request"  # the attribute of a Dynamo context that holds its _Request
 CALLS_THE_MODULE = ("forward", "_call_impl", "__call__", "_wrapped_call_impl")
+# These files run every compiled graph, including one that has only GEMMs and no generated kernel.
+RUNS_GRAPHS = ("_aot_autograd/runtime_wrappers.py", "_inductor/output_code.py")
 DISABLING_VARIABLES = ("TORCHDYNAMO_DISABLE", "TORCH_COMPILE_DISABLE")
 
 
@@ -113,8 +115,7 @@ class CompileCalls:
                 request.has_flat_parameters |= getattr(module, "__dict__", {}).get("_fsdp_use_orig_params") is False
             elif frame.f_code is MODULE_CALL and module is None:
                 module = frame.f_locals["self"]
-            # AOTAutograd runs every compiled graph, including one that has only GEMMs and no generated kernel.
-            is_compiled = is_compiled or frame.f_code.co_filename.endswith("runtime_wrappers.py")
+            is_compiled = is_compiled or frame.f_code.co_filename.endswith(RUNS_GRAPHS)
             has_own_code = has_own_code or bool(shown_file(frame.f_code.co_filename, frame.f_code.co_name)[0])
             frame = frame.f_back
         if not is_inside and module is not None and module in self._of_module:

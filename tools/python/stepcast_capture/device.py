@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch._subclasses import fake_tensor
 
-from stepcast_capture import attention
+from stepcast_capture import attention, errors
 from stepcast_capture.patching import replace, replace_if_present, returning
 from stepcast_capture.settings import Settings
 
@@ -18,7 +18,7 @@ Tensor = Any
 _KERNELS = torch.library.Library("aten", "IMPL")  # Kernels stay registered only while this object lives.
 WITHOUT_EFFECT = ("_lazy_init init _lazy_call set_device manual_seed manual_seed_all seed set_rng_state "
                   "set_rng_state_all ipc_collect reset_peak_memory_stats reset_max_memory_allocated "
-                  "reset_accumulated_memory_stats set_per_process_memory_fraction set_sync_debug_mode").split()
+                  "reset_accumulated_memory_stats set_sync_debug_mode").split()
 ALWAYS_ZERO = ("current_device _exchange_device _maybe_exchange_device memory_allocated memory_reserved "
                "max_memory_allocated max_memory_reserved utilization initial_seed").split()
 # A thread block may use this much shared memory, by compute capability.
@@ -71,7 +71,7 @@ def _describe_gpu(settings: Settings) -> None:
             current_device_index=returning(0), current_accelerator=returning(torch.device("cuda")))
     # Compute device_count() on each call, since a launcher may change settings.gpus later.
     for module in (torch.cuda, torch.accelerator):
-        replace(module, device_count=lambda: min(settings.gpus, settings.gpus_per_node))
+        replace(module, device_count=lambda: errors.seen_gpus(min(settings.gpus, settings.gpus_per_node)))
     replace(torch.cuda.nvtx, range_push=returning(0), range_pop=returning(0), mark=returning(None),
             range=lambda *args, **kwargs: contextlib.nullcontext())
     replace(torch._C, _get_accelerator=returning(torch.device("cuda")))

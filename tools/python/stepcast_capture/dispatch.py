@@ -47,6 +47,7 @@ class FakeGpu(Recorder):
         self.fake = FakeTensorMode(allow_non_fake_inputs=True, allow_fallback_kernels=False)
         self.host = HostWeights()
         self._lock = threading.RLock()  # serializes operators, because FakeTensorMode is not thread-safe
+        self._gpus_with_weights: set[int] = set()
         log.on_release = self.values.forget
 
     def run_unrecorded(self, func: Any, args: Arguments, kwargs: Keywords) -> Any:
@@ -97,6 +98,8 @@ class FakeGpu(Recorder):
         name, inputs = func._opname, tensors_in((*args, *kwargs.values()))
         target = kwargs["device"].type if kwargs.get("device") else None
         if target == "cuda":
+            if name == "_to_copy" and isinstance(args[0], torch.nn.Parameter):
+                self._note_gpu_of_weights(kwargs["device"].index or 0)
             kwargs["device"] = GPU
         elif not any(map(is_fake, inputs)):
             return self.host.run(func, args, kwargs, inputs)
@@ -111,6 +114,15 @@ class FakeGpu(Recorder):
         if target == "cuda" and inputs and not is_fake(inputs[0]) and (name.endswith("_like") or name[:4] == "new_"):
             args = (self.empty(torch.empty_like(args[0], device="meta")), *args[1:])
         return self._launch(func, args, kwargs, inputs)
+
+    def _note_gpu_of_weights(self, index: int) -> None:
+        """Warns if the script moves weights to a second GPU. Index 0 counts only if it comes first, since every fake
+        tensor reports that index, and a script may move later modules to the device of earlier ones."""
+        if index and self._gpus_with_weights - {index}:
+            self.findings.warn("several_gpus_as_one", "this process puts weights on several GPUs, but they are "
+                               "predicted as one GPU with all the work and memory; give each rank one GPU")
+        if index or not self._gpus_with_weights:
+            self._gpus_with_weights.add(index)
 
     def _launch(self, func: Any, args: Arguments, kwargs: Keywords, inputs: list[Tensor]) -> Any:
         if func._opname == "record_stream":

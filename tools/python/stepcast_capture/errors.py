@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import traceback
 
 from stepcast_capture.source_files import shown_file
@@ -21,11 +22,32 @@ ADVICE = (
     (r"FakeTensor|fake tensor|meta tensor|Meta\b|data_ptr|__cuda_array_interface__|dlpack",
      "The script needs the data of a GPU tensor, which has none under capture; skip that code, or write a stand-in for "
      "its package and add --with FILE (tools/manual/capture.md)"),
-    (r"^(IndexError|ZeroDivisionError|AssertionError|ValueError|KeyError)",
-     "If the script runs on a GPU, it may depend on a value that only training knows, which reads as 1 under "
-     "capture; skip that check"),
 )
+CHECK_ADVICE = ("If the script runs on a GPU, it may depend on a value that only training knows, which reads as 1 "
+                "under capture; skip that check")
 OTHER_ADVICE = "Check that the script runs on a GPU; if it does, turn off the option that leads to this line"
+TRITON_ADVICE = "Install Triton, which needs no GPU: capture records its kernels without running them"
+RANK_VARIABLES = ("RANK", "LOCAL_RANK", "WORLD_SIZE", "LOCAL_WORLD_SIZE")
+# Maps each (file, line) outside PyTorch that has asked for the number of GPUs to the answer.
+_seen_counts: dict[tuple[str, int], int] = {}
+
+
+def seen_gpus(count: int) -> int:
+    """Returns `count`, and notes that the caller's caller has learned it as the number of GPUs."""
+    frame = sys._getframe(2)
+    if shown_file(frame.f_code.co_filename, frame.f_code.co_name)[0]:
+        _seen_counts[frame.f_code.co_filename, frame.f_lineno] = count
+    return count
+
+
+def _advice_on_gpus(error: Exception) -> str:
+    """Returns advice if the number of GPUs may have caused `error`: the script has seen only one, has asked at the line
+    that failed, or lacks the variables of a launcher."""
+    lines = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    if isinstance(error, KeyError) and error.args[:1] and error.args[0] in RANK_VARIABLES:
+        return "The script expects a launcher, so start it with torchrun, or add --gpus N"
+    count = next((count for line, count in _seen_counts.items() if count == 1 or line in lines), 0)
+    return f"The script sees {count} GPU{'s' if count > 1 else ''}; if it needs more, add --gpus N" if count else ""
 
 
 def _without_hidden_frames(error: traceback.TracebackException | None) -> None:
@@ -36,10 +58,15 @@ def _without_hidden_frames(error: traceback.TracebackException | None) -> None:
 
 def advice_for(error: Exception) -> str:
     if isinstance(error, ModuleNotFoundError):
+        if (error.name or "").partition(".")[0] == "triton":
+            return TRITON_ADVICE
         return (f"If {error.name} is a package of GPU kernels, write a stand-in for it and add --with FILE "
                 "(tools/manual/capture.md); otherwise install it")
     text = f"{type(error).__name__}: {error}"
-    return next((advice for pattern, advice in ADVICE if re.search(pattern, text)), OTHER_ADVICE)
+    if advice := next((advice for pattern, advice in ADVICE if re.search(pattern, text)), ""):
+        return advice
+    is_check = isinstance(error, (IndexError, ZeroDivisionError, AssertionError, ValueError, KeyError))
+    return ". ".join(filter(None, [_advice_on_gpus(error), CHECK_ADVICE if is_check else OTHER_ADVICE]))
 
 
 def message_of(error: Exception, when: str, advice: str) -> str:

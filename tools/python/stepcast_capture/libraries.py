@@ -1,7 +1,6 @@
-"""Patches libraries that would load pretrained weights, or launch kernels that bypass PyTorch's dispatcher."""
+"""Patches libraries that launch kernels that bypass PyTorch's dispatcher."""
 from __future__ import annotations
 
-import contextlib
 from typing import Any
 
 import torch
@@ -10,8 +9,6 @@ from stepcast_capture.call_site import source_line
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.patching import Call, after_import, replace, replace_if_present, replaces, returning
 from stepcast_capture.settings import UNSUPPORTED, fail
-
-FILE_OPTIONS = ("subfolder", "revision", "cache_dir", "token", "local_files_only")
 
 
 def install(gpu: FakeGpu) -> None:
@@ -25,97 +22,6 @@ def install(gpu: FakeGpu) -> None:
     torch.backends.mha.set_fastpath_enabled(False)
     after_import("triton.runtime", lambda module: _record_triton_launches(gpu, module))
     after_import("triton.backends.nvidia.driver", _describe_gpu_to_triton)
-
-
-def skip_downloads() -> None:
-    """Skips the download of pretrained weights, so that models keep their random initialization."""
-    after_import("transformers.modeling_utils", _transformers_without_weights)
-    after_import("diffusers.models.modeling_utils", _diffusers_without_weights)
-    after_import("timm.models._builder", lambda module: replace(module, load_pretrained=returning(None)))
-
-    @replaces(torch.nn.Module, "load_state_dict")
-    def load_unless_skipped(call: Call, state_dict: Any) -> Any:
-        if isinstance(state_dict, _SkippedWeights):
-            return torch.nn.modules.module._IncompatibleKeys([], [])
-        return call()
-
-    replace(torch.hub, load_state_dict_from_url=returning(_SkippedWeights()))
-
-
-class _SkippedWeights(dict[str, Any]):
-    def __missing__(self, key: str) -> Any:
-        return self  # Accept any key, since some checkpoints nest their weights under one such as "model".
-
-
-def _quantize(model: Any, config: Any) -> None:
-    """Replaces the model's linear layers with bitsandbytes' Linear4bit, as Transformers does for load_in_4bit."""
-    from transformers.pytorch_utils import Conv1D
-    from transformers.quantizers import AutoHfQuantizer
-    quantizer = AutoHfQuantizer.from_config(config, pre_quantized=False)
-    config = quantizer.quantization_config
-    if not getattr(config, "load_in_4bit", False):
-        _refuse_quantization()
-    from bitsandbytes.nn import Linear4bit
-    kept = quantizer.get_modules_to_not_convert(model, config.llm_int8_skip_modules, model._keep_in_fp32_modules)
-    for path, layer in list(model.named_modules()):
-        if type(layer) in (torch.nn.Linear, Conv1D) and not any(f".{name}." in f".{path}." for name in kept):
-            inputs, outputs = layer.weight.shape if type(layer) is Conv1D else layer.weight.shape[::-1]
-            model.set_submodule(path, Linear4bit(
-                inputs, outputs, layer.bias is not None, config.bnb_4bit_compute_dtype,
-                config.bnb_4bit_use_double_quant, config.bnb_4bit_quant_type, config.bnb_4bit_quant_storage))
-    torch.nn.Module.cuda(model)
-    vars(model).update(is_quantized=True, quantization_method=config.quant_method, hf_quantizer=quantizer)
-    quantizer.postprocess_model(model)
-
-
-def _refuse_quantization() -> None:
-    fail(f"{source_line()}: of quantized weights, capture supports only the 4 bits of bitsandbytes under Transformers; "
-         "describe the job to `stepcast predict`", UNSUPPORTED)
-
-
-def _transformers_without_weights(module: Any) -> None:
-    def from_pretrained(cls: Any, pretrained_model_name_or_path: Any, *args: Any, config: Any = None,
-                        **options: Any) -> Any:
-        name = pretrained_model_name_or_path
-        dtype = options.pop("dtype", None) or options.pop("torch_dtype", None)
-        attention, device_map = options.pop("attn_implementation", None), options.pop("device_map", None)
-        quantization = options.pop("quantization_config", None)
-        if options.get("load_in_4bit") or options.get("load_in_8bit"):
-            fail(f"{source_line()}: pass load_in_4bit in a BitsAndBytesConfig, as quantization_config", UNSUPPORTED)
-        if not isinstance(config, module.PreTrainedConfig if hasattr(module, "PreTrainedConfig")
-                          else module.PretrainedConfig):
-            # Fail for a folder without config.json, for which the configuration class would silently use its defaults.
-            place = {key: options[key] for key in FILE_OPTIONS if options.get(key)}
-            if not cls.config_class.get_config_dict(config or name, **place)[0]:
-                fail(f"{source_line()}: {name} has no config.json for {cls.__name__}; add it")
-            config = cls.config_class.from_pretrained(config or name, **options)
-        # Since Transformers 5.0, dtype defaults to "auto". Only those versions have the class PreTrainedConfig.
-        if dtype is None and hasattr(module, "PreTrainedConfig") or dtype == "auto":
-            dtype = config.dtype
-        config.name_or_path = str(name)
-        model = cls._from_config(config, dtype=getattr(torch, dtype) if isinstance(dtype, str) else dtype,
-                                 attn_implementation=attention or config._attn_implementation).eval()
-        if model.can_generate():  # Load the generation config too, since scripts read Whisper's language list from it.
-            with contextlib.suppress(OSError):
-                model.generation_config = type(model.generation_config).from_pretrained(
-                    name, **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
-        if quantization := quantization or getattr(config, "quantization_config", None):
-            _quantize(model, quantization)
-            return model
-        return model.cuda() if device_map not in (None, "cpu") else model
-
-    replace(module.PreTrainedModel, from_pretrained=classmethod(from_pretrained))
-
-
-def _diffusers_without_weights(module: Any) -> None:
-    def from_pretrained(cls: Any, pretrained_model_name_or_path: Any, **options: Any) -> Any:
-        if options.get("quantization_config"):
-            _refuse_quantization()
-        config = cls.load_config(pretrained_model_name_or_path,
-                                 **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
-        return cls.from_config(config).to(options.get("torch_dtype") or torch.float32).eval()
-
-    replace(module.ModelMixin, from_pretrained=classmethod(from_pretrained))
 
 
 def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
@@ -152,7 +58,9 @@ def _scatter_to_one_gpu() -> None:
         return (tensor.cuda(),)
 
     @replaces(torch.nn.parallel.comm, "gather")
-    def gather(call: Call, tensors: Any, dim: int, destination: Any) -> Any:
+    def gather(call: Call, tensors: Any, dim: int, destination: Any, out: Any) -> Any:
+        if out is not None:
+            return torch.cat(tensors, dim, out=out)
         return torch.cat(tensors, dim).to("cpu" if destination in (-1, "cpu") else "cuda")
 
 

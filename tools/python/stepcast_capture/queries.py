@@ -3,6 +3,7 @@ Queries return constants, and unsupported features, such as custom allocators, s
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable
 from typing import Any, NoReturn
 
@@ -18,9 +19,8 @@ from stepcast_capture.values import tensors_in
 
 SENSORS = {"power_draw": 300_000, "temperature": 50, "clock_rate": 1500, "memory_usage": 0, "device_memory_used": 0}
 ANSWERS: dict[str, Any] = {
-    **dict.fromkeys("caching_allocator_enable reset_accumulated_host_memory_stats reset_peak_host_memory_stats "
-                    "reset_max_memory_cached seed_all check_error _record_memory_history _dump_snapshot "
-                    "_set_allocator_settings".split()),
+    **dict.fromkeys("reset_accumulated_host_memory_stats reset_peak_host_memory_stats "
+                    "reset_max_memory_cached seed_all check_error _record_memory_history _dump_snapshot".split()),
     **dict.fromkeys("memory_cached max_memory_cached get_sync_debug_mode current_blas_handle "
                     "current_solver_handle".split(), 0),
     "can_device_access_peer": True, "get_allocator_backend": "native", "get_per_process_memory_fraction": 1.0,
@@ -87,9 +87,24 @@ def install(settings: Settings, findings: Findings) -> None:
                       "these callables are captured without CUDA graphs, so the CPU takes longer to launch them")
         return callables
 
+    def limit_memory(fraction: float, device: Any = None) -> None:
+        if fraction < 1:
+            findings.warn("allocator_option_ignored", f"memory is predicted for the whole GPU, without the fraction "
+                          f"{fraction} of set_per_process_memory_fraction()")
+
+    def enable_caching(value: bool = True) -> None:
+        if not value:
+            findings.warn("allocator_option_ignored", "memory and time are predicted with the caching allocator, "
+                          "which the script turns off")
+
+    def configure_allocator(env: str) -> None:
+        os.environ["PYTORCH_ALLOC_CONF"] = env
+
     members = {**{name: sensor(name) for name in SENSORS}, **{name: returning(value) for name,
                                                               value in ANSWERS.items()},
                **{name: _refusing(name, getattr(torch.cuda, name, None)) for name in REFUSED},
+               "set_per_process_memory_fraction": limit_memory, "caching_allocator_enable": enable_caching,
+               "_set_allocator_settings": configure_allocator,
                "make_graphed_callables": without_graphs, "cudart": returning(_Runtime()),
                "caching_allocator_disabled": lambda: contextlib.nullcontext(),
                "use_mem_pool": lambda pool, device=None: contextlib.nullcontext(),

@@ -10,12 +10,12 @@ import torch
 from torch.optim.optimizer import register_optimizer_step_post_hook, register_optimizer_step_pre_hook
 from torch.utils._python_dispatch import _disable_current_modes
 
-from stepcast_capture import (checkpoints, device, extensions, inductor, libraries, loaders, queries, stand_in, streams,
-                              tensors, threads)
-from stepcast_capture import forced_edits
-from stepcast_capture.batches import Batches
+from stepcast_capture import (batch_checks, checkpoints, device, extensions, inductor, libraries, loaders, pretrained,
+                              queries, stand_in, streams, tensors, threads)
+from stepcast_capture.batches import Batch, Batches
 from stepcast_capture.call_site import CallSites, source_line
 from stepcast_capture.collectives import Collectives
+from stepcast_capture.compile_calls import CompileCalls
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.edit_sites import EditSites
 from stepcast_capture.guesses import Findings
@@ -23,12 +23,16 @@ from stepcast_capture.leaks import GROWING_STEPS, Leaks
 from stepcast_capture.log import Log, Operator
 from stepcast_capture.models import Models
 from stepcast_capture.optimizers import Optimizers
+from stepcast_capture.other_replica import OtherReplica
 from stepcast_capture.own_updates import OwnUpdates
+from stepcast_capture.patching import after_import
+from stepcast_capture.plan_checks import PlanChecks
 from stepcast_capture.record import rank_text
 from stepcast_capture.recorder import RealCpu, Recorder, is_plain_cpu_tensor
-from stepcast_capture.settings import (SECONDS_BETWEEN_REPORTS, UNSUPPORTED, Settings, fail, printable, say,
-                                       wait_for_the_end, write_at_once)
+from stepcast_capture.settings import (SECONDS_BETWEEN_REPORTS, UNSUPPORTED, Settings, fail, say, wait_for_the_end,
+                                       write_at_once)
 from stepcast_capture.steps import FEWEST_STEPS, MAX_OPERATORS, MAX_UPDATES_WITHOUT_BACKWARD, Step, Steps
+from stepcast_capture.trained_weights import held_by
 from stepcast_capture.values import is_fake
 from stepcast_capture.workspaces import Workspaces
 
@@ -57,23 +61,28 @@ class Session:
             self._findings.warn("untested_pytorch_release", release_warning, "")
         self._log = Log(is_plain_cpu_tensor if settings.on_cpus else is_fake)
         self.steps, self._models = Steps(self._log), Models(self._log)
-        self._batches, self._optimizers, self._leaks = Batches(self._models), Optimizers(), Leaks(self._log)
+        self._optimizers, self._leaks = Optimizers(), Leaks(self._log)
         self._sites = CallSites(self._on_model_call)
         self._first_optimizer = self._operators = self._idle_updates = 0
         self._own_updates = OwnUpdates(self._log, self._models, self._optimizers)
+        self._compile_calls = CompileCalls()
         self._reported_at = time.monotonic()
         self.mode = self._real_cpu() if settings.on_cpus else self._fake_gpu()
         self._edit_sites = EditSites(self.mode.values)
         self._collectives = Collectives(self.mode, settings)
+        self._plan_checks, self._other_replica = PlanChecks(self._collectives), OtherReplica(settings)
+        self._batches = Batches(self._models, self.mode, self._other_replica)
         self.mode.run_collective, self.mode.on_operator = self._collectives.run, self._on_operator
         tensors.install_for_any_device(self.mode)
         checkpoints.install_for_any_device()
         loaders.install()
-        libraries.skip_downloads()
-        forced_edits.install()
+        pretrained.install()
         # Hide the hooks from Dynamo, so that a torch.compile'd optimizer does not trace them.
-        register_optimizer_step_pre_hook(torch._disable_dynamo(lambda optimizer, *call: self._before_update(*call)))
+        register_optimizer_step_pre_hook(torch._disable_dynamo(lambda *call: self._before_update(*call)))
         register_optimizer_step_post_hook(torch._disable_dynamo(lambda optimizer, *args: self._after_update(optimizer)))
+        self._other_replica.fork()
+        # Seed NumPy like `random` and PyTorch, so that two captures draw the same batches.
+        after_import("numpy.random", lambda module: module.seed(settings.rank * self._other_replica.is_this_process))
 
     def _fake_gpu(self) -> Recorder:
         gpu = stand_in.gpu = FakeGpu(self._log, self._sites, self._findings)
@@ -107,7 +116,7 @@ class Session:
 
     def _on_model_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
         if optimizer := self._own_updates.finished():
-            self._before_update((), {})
+            self._before_update(optimizer, (), {})
             self._after_update(optimizer)
         trained_elements = self._models.trained_elements(model)
         # Ignore calls before the first step has ended, which may only evaluate the model or print its summary.
@@ -118,8 +127,13 @@ class Session:
 
     def _on_operator(self, operator: Operator, inputs: list[Any], outputs: list[Any]) -> None:
         phase = operator.site.phase
-        self._batches.add_operator(operator.name, inputs, outputs, self._sites.in_model_with_gradients)
+        self._edit_sites.add_operator(operator)
+        self._batches.add_operator(operator, inputs, outputs, self._sites.in_model_with_gradients)
+        self._collectives.add_operator(operator)
+        self._plan_checks.add_operator(operator)
         self.steps.has_backward |= phase == "backward"
+        if phase in ("forward", "update") and self.steps.finished:
+            self._compile_calls.add_operator()
         if phase == "forward" and self.steps.has_backward:
             self._own_updates.notice(outputs)
         self._operators += 1
@@ -133,10 +147,11 @@ class Session:
             say(f"{self.steps.progress()}, {self._operators:,} operators, now at {source_line()}" +
                 ("" if self.steps.has_backward else "; if this is evaluation or a rollout, shorten it or turn it off"))
 
-    def _before_update(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any]:
+    def _before_update(self, optimizer: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any]:
         """Marks the start of an optimizer step, and returns the arguments for step(). Wraps the closure, if any, so
         that its work does not count as the update: Lightning runs the forward and backward passes in it."""
         self._sites.updates_under_way += 1
+        self._models.before_update(optimizer)
         closure: Any = kwargs.get("closure") or (args[1] if len(args) > 1 else None)
         if not callable(closure):
             return args, kwargs
@@ -152,7 +167,8 @@ class Session:
 
     def _after_update(self, optimizer: Any) -> None:
         self._sites.updates_under_way -= 1
-        self._models.label(optimizer)
+        self._models.after_update(optimizer)
+        self._collectives.add_weights(held_by(optimizer))
         self._optimizers.add_update(optimizer, len(self.steps.finished))
         # This step() was nested in another optimizer's step(); only the outermost call can end a step.
         if self._sites.updates_under_way:
@@ -193,6 +209,7 @@ class Session:
     def _finish_step(self) -> None:
         self.steps.finish_one(self._batches.inference_lines(), self._batches.finish_step())
         self._leaks.finish_step()
+        self._edit_sites.finish_step()
         say(f"recorded {self.steps.progress()}")
         if self._has_seen_enough():
             self._write()
@@ -266,9 +283,22 @@ class Session:
             fail(f"the script ended after {self.steps.progress()}; let it train for at least {FEWEST_STEPS}")
         self._write()
 
+    def _checked_batch(self, step: Step) -> Batch:
+        entries = self._log.entries[step.begin:step.end]
+        replicas = self._plan_checks.replicas(self._settings.gpus, entries, step.batch.tokens > 0)
+        if replicas.doubt:
+            self._findings.warn("uncertain_plan", f"the plan may be wrong: {replicas.doubt}; check that the script "
+                                "applies the parallelism that you intend", replicas.source)
+        # A script without a process group has been rejected, or has its warning.
+        neighbor = replicas.neighbor if self._collectives.has_joined else 0
+        return batch_checks.checked(step.batch, replicas, self._batches.first_data.inputs,
+                                    lambda: self._other_replica.first_data(neighbor))
+
     def _write(self) -> NoReturn:
         self._check_growth()
+        self._compile_calls.report(self._findings)
         predicted = self._representative_step()
+        predicted.batch = self._checked_batch(predicted)
         if omitted := self.steps.omitted_inference(predicted):
             self._findings.warn("inference_omitted", *omitted)
         if ignored := [name for name in ALLOCATOR_OPTIONS_NOT_MODELED if name in _allocator_options()]:
@@ -285,9 +315,9 @@ class Session:
         return {"rank": settings.rank, "ranks": settings.gpus, "gpu": settings.gpu_name,
                 "generation": settings.generation, "torch": torch.__version__,
                 "command": settings.command,
-                **self._models.summary(*map(self._collectives.size_of_role, ("tensor", "experts"))),
-                "samples": step.batch.samples, "tokens": step.batch.tokens, "seq_len": step.batch.seq_len,
-                "batch_source": printable(step.batch.source), "batch_doubt": step.batch.doubt,
+                **self._models.summary(self._collectives.size_of_role("tensor"),
+                                       self._collectives.size_of_role("experts"), self.steps.finished[0].end),
+                **step.batch.header(),
                 "steps": len(self.steps.finished), "period": step.period,
                 "tf32_matmul": has_tf32 and _uses_tf32(torch.backends.cuda.matmul),
                 "tf32_convolution": has_tf32 and _uses_tf32(torch.backends.cudnn.conv),
@@ -295,5 +325,5 @@ class Session:
                 "cudnn_benchmark": bool(torch.backends.cudnn.benchmark),
                 **({"compute_capability": settings.compute_capability} if settings.has_own_capability else {}),
                 **({"double_backward": True} if self._sites.has_double_backward else {}),
-                "optimizers": self._optimizers.header(), **self._edit_sites.header(),
+                "optimizers": self._optimizers.header(), **self._edit_sites.header(self.steps.finished),
                 "stand_ins": " ".join(stand_in.used), **self._findings.header()}

@@ -21,6 +21,7 @@ import traceback
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from stepcast_capture.errors import TRITON_ADVICE
 from stepcast_capture.settings import UNSUPPORTED, USAGE, fail
 
 Tensor = Any
@@ -174,6 +175,8 @@ def install(requested: list[str]) -> None:
             _files[name] = file
     for word in requested:
         file = SHIPPED.get(word.replace("-", "_")) or pathlib.Path(word)
+        if file.stem == "triton":
+            fail(f"--with {word}: PyTorch imports Triton itself, so it cannot have a stand-in. {TRITON_ADVICE}", USAGE)
         if file not in SHIPPED.values() and (file.suffix != ".py" or not file.is_file()):
             fail(f"--with {word}: expected a .py file, or one of {', '.join(SHIPPED)}", USAGE)
         _files[file.stem] = file
