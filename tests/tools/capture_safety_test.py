@@ -4,6 +4,7 @@ import http.server
 import os
 import pathlib
 import re
+import select
 import shutil
 import signal
 import subprocess
@@ -25,7 +26,7 @@ CONFIGURED_LOOP = """import json, os, sys, time
 from sizes import LAYERS
 BATCH = json.load(open("batch.json")) * int(sys.argv[2])
 if BATCH > 100:
-    print("waiting")
+    open("waiting", "w").close()
     time.sleep(600)
 """ + LOOP
 
@@ -144,12 +145,16 @@ class CapturedAgain(WithOutputsElsewhere):
 
     def test_a_signal_ends_all_captures_of_a_search(self) -> None:
         before = tree_of(self.outputs)
+        os.mkfifo(self.folder / "waiting")  # A repeated capture hides the script's output, so the script opens this.
+        self.addCleanup(os.close, fifo := os.open(self.folder / "waiting", os.O_RDONLY | os.O_NONBLOCK))
         process = subprocess.Popen([os.environ["STEPCAST_BINARY"], "tune", self.scenario, "--vary", "scale=50,1,2"],
                                    env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        assert process.stdout
-        self.assertIn("waiting\n", process.stdout)
+        while not select.select([fifo], [], [], 0.1)[0]:
+            self.assertIsNone(process.poll())
         process.send_signal(signal.SIGINT)
-        self.assertEqual((process.communicate()[0], process.returncode), ("interrupted\n", 5))
+        output = process.communicate()[0]
+        self.assertEqual((output.splitlines()[-1], process.returncode), ("interrupted", 5))
+        self.assertNotRegex(output, r"scale=[12]\b")
         self.assertEqual(tree_of(self.outputs), before)
 
     @unittest.skipIf(os.geteuid() != 0, "only root can mount")
