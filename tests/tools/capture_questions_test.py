@@ -1,6 +1,7 @@
 """The commands that run a captured script again, or its operators: search, tune, profile, probe and diagnose."""
 import json
 import os
+import re
 import subprocess
 from typing import Any
 
@@ -15,6 +16,17 @@ with torch.profiler.profile(schedule=torch.profiler.schedule(wait=1, warmup=1, a
     register_optimizer_step_post_hook(lambda *args: p.step())
     runpy.run_path("train.py", run_name="__main__")
 """
+PICKY = """import os, runpy
+assert os.environ["WORLD_SIZE"] != "16"
+runpy.run_path("train.py", run_name="__main__")
+"""
+SINGLE = """import torch
+model = torch.nn.Linear(4096, 4096, device="cuda")
+optimizer = torch.optim.SGD(model.parameters())
+while True:
+    model(torch.randn(4096, 4096, device="cuda")).sum().backward()
+    optimizer.step()
+"""
 TINY = "--layers 1 --hidden-size 128 --vocab-size 512 --seq-len 128 --batch-size 2"
 
 
@@ -24,14 +36,57 @@ class Questions(InAFolder):
         self.assertEqual(done.returncode, 0, done.stderr)
         return json.loads(done.stdout)
 
-    def test_a_search_captures_its_winner_and_agrees_with_the_extrapolation(self) -> None:
+    def search(self, flags: str) -> tuple[Any, list[str]]:
+        """Returns the answer of a search, and the line that announces each of its captures."""
+        done = stepcast(self.folder, "search", "run.json", "--today", "2026-12-01", *flags.split(), "--json")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertNotIn("step 0: loss", done.stderr)
+        return json.loads(done.stdout), [line for line in done.stderr.splitlines() if "really runs" in line]
+
+    def test_a_search_captures_only_its_winner_and_agrees_with_an_exhaustive_one(self) -> None:
         self.capture("train.py --layers 1 --parallel fsdp", 8).report
-        best = self.json("search run.json --tokens 200B --deadline 1d --topologies a100 -o best.json")["plans"][0]
+        question = "--tokens 400B --deadline 1d"
+        found, captures = self.search(question)
+        best = found["recommendation"]
+        self.assertEqual([line.partition(":")[0] for line in captures], ["capture 1 of 1"])
+        self.assertEqual((best["captured_gpus"], best["estimated"]), (best["num_gpus"], False))
         self.assertGreater(best["num_gpus"], 8)
-        self.assertEqual(best["captured_gpus"], best["num_gpus"])
-        first, = self.folder.glob("run.captures/ampere-8-*")
-        extrapolated = self.json(f"predict best.json --set capture.file={first}")
-        self.assertAlmostEqual(extrapolated["step_time_s"] / best["step_time_s"], 1, delta=0.03)
+
+        question += f" --topologies {best['topology']},dgx-a100-80g"
+        pruned, captures = self.search(question + " --report page.html")
+        self.assertEqual(captures, [])
+        estimates = [row for row in pruned["plans"] if row.get("estimated")]
+        self.assertIn("dgx-a100-80g", [row["topology"] for row in estimates])
+        text = stepcast(self.folder, "search", "run.json", *question.split()).stdout
+        for answer in (text, (self.folder / "page.html").read_text()):
+            self.assertRegex(answer, rf"Rows? {estimates[0]['row']}\b.* estimated from a capture")
+
+        exhaustive, _ = self.search(question + " --exhaustive")
+        self.assertEqual(exhaustive["recommendation"]["label"], pruned["recommendation"]["label"])
+        self.assertFalse(any(row.get("estimated") for row in exhaustive["plans"]))
+        real = {row["label"]: row for row in exhaustive["plans"]}
+        for row in estimates:
+            self.assertAlmostEqual(row["step_time_s"] / real[row["label"]]["step_time_s"], 1, delta=0.01)
+
+        row = estimates[-1]
+        saved, captures = self.search(f"{question} --row {row['row']} -o row.json")
+        self.assertEqual([line.partition(":")[0] for line in captures], [f"capture for row {row['row']}"])
+        row, = (each for each in saved["plans"] if each["label"] == row["label"])
+        self.assertEqual((row["captured_gpus"], row["estimated"]), (row["num_gpus"], False))
+        self.assertEqual(self.json("predict row.json")["step_time_s"], row["step_time_s"])
+
+    def test_a_search_passes_over_a_count_that_the_script_rejects(self) -> None:
+        (self.folder / "picky.py").write_text(PICKY)
+        self.capture("picky.py --layers 1", 8).report
+        found, captures = self.search("--tokens 500B --deadline 1d --topologies h100,h200 --price 2,2")
+        self.assertEqual([re.findall(r"on (\d+) x", line) for line in captures], [["16"], ["24"]])
+        self.assertEqual(found["recommendation"]["captured_gpus"], 24)
+
+    def test_a_script_without_a_process_group_is_not_captured_on_several_gpus(self) -> None:
+        (self.folder / "single.py").write_text(SINGLE)
+        self.capture("single.py", 1).report
+        found, captures = self.search("--samples 10B --deadline 90d --price 2")
+        self.assertEqual((found["recommendation"]["num_gpus"], captures), (1, []))
 
     def test_vary_finds_the_largest_batch_that_fits(self) -> None:
         self.capture("train.py --layers 1 --batch-size 8", 1).report

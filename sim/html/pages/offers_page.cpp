@@ -12,6 +12,7 @@
 #include "sim/html/pages/tradeoff_chart.h"
 #include "sim/offers/choice_notes.h"
 #include "sim/offers/decision_text.h"
+#include "sim/offers/estimated_rows.h"
 #include "sim/offers/fabric_text.h"
 #include "sim/offers/offers_answer.h"
 #include "sim/offers/offers_text.h"
@@ -87,7 +88,9 @@ class DecisionWriter {
       add_sentences(page_, "saving", {savings.front()});
     add_chart();
     add_ranking();
-    add_sentences(page_, "notes", {rental_text(comparison_), left_out_text(comparison_)});
+    add_sentences(
+        page_, "notes",
+        {estimated_rows_text(comparison_), rental_text(comparison_), left_out_text(comparison_)});
     add_sentences(page_, "notes", refusals());
     page_.fold_sections();
     add_details();
@@ -209,6 +212,12 @@ class DecisionWriter {
     return limits_.ranks_by_time() ? count_text(score / 86400) : money_text(Dollars(score));
   }
 
+  std::string remarks_cell(const PricedPlan& plan) const {
+    std::string remarks = in_plain_words(remarks_on(comparison_, plan, today_));
+    if (is_estimated(answer_of(plan))) remarks += remarks.empty() ? "estimated" : "; estimated";
+    return remarks;
+  }
+
   void add_ranking() {
     TableRow header = {"Row", "Choice", "USD per GPU hour", "Time", "Expected cost", "Budget for"};
     header.emplace_back(limits_.ranks_by_time() ? "Score, USD x days" : "Score");
@@ -222,7 +231,7 @@ class DecisionWriter {
                    price_text(plan->bill.price), duration_text(plan->bill.run.time),
                    money_text(plan->bill.money), money_text(budget_for(*plan)), score_cell(*plan)});
       if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
-      cells.push_back(in_plain_words(remarks_on(comparison_, *plan, today_)));
+      cells.push_back(remarks_cell(*plan));
       colours.push_back(choice_colour(comparison_, *plan));
     }
     std::vector<bool> is_text(header.size(), false);

@@ -9,6 +9,7 @@
 #include "sim/base/printed.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
+#include "tools/cli/capture/script_traits.h"
 #include "tools/cli/common/abort.h"
 
 namespace stepcast::cli {
@@ -90,9 +91,11 @@ UserCommand with_argument(UserCommand command, const std::string& name, const st
 
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
-                           const ScriptArguments& arguments, const Library& library) {
+                           const ScriptArguments& arguments, const Library& library,
+                           const std::string& label) {
   require_unchanged(file, original);
   CaptureRecipe recipe = original;
+  recipe.command.is_quiet = true;
   std::string shown;
   for (const auto& [name, value] : arguments) {
     recipe.command = with_argument(std::move(recipe.command), name, value);
@@ -107,7 +110,7 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
   if (!is_reusable(again)) {
     check_can_write_into(folder);
     if (!shown.empty()) std::fprintf(stderr, "capture: with%s\n", shown.c_str());
-    const Recording recording = record_script(recipe, topology, gpus, library);
+    const Recording recording = record_script(recipe, topology, gpus, library, label);
     require_unchanged(file, original);
     store(again, recording, recipe);
     abort_if_interrupted();
@@ -121,12 +124,22 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
   return again;
 }
 
-CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library) {
+void allow_new_captures(const Scenario& captured, const Library& library, ReplicaOptions& options) {
   const std::string& file = captured.recorded->origin.file;
   const auto recipe = remembered_recipe(file);
-  if (!recipe) return {};
-  return [=, &library](const Topology& topology, std::int64_t gpus) {
-    return captured_again(file, *recipe, topology, gpus, {}, library);
+  if (!recipe) return;
+  options.traits = traits_of_script(*recipe);
+  options.capture = [=, &library](const Topology& topology, std::int64_t gpus,
+                                  const std::string& label) {
+    try {
+      return captured_again(file, *recipe, topology, gpus, {}, library, label);
+    } catch (const Error& error) {
+      // The recorder reports only a message, which tools/python/stepcast_capture/session.py words.
+      Problem problem = error.problems().front();
+      if (problem.message.find("starts no process group") == std::string::npos) throw;
+      problem.code = kNoProcessGroupCode;
+      throw Error(error.kind(), {std::move(problem)});
+    }
   };
 }
 

@@ -23,14 +23,15 @@ UserCommand with_argument(UserCommand command, const std::string& name, const st
 /// record, and `original` holds the command and options that produced it. Returns the path of the
 /// new record, in a folder next to `file`. If that record already exists and its inputs are
 /// unchanged, it is reused. Throws Abort if the script or its other inputs have changed since
-/// `file` was captured.
+/// `file` was captured. `label` names the capture in the progress message, and the script's own
+/// output is shown only if it fails.
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
-                           const ScriptArguments& arguments, const Library& library);
+                           const ScriptArguments& arguments, const Library& library,
+                           const std::string& label = "capture");
 
-/// Returns a callback that captures the script of `captured` again on other GPUs. The callback is
-/// empty if the script's command line is not in the user's cache. `library` must outlive the
-/// callback.
-CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library);
+/// Lets a search with `options` capture the script of `captured` again on other GPUs. Does nothing
+/// if the script's command line is not in the user's cache. `library` must outlive `options`.
+void allow_new_captures(const Scenario& captured, const Library& library, ReplicaOptions& options);
 
 }  // namespace stepcast::cli

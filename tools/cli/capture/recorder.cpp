@@ -109,11 +109,11 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
 }  // namespace
 
 Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
-                        const Library& library) {
+                        const Library& library, const std::string& label) {
   require_capturable(topology, gpus);
   Recording recording = run_recorder(
       {recipe, topology, gpus, 0},
-      "capture: your script really runs, as rank 0 on " +
+      label + ": your script really runs, as rank 0 on " +
           (gpus > 0 ? std::to_string(gpus) + " x " + topology.device.name : topology.name) +
           (topology.device.generation == "cpu" ? ", for a few steps." : ", on fake tensors."),
       library);

@@ -33,9 +33,9 @@ struct Recording {
 
 /// Records the script on `gpus` ranks, or on as many as its command specifies if `gpus` is 0, and
 /// sets `python` and `inputs` in `recipe`. Throws Error with the recorder's message, and propagates
-/// the errors of IsolatedRun::run().
+/// the errors of IsolatedRun::run(). `label` begins the line that announces the capture.
 Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
-                        const Library& library);
+                        const Library& library, const std::string& label = "capture");
 
 /// Runs `steps` real training steps on this machine, and returns the measurements as JSON for the
 /// scenario field `measured`. `record` is the path of the script's capture record.

@@ -224,7 +224,7 @@ WorkloadOptions SearchArguments::workload_options() const {
   // The default value of --headroom applies only to a plan search. Captured scripts and RL have
   // their own memory margins, so pass the flag on only if the user gave it.
   const double free_share = declared->is_given("--headroom") ? headroom / 100 : 0;
-  return {.replicas = {.headroom = free_share},
+  return {.replicas = {.headroom = free_share, .is_exhaustive = exhaustive},
           .rl = {.is_exhaustive = exhaustive,
                  .headroom = free_share,
                  .keeps_engine_tp = scenario.sets("rl.generation.tp"),

@@ -12,6 +12,7 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/html/pages/offers_page.h"
+#include "sim/offers/estimated_rows.h"
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offer_networks.h"
 #include "sim/offers/offers_text.h"
@@ -364,6 +365,21 @@ Workload job_of_choice(const Workloads& workloads, const OfferQuestion& question
   return workload.with(changes);
 }
 
+/// Returns whether the user asks for an output that is made from the selected row's scenario.
+bool needs_scenario(const SearchArguments& arguments) {
+  return !arguments.output.empty() || !arguments.trace.empty() || !arguments.tensorboard.empty() ||
+         !arguments.quote.empty() || arguments.memory;
+}
+
+Document answer_document(const OfferComparison& comparison, std::chrono::year_month_day today,
+                         Detail detail) {
+  Document document = offers_document(comparison, today, detail);
+  const std::string estimates = estimated_rows_text(comparison);
+  if (!estimates.empty() && document.shows(Detail::kVerbose)) document.heading("Estimated rows");
+  document.paragraph(estimates);
+  return document;
+}
+
 int choose_cluster(const SearchArguments& arguments, bool names_cluster,
                    const WorkloadOptions& options, const Library& library) {
   if (arguments.goal != "time")
@@ -377,13 +393,16 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   OfferComparison comparison = compare_with_progress(workload, question, options);
   comparison.warnings = workload.source().notes.warnings();
-  const PricedPlan* const first = comparison.first();
   const auto rows = std::ranges::count(comparison.plans, "", &PricedPlan::refused);
-  const std::size_t row = arguments.selected_row(0, static_cast<std::size_t>(rows));
+  std::size_t row = arguments.selected_row(0, static_cast<std::size_t>(rows));
+  if (rows > 0 && needs_scenario(arguments) &&
+      is_estimated(comparison.answers[comparison.plans[row].answer]))
+    row = capture_estimated_row(question, options.replicas, library, row, comparison);
+  const PricedPlan* const first = comparison.first();
   if (arguments.json)
     arguments.print_result(offers_json(comparison, today));
   else
-    arguments.print_answer(offers_document(comparison, today, arguments.detail()),
+    arguments.print_answer(answer_document(comparison, today, arguments.detail()),
                            first ? std::optional(row) : std::nullopt, workload);
   if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
   if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));
@@ -422,7 +441,7 @@ int search_replicas(const SearchArguments& arguments, const Library& library) {
   const Scenario captured = load_scenario(arguments.scenario.name(), library);
   warn_if_outdated(captured);
   WorkloadOptions options = arguments.workload_options();
-  options.replicas.capture = capture_again_for(captured, library);
+  allow_new_captures(captured, library, options.replicas);
   return choose_cluster(arguments, !is_open_to_other_gpus(captured, arguments.scenario, library),
                         options, library);
 }

@@ -56,8 +56,8 @@ constexpr SearchMode kRlClusters = {
     search_clusters};
 constexpr SearchMode kReplicas = {
     {.name = "a comparison of clusters for a capture",
-     .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, "--headroom"},
-     .ignores = {kPlanSpace, "--within --time-limit --exhaustive --top --variants"}},
+     .reads = {kScenarioFlags, kResult, kStepFiles, kPurchase, "--headroom --exhaustive"},
+     .ignores = {kPlanSpace, "--within --time-limit --top --variants"}},
     search_replicas};
 constexpr SearchMode kNetworks = {
     {.name = "a comparison of networks",
