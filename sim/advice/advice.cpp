@@ -6,12 +6,15 @@
 #include <utility>
 
 #include "sim/advice/edited_script.h"
+#include "sim/advice/patch_check.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/portable_math.h"
+#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/report/training_cost.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
+#include "sim/workload/uncertain_tokens.h"
 
 namespace stepcast {
 namespace advice {
@@ -31,7 +34,8 @@ struct Trial {
   EditedScript script;
   const Report* before;
   Seconds step_time = {};
-  bool is_checked = false;
+  /// The patch with this edit, if `script` is a capture of the patched script.
+  std::optional<ScriptPatch> patch = {};
   /// The full prediction, including memory use. predicted() computes it only on demand, because
   /// replaying the allocator calls is slow and most trials need only the step time.
   std::optional<Report> report = {};
@@ -51,15 +55,23 @@ Scenario without_timed_operators(Scenario scenario) {
   return scenario;
 }
 
+/// Returns the cost of the run, without a rent if that would rest on an uncertain count of tokens.
+TrainingCost certain_cost(const Scenario& scenario, const Report& report) {
+  TrainingCost cost = training_cost(scenario, report);
+  if (doubt_about_tokens(*report.facts) && !scenario.run.has_length()) cost.rent = Dollars(0);
+  return cost;
+}
+
 /// Selects edits to a training script greedily: repeatedly adopts the best remaining edit, until no
-/// edit saves enough time or memory.
+/// edit saves enough time or memory. With a patcher, the edits that have a patch come first, so
+/// that each patch gives exactly the step of its row.
 class Advisor {
  public:
   Advisor(const Scenario& scenario, const Report& report, const AdviceOptions& options)
       : scenario_(without_timed_operators(scenario)),
         captured_(report),
         options_(options),
-        cost_(training_cost(scenario, report)),
+        cost_(certain_cost(scenario, report)),
         script_(scenario_, scenario.recorded->origin.file),
         report_(report),
         advice_{outcome_of(report, report.expected_step_time),
@@ -69,9 +81,8 @@ class Advisor {
     if (captured_.facts->profiled_share > 0)
       profiled_over_modeled_ = captured_.busy_time / script_.busy_time(report_);
     add_limits();
-    while (speed_up(Stage::kSpeed) || save_memory() || speed_up(Stage::kCompiler) ||
-           admit_minor_edits()) {
-    }
+    if (options_.patcher) adopt_patches(*options_.patcher);
+    adopt_edits();
     for (const Rule& rule : rules()) add_remark(rule);
     std::ranges::stable_sort(advice_.unpriced, std::greater<>(), &Edit::fails_without);
     return std::move(advice_);
@@ -79,6 +90,34 @@ class Advisor {
 
  private:
   Seconds step_time() const { return advice_.edited().step_time; }
+
+  void adopt_edits() {
+    while (speed_up(Stage::kSpeed) || save_memory() || speed_up(Stage::kCompiler) ||
+           admit_minor_edits()) {
+    }
+  }
+
+  void adopt_patches(const ScriptPatcher& patcher) {
+    check_.emplace(scenario_, patcher);
+    // A record of an earlier release has neither the names that a patch needs, nor the parameter
+    // groups that its check compares.
+    if (!script_.first_rank().rank().sites.first_steps) script_ = check_->capture();
+    needs_patch_ = true;
+    adopt_edits();
+    needs_patch_ = false;
+    least_speedup_ = kLeastSpeedup;
+  }
+
+  /// Returns the finding of `rule` in the script with the edits so far.
+  std::optional<Finding> find(const Rule& rule) const {
+    std::optional<Finding> finding =
+        closed_.contains(&rule) ? std::nullopt : script_.find(rule, report_);
+    if (!finding || !check_) return finding;
+    const auto deferred = deferred_.find(&rule);
+    finding->edit = deferred != deferred_.end() ? deferred->second.edit
+                                                : check_->in_users_lines(std::move(finding->edit));
+    return finding;
+  }
 
   Seconds time_of(const EditedScript& script) const {
     return captured_.expected_time_of(script.busy_time(report_) * profiled_over_modeled_);
@@ -115,44 +154,39 @@ class Advisor {
     return {&rule, std::move(finding), std::move(script), &report_, time};
   }
 
-  bool can_capture(const Finding& finding) const {
-    return options_.capture && !finding.edit.forced.empty();
+  void withdraw(const Rule& rule, const Edit& edit, std::string reason) {
+    advice_.withdrawn.push_back({edit, std::move(reason)});
+    closed_.insert(&rule);
   }
 
-  /// Evaluates an edit by capturing the script again, with PyTorch patched to apply the edit.
-  /// Earlier edits that were not applied by patching are then applied by rewriting the ops of the
-  /// new capture. If any of this fails, adds a warning and returns nullopt.
+  /// Evaluates an edit by capturing the patched script. Returns nullopt after withdrawing the edit,
+  /// or after deferring it if it cannot be tested.
   std::optional<Trial> by_capture(const Rule& rule, const Finding& finding) {
-    std::vector<std::string> forced = forced_;
-    forced.push_back(finding.edit.forced);
-    try {
-      EditedScript script(scenario_, options_.capture(forced));
-      if (script.find(rule, report_))
-        throw Error(ErrorKind::kUnsupported, "forcing it has no effect on this script");
-      for (const Rule* earlier : rewritten_)
-        if (!script.apply(*earlier, report_))
-          throw Error(ErrorKind::kUnsupported, "make the edits above it, and capture again");
-      Trial trial = timed(rule, finding, std::move(script));
-      trial.is_checked = true;
+    CheckedEdit checked = check_->check(script_, finding.edit);
+    if (checked.script) {
+      Trial trial = timed(rule, finding, std::move(*checked.script));
+      trial.patch = std::move(checked.patch);
       return trial;
-    } catch (const Error& error) {
-      advice_.warnings.push_back(
-          {.code = "edit_not_checked",
-           .text = finding.edit.change + " could not be checked: " + error.what(),
-           .fields = {{"rule", std::string(rule.name)}}});
-      unforceable_.insert(&rule);
-      return {};
     }
+    advice_.warnings.push_back(
+        {.code = kEditNotCheckedCode,
+         .text = finding.edit.change + " has no checked patch: " + checked.reason,
+         .fields = {{"rule", std::string(rule.name)}}});
+    if (checked.has_failed)
+      withdraw(rule, finding.edit, std::move(checked.reason));
+    else
+      deferred_.insert({&rule, {finding.edit, std::move(checked.reason)}});
+    return {};
   }
 
   std::optional<Trial> attempt(const Rule& rule) {
-    const std::optional<Finding> finding =
-        closed_.contains(&rule) ? std::nullopt : script_.find(rule, report_);
+    const std::optional<Finding> finding = find(rule);
     if (!finding) return {};
+    if (needs_patch_ && finding->edit.changes.empty() && finding->rewrite)
+      deferred_.insert({&rule, {finding->edit, "it has to be made by hand"}});
+    if (needs_patch_ && (finding->edit.changes.empty() || deferred_.contains(&rule))) return {};
     if (options_.on_trial) options_.on_trial(rule.name);
-    if (!finding->rewrite)
-      return can_capture(*finding) && !unforceable_.contains(&rule) ? by_capture(rule, *finding)
-                                                                    : std::nullopt;
+    if (!finding->rewrite) return needs_patch_ ? by_capture(rule, *finding) : std::nullopt;
     try {
       EditedScript script = script_;
       script.apply(rule, report_);
@@ -167,10 +201,13 @@ class Advisor {
     }
   }
 
-  void check(Trial& trial) {
-    if (trial.is_checked || !can_capture(trial.finding)) return;
-    if (std::optional<Trial> captured = by_capture(*trial.rule, trial.finding))
-      trial = std::move(*captured);
+  /// While edits need a patch, replaces an estimate by the capture of the patched script. Returns
+  /// false if there is none.
+  bool confirm(Trial& trial) {
+    if (!needs_patch_ || trial.patch) return true;
+    std::optional<Trial> captured = by_capture(*trial.rule, trial.finding);
+    if (captured) trial = std::move(*captured);
+    return captured.has_value();
   }
 
   /// Tries the edits of the rules in `stage`, and returns the trial with the shortest step time, or
@@ -200,14 +237,17 @@ class Advisor {
   bool speed_up(Stage stage) {
     std::optional<Trial> best = fastest(stage);
     if (!best) return false;
-    check(*best);
+    const double estimate = step_time() / best->step_time;
+    if (!confirm(*best)) return true;
     closed_.insert(best->rule);
-    if (step_time() / best->step_time < least_speedup_) {
-      advice_.minor.push_back({best->finding.edit, step_time() / best->step_time});
+    if (const double speedup = step_time() / best->step_time; speedup < least_speedup_) {
+      withdraw(
+          *best->rule, best->finding.edit,
+          printed("the patched script is %.2f times as fast, and not %.2f", speedup, estimate));
     } else if (lacks_memory(best->predicted()) && !lacks_memory(report_)) {
       advice_.unpriced.push_back(best->finding.edit);
       advice_.unpriced.back().how = "It is faster, but needs more memory than the GPU has.";
-    } else if (stage == Stage::kCompiler && lacks_memory(report_) && !best->is_checked) {
+    } else if (stage == Stage::kCompiler && lacks_memory(report_) && !best->patch) {
       // List the edit as a suggestion instead of adopting it. The memory use of compiled code is
       // only an estimate, so the advice must not claim that compiling makes the job fit.
       advice_.unpriced.push_back(best->finding.edit);
@@ -226,7 +266,8 @@ class Advisor {
     constexpr double kLeastJointSpeedup = 1.06, kLeastMinorSpeedup = 1.005;
     std::vector<const Rule*> minor;
     for (const auto& [rule, saving] : savings_)
-      if (!closed_.contains(rule) && saving / step_time() > -0.001 && script_.find(*rule, report_))
+      if (const auto finding = saving / step_time() > -0.001 ? find(*rule) : std::nullopt;
+          finding && finding->rewrite && !(needs_patch_ && deferred_.contains(rule)))
         minor.push_back(rule);
     if (least_speedup_ < kLeastSpeedup || minor.size() < 2) return false;
     EditedScript script = script_;
@@ -264,9 +305,14 @@ class Advisor {
       if (!best || rank_of(*trial) < rank_of(*best)) best = std::move(trial);
     }
     if (!best) return false;
-    check(*best);
+    if (!confirm(*best)) return true;
     closed_.insert(best->rule);
-    adopt(std::move(*best));
+    if (const Bytes reserved = reserved_in(best->predicted());
+        reserved / reserved_in(report_) > 1 - kLeastMemorySaving)
+      withdraw(*best->rule, best->finding.edit,
+               "the patched script still reserves " + to_text(reserved));
+    else
+      adopt(std::move(*best));
     return true;
   }
 
@@ -278,8 +324,7 @@ class Advisor {
     };
     const auto [least, most] =
         std::minmax({to_power(trial.finding.range.least), to_power(trial.finding.range.most)});
-    PricedEdit edit{trial.finding.edit, outcome_of(after, trial.step_time), speedup, least, most,
-                    trial.is_checked};
+    PricedEdit edit{trial.finding.edit, outcome_of(after, trial.step_time), speedup, least, most};
     // Extend the lower bound of the speedup to cover a slower host CPU. If the edit makes the step
     // CPU-bound, it gains less on such a CPU, and may even slow the step down.
     const auto slowdown = [](const Report& report) {
@@ -299,10 +344,13 @@ class Advisor {
         if (std::optional<Trial> other = attempt(rule);
             other && step_time() / other->step_time >= kLeastSpeedup)
           edit.alternatives.push_back(priced(*other));
-    if (trial.is_checked)
-      forced_.push_back(edit.edit.forced);
-    else
-      rewritten_.push_back(trial.rule);
+    if (trial.patch)
+      edit.patch =
+          check_->accept(std::move(*trial.patch), std::to_string(advice_.edits.size() + 1) + "-" +
+                                                      std::string(trial.rule->name));
+    else if (check_)
+      edit.why_no_patch = deferred_.contains(trial.rule) ? deferred_.at(trial.rule).reason
+                                                         : "it follows an edit that has none";
     // After a change of precision, discard the cached savings so that the rules are evaluated
     // again. For example, alignment and layout edits pay off only once the new precision enables
     // tensor cores.
@@ -313,12 +361,16 @@ class Advisor {
   }
 
   void add_remark(const Rule& rule) {
-    if (closed_.contains(&rule) || (rule.stage == Stage::kMemory && !lacks_memory(report_))) return;
-    const std::optional<Finding> finding = script_.find(rule, report_);
+    if (rule.stage == Stage::kMemory && !lacks_memory(report_)) return;
+    const std::optional<Finding> finding = find(rule);
     if (finding && savings_.contains(&rule))
       advice_.minor.push_back({finding->edit, step_time() / (step_time() - savings_[&rule])});
     else if (finding && !finding->rewrite)
       advice_.unpriced.push_back(finding->edit);
+    else if (!finding && !closed_.contains(&rule) && deferred_.contains(&rule) &&
+             rule.stage == Stage::kSpeed)
+      advice_.unpriced.push_back(
+          deferred_.at(&rule).edit);  // Compilation has hidden its operators.
   }
 
   const Scenario scenario_;
@@ -331,21 +383,28 @@ class Advisor {
   double profiled_over_modeled_ = 1;
   double least_speedup_ = kLeastSpeedup;
   std::map<const Rule*, Seconds> savings_;  // the time that each rule saved in its latest trial
-  std::set<const Rule*> closed_, unforceable_;
-  // The edits adopted so far. The edits in forced_ were applied by capturing the script again with
-  // a patched PyTorch. The rules in rewritten_ were applied by rewriting the ops of the existing
-  // capture.
-  std::vector<std::string> forced_;
-  std::vector<const Rule*> rewritten_;
+  std::set<const Rule*> closed_;
+  std::optional<PatchCheck> check_;
+  bool needs_patch_ = false;
+  // The edits that could not be patched, with the reason. Each is kept as it was first found, since
+  // a record of the compiled script does not show the lines inside its model.
+  std::map<const Rule*, WithdrawnEdit> deferred_;
 };
 
 }  // namespace
 }  // namespace advice
 
+const ScriptPatch* Advice::patch() const {
+  const ScriptPatch* last = nullptr;
+  for (const PricedEdit& row : edits)
+    if (row.patch) last = &*row.patch;
+  return last;
+}
+
 bool Advice::can_be_checked() const {
-  const auto can_be_forced = [](const Edit& edit) { return !edit.forced.empty(); };
-  return std::ranges::any_of(edits, can_be_forced, &PricedEdit::edit) ||
-         std::ranges::any_of(unpriced, can_be_forced);
+  const auto has_changes = [](const Edit& edit) { return !edit.changes.empty(); };
+  return std::ranges::any_of(edits, has_changes, &PricedEdit::edit) ||
+         std::ranges::any_of(unpriced, has_changes);
 }
 
 Advice advise(const Scenario& scenario, const Report& report, const AdviceOptions& options) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sim/advice/edit.h"
+#include "sim/advice/script_patch.h"
 #include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
@@ -32,8 +33,10 @@ struct PricedEdit {
   /// the lower and upper bounds of that speedup. The three values differ only if the gain is
   /// uncertain.
   double speedup = 1, least_speedup = 1, max_speedup = 1;
-  /// Whether the prediction was checked by capturing the script again with this edit applied.
-  bool is_checked = false;
+  /// The patch with this edit and all earlier ones, if a capture of the patched script has checked
+  /// the prediction.
+  std::optional<ScriptPatch> patch = {};
+  std::string why_no_patch = {};              ///< a clause; empty unless a check was asked for
   std::vector<PricedEdit> alternatives = {};  ///< smaller edits that could be made instead
 
   bool is_firm() const { return least_speedup == max_speedup; }
@@ -44,6 +47,16 @@ struct MinorEdit {
   double speedup = 1;  ///< the additional speedup if this edit is made after all recommended edits
 };
 
+/// An edit whose patch has failed its check.
+struct WithdrawnEdit {
+  Edit edit;
+  std::string reason;  ///< a clause
+};
+
+/// The code of the warning that repeats, for programs, why an edit's row has no patch or why the
+/// edit was withdrawn.
+inline constexpr const char* kEditNotCheckedCode = "edit_not_checked";
+
 struct Advice {
   ScriptOutcome captured;
   /// The amount of training that ScriptOutcome::rent refers to, such as "1 T tokens". Empty if the
@@ -52,26 +65,23 @@ struct Advice {
   std::vector<PricedEdit> edits = {};
   std::vector<Edit> unpriced = {};
   std::vector<MinorEdit> minor = {};
+  std::vector<WithdrawnEdit> withdrawn = {};
   std::vector<std::string> not_checked = {};
   std::vector<Note> warnings = {};
 
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }
-  bool has_findings() const { return !edits.empty() || !unpriced.empty(); }
-  /// Returns whether the gain of at least one edit can be checked by capturing the script again.
-  /// That requires an edit that the capture tool can apply by itself, without a change to the
-  /// script's source (Edit::forced).
+  bool has_findings() const { return !edits.empty() || !unpriced.empty() || !withdrawn.empty(); }
+  /// Returns the patch of all checked edits, which are the first ones, or null if there are none.
+  const ScriptPatch* patch() const;
+  /// Returns whether a program can make at least one of the edits (Edit::changes).
   bool can_be_checked() const;
 };
 
-/// Captures the script again while the recorder applies the edits in `forced` (see Edit::forced),
-/// and returns the path of the new record. Throws Error if the script fails with them.
-using CaptureWithEdits = std::function<std::string(const std::vector<std::string>& forced)>;
-
 struct AdviceOptions {
-  /// Captures the script again to check an edit. If this callback is empty, the effect of each edit
-  /// is predicted only by rewriting the ops of the existing capture.
-  CaptureWithEdits capture = {};
+  /// If set, each edit is made as a patch, and checked by a capture of the patched script.
+  /// Otherwise its effect is predicted by rewriting the ops of the existing capture.
+  std::optional<ScriptPatcher> patcher = {};
   std::function<void(std::string_view rule)> on_trial = {};
 };
 

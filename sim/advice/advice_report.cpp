@@ -66,6 +66,12 @@ void append_item(std::string& text, std::string_view separator, const std::strin
   if (!item.empty()) text += (text.empty() ? "" : std::string(separator)) + item;
 }
 
+std::string instructions(const Edit& edit) {
+  std::string text = edit.how;
+  append_item(text, " ", edit.caveat);
+  return text;
+}
+
 bool exceeds_memory(const ScriptOutcome& outcome) { return outcome.fit >= Fit::kMayFit; }
 
 std::string caveats_of(const PricedEdit& row) {
@@ -77,6 +83,9 @@ std::string caveats_of(const PricedEdit& row) {
   if (has_several_lines) text = "At " + lines_text(row.edit) + ".";
   if (row.edit.numerics == Numerics::kPrecision)
     append_item(text, " ", "Changes numerics: compare the loss curves.");
+  if (row.edit.numerics == Numerics::kModel) append_item(text, " ", "Changes the model.");
+  if (!row.why_no_patch.empty())
+    append_item(text, " ", "Estimated, without a patch: " + row.why_no_patch + ".");
   if (!row.is_firm())
     append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.max_speedup) + ".");
   return text;
@@ -103,18 +112,41 @@ Table edits_table(const Advice& advice, const ShownUnit& time) {
   return table;
 }
 
+std::vector<std::string> command_changes(const ScriptPatch& patch) {
+  std::vector<std::string> words;
+  for (const auto& [name, value] : patch.variables) words.push_back(name + "=" + value);
+  for (const auto& [name, value] : patch.arguments) words.push_back("--" + name + "=" + value);
+  return words;
+}
+
+/// Says which rows a capture has checked. A page also gets the command that applies them, which a
+/// terminal shows as the next step.
+void add_patch(Document& document, const Advice& advice) {
+  if (!advice.patch()) return;
+  const ScriptPatch& patch = *advice.patch();
+  const std::string rows = patched_rows_text(advice);
+  std::string words;
+  for (const std::string& word : command_changes(patch)) append_item(words, " and ", word);
+  document.paragraph("Captures of the patched script have checked " + rows +
+                     ", with the same parameter groups, gradient reductions and batches." +
+                     (words.empty() ? "" : " Your command needs " + words + "."));
+  if (!patch.file.empty() && document.shows(Detail::kPage))
+    document.command("Apply " + rows, patch.apply_command);
+}
+
 void add_edits(Document& document, const Advice& advice) {
   const ShownUnit time = unit_of_step(advice.edited().step_time);
   document.table(edits_table(advice, time));
   document.gap();
-  std::string checked, rounded;
+  std::string rounded;
   for (std::size_t count = 0; const PricedEdit& row : advice.edits) {
     const std::string number = std::to_string(++count);
     std::string note = caveats_of(row);
-    const Need need = row.edit.numerics == Numerics::kPrecision ? Need::kEssential
-                      : note.empty()                            ? Need::kMedium
+    const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
+                      : note.empty() && row.edit.how.empty()    ? Need::kMedium
                                                                 : Need::kHigh;
-    append_item(note, " ", row.edit.how);
+    if (!row.patch) append_item(note, " ", row.edit.how);
+    append_item(note, " ", row.edit.caveat);
     for (const PricedEdit& other : row.alternatives) {
       const double before = other.after.step_time.value() * other.speedup;
       append_item(
@@ -125,13 +157,11 @@ void add_edits(Document& document, const Advice& advice) {
               ".");
     }
     if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
-    if (row.is_checked) append_item(checked, ", ", number);
     if (row.edit.numerics == Numerics::kRounding) append_item(rounded, ", ", number);
   }
-  if (!checked.empty())
-    document.paragraph("Edits that were checked by a new capture: " + checked + ".");
   if (!rounded.empty())
     document.optional(Need::kMedium).paragraph("Edits that change only rounding: " + rounded + ".");
+  add_patch(document, advice);
 }
 
 void write_outcome(JsonWriter& json, const ScriptOutcome& outcome) {
@@ -153,13 +183,30 @@ void write_members(JsonWriter& json, const Edit& edit) {
   std::ranges::transform(edit.sources, sources.begin(), &SourceLocation::text);
   write_list(json, "sources", sources);
   json.member("change", edit.change);
-  json.member("how", edit.how);
+  json.member("how", instructions(edit));
   json.member("numerics", kNumericsNames[static_cast<std::size_t>(edit.numerics)]);
 }
 
 void write_members(JsonWriter& json, const MinorEdit& minor) {
   write_members(json, minor.edit);
   json.member("speedup", minor.speedup);
+}
+
+void write_members(JsonWriter& json, const WithdrawnEdit& withdrawn) {
+  write_members(json, withdrawn.edit);
+  json.member("reason", withdrawn.reason);
+}
+
+void write_patch(JsonWriter& json, const ScriptPatch& patch) {
+  json.key("patch");
+  json.begin_object();
+  json.member("diff", patch.diff);
+  if (!patch.file.empty()) {
+    json.member("file", patch.file);
+    json.member("folder", patch.folder);
+  }
+  write_list(json, "command_changes", command_changes(patch));
+  json.end_object();
 }
 
 void write_members(JsonWriter& json, const PricedEdit& row);
@@ -183,7 +230,9 @@ void write_members(JsonWriter& json, const PricedEdit& row) {
   json.member("speedup_low", row.least_speedup);
   json.member("speedup_high", row.max_speedup);
   json.member("is_firm", row.is_firm());
-  json.member("is_checked", row.is_checked);
+  json.member("is_checked", row.patch.has_value());
+  if (row.patch) write_patch(json, *row.patch);
+  if (!row.why_no_patch.empty()) json.member("why_no_patch", row.why_no_patch);
   write_edits(json, "alternatives", row.alternatives);
 }
 
@@ -207,6 +256,8 @@ std::string advice_headline(const Advice& advice) {
     return (advice.edited().fit == Fit::kMayFit ? "the job may not fit" : "the job does not fit") +
            (advice.edits.empty() ? "" : ", even with " + edits) +
            (advice.unpriced.empty() ? "" : ", and needs a larger change");
+  if (advice.edits.empty() && advice.unpriced.empty() && !advice.withdrawn.empty())
+    return "no edit has passed the check";
   if (advice.edits.empty())
     return advice.unpriced.empty() ? "no known edit gains 3 % or more"
                                    : counted(std::ssize(advice.unpriced), "edit") +
@@ -216,6 +267,12 @@ std::string advice_headline(const Advice& advice) {
                                                               : "the job just fit, and ";
   return edits + (advice.edits.size() == 1 ? " makes " : " make ") + fit + "the step " +
          total_gain_text(advice);
+}
+
+std::string patched_rows_text(const Advice& advice) {
+  const auto count = std::ranges::count_if(
+      advice.edits, [](const PricedEdit& row) { return row.patch.has_value(); });
+  return count == 1 ? "row 1" : "rows 1 to " + std::to_string(count);
 }
 
 std::string edits_text(const Advice& advice) {
@@ -228,7 +285,7 @@ void add_advice(Document& document, const Advice& advice) {
   if (!advice.edits.empty()) add_edits(document, advice);
   for (const Edit& edit : advice.unpriced) {
     std::string text = (edit.fails_without ? "Needed: " : "Try: ") + change_with_lines(edit) + ".";
-    append_item(text, " ", edit.how);
+    append_item(text, " ", instructions(edit));
     if (edit.numerics == Numerics::kBatches) text += " Other batches may change convergence.";
     document
         .optional(exceeds_memory(advice.edited()) && &edit == &advice.unpriced.back()
@@ -236,7 +293,11 @@ void add_advice(Document& document, const Advice& advice) {
                       : Need::kHigh)
         .paragraph(text);
   }
-  for (const Note& warning : advice.warnings) document.paragraph("Warning: " + warning.text + ".");
+  for (const WithdrawnEdit& each : advice.withdrawn)
+    document.paragraph("Withdrawn: " + change_with_lines(each.edit) + ", since " + each.reason +
+                       ".");
+  for (const Note& warning : advice.warnings)
+    if (warning.code != kEditNotCheckedCode) document.paragraph("Warning: " + warning.text + ".");
   std::string minor, slower, not_checked;
   for (const MinorEdit& each : advice.minor)
     append_item(each.speedup < 0.98 ? slower : minor, "; ", change_with_lines(each.edit));
@@ -260,6 +321,7 @@ void write_advice(JsonWriter& json, const Advice& advice) {
   write_edits(json, "edits", advice.edits);
   write_edits(json, "unpriced", advice.unpriced);
   write_edits(json, "minor", advice.minor);
+  write_edits(json, "withdrawn", advice.withdrawn);
   write_list(json, "not_checked", advice.not_checked);
   write_list(json, "warnings", note_texts(advice.warnings));
   write_coded_notes(json, "coded_notes", advice.warnings);

@@ -20,6 +20,8 @@ EditedScript::EditedScript(const Scenario& scenario, const std::string& file)
 
 std::optional<Finding> EditedScript::find(const Rule& rule, const Report& report) const {
   if (rule.needs_gpu && capability_of(first_rank().header()) == 0) return {};
+  if (rule.stage == Stage::kCompiler && !compilers_.empty())
+    return compiled(report).find(rule, report);
   for (const EditableStep& rank : ranks_)
     if (std::optional<Finding> finding = rule.find(rank, report)) {
       finding->edit.rule = rule.name;
@@ -32,7 +34,7 @@ std::optional<Finding> EditedScript::find(const Rule& rule, const Report& report
 
 bool EditedScript::apply(const Rule& rule, const Report& report) {
   if (rule.stage != Stage::kCompiler) return rewrite(rule, report);
-  compiler_ = &rule;
+  compilers_.push_back(&rule);
   return true;
 }
 
@@ -48,15 +50,19 @@ bool EditedScript::rewrite(const Rule& rule, const Report& report) {
   return is_found;
 }
 
+EditedScript EditedScript::compiled(const Report& report) const {
+  EditedScript script = *this;
+  for (const Rule* rule : std::exchange(script.compilers_, {})) script.rewrite(*rule, report);
+  return script;
+}
+
 Record EditedScript::record(const Report& report, bool has_memory) const {
-  std::optional<EditedScript> compiled;
-  if (compiler_) compiled.emplace(*this).rewrite(*compiler_, report);
-  const EditedScript& script = compiled ? *compiled : *this;
+  if (!compilers_.empty()) return compiled(report).record(report, has_memory);
   Record record{file_, {}};
-  for (const EditableStep& rank : script.ranks_)
-    record.ranks.push_back(!has_memory            ? rank.record_for_timing()
-                           : script.is_rewritten_ ? rank.record()
-                                                  : RankRecord(rank.rank()));
+  for (const EditableStep& rank : ranks_)
+    record.ranks.push_back(!has_memory     ? rank.record_for_timing()
+                           : is_rewritten_ ? rank.record()
+                                           : RankRecord(rank.rank()));
   return record;
 }
 

@@ -17,6 +17,7 @@ class EditedScript {
   /// times.
   EditedScript(const Scenario& scenario, const std::string& file);
 
+  const std::vector<EditableStep>& ranks() const { return ranks_; }
   const EditableStep& first_rank() const { return ranks_.front(); }
   /// Runs `rule` on each rank's step, and returns its first finding. `report` is the prediction of
   /// this script.
@@ -34,12 +35,14 @@ class EditedScript {
 
  private:
   bool rewrite(const Rule& rule, const Report& report);
+  /// Returns a copy to which the stored compiler rules have been applied.
+  EditedScript compiled(const Report& report) const;
   Record record(const Report& report, bool has_memory) const;
 
   const Scenario* scenario_;
   std::string file_;
   std::vector<EditableStep> ranks_;
-  const Rule* compiler_ = nullptr;
+  std::vector<const Rule*> compilers_;
   bool is_rewritten_ = false;
 };
 

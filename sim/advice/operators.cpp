@@ -44,6 +44,15 @@ RecordedTensor with_dtype(RecordedTensor tensor, Dtype dtype) {
   return tensor;
 }
 
+std::string block_of(const std::string& module, int depth) {
+  std::string path;
+  for (const std::string& name : split_at(module, ".")) {
+    path += (path.empty() ? "" : ".") + name;
+    if (name.find_first_not_of("0123456789") == std::string::npos && --depth == 0) return path;
+  }
+  return "";
+}
+
 int capability_of(const RankHeader& header) {
   if (header.compute_capability > 0) return static_cast<int>(header.compute_capability);
   return static_cast<int>(default_cuda_features(header.generation, header.gpu).compute_capability);

@@ -50,6 +50,10 @@ inline const RecordedTensor& left_of(const RecordedOperator& gemm) {
 }
 inline const RecordedTensor& right_of(const RecordedOperator& gemm) { return gemm.inputs.back(); }
 
+/// Returns the prefix of the module path up to and including its `depth`-th numeric component, such
+/// as "layers.3" for "layers.3.mlp.0" at depth 1. Returns "" if there are fewer numeric components.
+std::string block_of(const std::string& module, int depth);
+
 /// Returns the compute capability of the captured GPU, or 0 for a CPU.
 int capability_of(const RankHeader& header);
 

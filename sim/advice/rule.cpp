@@ -43,14 +43,15 @@ bool has_double_backward(const EditableStep& step) {
   });
 }
 
-std::string worded_for(const EditableStep& step, const Wording& wording) {
-  const bool is_lightning =
-      runs_code_in(step, "lightning/pytorch/") || runs_code_in(step, "pytorch_lightning/");
-  const std::string& own = runs_code_in(step, "transformers/trainer.py")     ? wording.trainer
-                           : is_lightning                                    ? wording.lightning
-                           : runs_code_in(step, "accelerate/accelerator.py") ? wording.accelerate
-                                                                             : wording.plain;
-  return own.empty() ? wording.plain : own;
+bool is_model_compiled(const EditableStep& step) {
+  bool follows_compiled = false;
+  for (const Position at : step.operators()) {
+    const OperatorKind kind = step.kind(step.op(at));
+    if (!is_forward(step.op(at))) follows_compiled = false;
+    if (follows_compiled && uses_tensor_cores(kind)) return true;
+    follows_compiled |= kind == OperatorKind::kCompiled && step.op(at).phase == Phase::kForward;
+  }
+  return false;
 }
 
 std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights) {

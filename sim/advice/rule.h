@@ -13,6 +13,7 @@
 
 #include "sim/advice/edit.h"
 #include "sim/advice/editable_step.h"
+#include "sim/advice/placement.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast::advice {
@@ -55,14 +56,6 @@ struct Rule {
 /// Returns all rules, sorted by name.
 const std::vector<Rule>& rules();
 
-/// The text that describes a suggested script edit. There is one version for plain PyTorch, and one
-/// for each framework that offers the edit as a setting.
-struct Wording {
-  std::string plain;
-  std::string trainer = {}, lightning = {}, accelerate = {};
-};
-std::string worded_for(const EditableStep& step, const Wording& wording);
-
 /// Returns whether the script has run code in a file whose path contains `part`.
 bool runs_code_in(const EditableStep& step, std::string_view part);
 /// Returns whether the source location with the index `source` is inside a library, which the user
@@ -72,6 +65,9 @@ bool is_in_library(const EditableStep& step, std::uint32_t source);
 /// Returns whether the step has a double backward pass, as a gradient penalty requires. Neither
 /// torch.compile nor fused attention supports double backward.
 bool has_double_backward(const EditableStep& step);
+
+/// Returns whether the step's model is compiled, and not only a loss that follows its last GEMM.
+bool is_model_compiled(const EditableStep& step);
 
 /// Maps source lines to a score by which they are ranked, such as a count of calls or bytes. The
 /// key is the line's index in the record's string table.

@@ -1,6 +1,7 @@
 // What a record says about the script's source, so that sim/advice can place its edits.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -14,10 +15,61 @@ namespace stepcast {
 class JsonValue;
 class Problems;
 
+/// The weights that an optimizer updates with the same hyperparameters.
+struct OptimizerGroup {
+  std::string settings;  ///< such as "lr=0.001 weight_decay=0.1"
+  std::int64_t weights = 0;
+};
+
 struct RecordedOptimizer {
   /// The class name, with the prefix "torch.optim." if it is one of PyTorch's optimizers.
   std::string name;
   SourceLocation source;  ///< the line that constructs it
+  std::vector<OptimizerGroup> groups = {};
+};
+
+/// A Python expression for one of the script's objects, which is valid before the statement at
+/// `before`. The name is empty if the script has none.
+struct ScriptName {
+  std::string name = {};
+  SourceLocation before = {};
+};
+
+/// A container of a model's repeated blocks.
+struct BlockList {
+  std::string path;               ///< its module path, such as "model.layers"
+  std::string name;               ///< an expression that iterates over the blocks
+  bool compiles_forward = false;  ///< as in ModelSite, for the blocks
+};
+
+/// An outermost module that the script calls.
+struct ModelSite {
+  ScriptName named;       ///< its name just before the training loop, with any wrappers
+  std::string unwrapped;  ///< the expression for the module inside the wrappers, at the same place
+  ScriptName before_ddp;  ///< its name where DDP is about to wrap it
+  /// Whether compile() would have no effect, so that forward() must be passed to torch.compile.
+  bool compiles_forward = false;
+  bool has_flat_parameters = false;  ///< whether FSDP1 wraps it without use_orig_params
+  std::vector<BlockList> blocks = {};
+};
+
+/// The lines of a forward pass, its backward pass and the update in the function that runs both
+/// passes. `update` is empty if another function runs it.
+struct PassSite {
+  SourceLocation forward, backward, update;
+  std::string ddp;  ///< the name of the model's DDP wrapper in that function, if it has one
+};
+
+/// A call that constructs a DataLoader, or an object that configures the training.
+struct ConstructorSite {
+  std::string name;  ///< the base class, such as "TrainingArguments"
+  SourceLocation source;
+};
+
+/// The inputs of a rank's first three steps. Two captures of the same training agree in them, even
+/// if they predict different steps.
+struct FirstSteps {
+  std::int64_t samples = 0, tokens = 0;
 };
 
 /// The source lines and other facts that the rules in sim/advice need to suggest edits to the
@@ -26,6 +78,10 @@ struct EditSites {
   /// The lines that call a model, starting with the call of the largest trained model.
   std::vector<SourceLocation> model_calls;
   std::vector<RecordedOptimizer> optimizers;
+  std::vector<ModelSite> models;  ///< indexed by the argument `model` of an operator, or else by 0
+  std::vector<PassSite> passes;
+  std::vector<ConstructorSite> constructors;
+  std::optional<FirstSteps> first_steps;
   std::string loader_without_workers;
   SourceLocation empty_cache;     ///< the last call of empty_cache() in the predicted step
   std::optional<double> padding;  ///< the share of zeros in the models' `attention_mask`

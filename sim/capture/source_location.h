@@ -14,6 +14,8 @@ struct SourceLocation {
   std::string library_file = {};
 
   bool is_in_library() const { return !library_file.empty(); }
+  /// Returns the package that `library_file` belongs to, such as "timm".
+  std::string library_name() const { return library_file.substr(0, library_file.find('/')); }
   /// Returns whether the path of `file` or `library_file` contains `part`.
   bool has_path(std::string_view part) const;
 };

@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "sim/advice/advice_report.h"
 #include "sim/html/pages/explain_page.h"
 #include "sim/search/against.h"
 #include "sim/workload/recorded_step.h"
@@ -51,7 +52,7 @@ constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
 Explanation explain_with_progress(const Scenario& scenario, bool checks, const Library& library) {
   // With --check, the script is captured again. That prints its own progress, so no progress
   // indicator is created here.
-  if (checks) return explain(scenario, {.capture = capture_with_edits(scenario, library)});
+  if (checks) return explain(scenario, {.patcher = script_patcher(scenario, library)});
   Activity activity("simulating with scaled rates");
   return explain(scenario, {.on_trial = [&](std::string_view rule) {
                    activity.now("trying the edit " + std::string(rule));
@@ -61,11 +62,15 @@ Explanation explain_with_progress(const Scenario& scenario, bool checks, const L
 void add_step_after_explanation(Document& document, const Scenario& scenario,
                                 const Explanation& explanation, const Options& options) {
   const char* const more = "--verbose, --report explain.html";
+  if (const ScriptPatch* patch = explanation.advice ? explanation.advice->patch() : nullptr;
+      patch && !patch->file.empty())
+    return add_next_command(document, "Apply " + patched_rows_text(*explanation.advice),
+                            patch->apply_command, more);
   if (explanation.advice && explanation.advice->can_be_checked() && !options.is_given("--check") &&
       remembered_recipe(scenario.recorded->origin.file)) {
     std::vector<std::string> words = job_command("explain", options, true);
     words.emplace_back("--check");
-    return add_next_command(document, "Check them by capturing again", std::move(words), more);
+    return add_next_command(document, "Get them as a checked patch", std::move(words), more);
   }
   const bool can_search = !scenario.recorded && !unsearchable_field(scenario);
   add_next_command(document, can_search ? "Find a faster plan" : "See what takes the memory",
@@ -109,8 +114,8 @@ void add_explain(Options& options, std::function<int()>& run) {
            "write a self-contained HTML report with the table as a chart")
       .writes_file();
   options.add("--check", arguments->checks,
-              "for a captured script: capture it again with each edit forced from outside, which "
-              "changes none of its files");
+              "for a captured script: make each edit in a copy of its source, capture that, and "
+              "write a patch for git apply");
   arguments->declare_format(options);
   options.introduce(
       "What limits the step, and what would a faster part gain? It takes any job of `predict` but "

@@ -30,8 +30,7 @@ class Autocaster {
   Autocaster(EditableStep& step, Dtype half) : step_(step), flow_(step), half_(half) {}
 
   void run() && {
-    const bool is_compiled = step_.has("inductor.*");
-    if (is_compiled) halve_compiled_buffers();
+    if (step_.has("inductor.*")) halve_compiled_buffers();
     for (const Position at : step_.operators()) {
       if (step_.op(at).phase == Phase::kOptimizer) continue;
       if (step_.op(at).phase == Phase::kBackward) cached_weights_.clear();
@@ -279,6 +278,51 @@ void add_loss_scaler(EditableStep& step) {
   }
 }
 
+/// Makes `edit` enclose the forward passes in the context manager that it names.
+void enclose_passes(Edit& edit, const EditableStep& step, Dtype half) {
+  edit.how = half == Dtype::kBf16
+                 ? "Enclose the forward pass and the loss, but not the backward pass."
+                 : "Enclose the forward pass and the loss, and add a torch.amp.GradScaler.";
+  const std::vector<PassSite>& passes = step.rank().sites.passes;
+  if (!passes.empty()) edit.sources.clear();
+  std::map<std::string, std::vector<SourceLocation>> by_file;
+  for (const PassSite& pass : passes) {
+    edit.sources.push_back(pass.forward);
+    std::vector<SourceLocation>& lines = by_file[pass.forward.file];
+    lines.insert(lines.end(), {pass.forward, pass.backward});
+  }
+  if (half != Dtype::kBf16) return;
+  for (const auto& [file, lines] : by_file)
+    edit.changes.push_back({"enclose", lines, {edit.change}});
+}
+
+Edit autocast_edit(const EditableStep& step, Dtype half) {
+  const std::string brief(name_of(half)), dtype = half == Dtype::kBf16 ? "bfloat16" : "float16";
+  Edit edit{.sources = step.rank().sites.model_calls,
+            .change = "torch.autocast(\"cuda\", torch." + dtype + ")",
+            .numerics = Numerics::kPrecision};
+  const auto set = [&](const std::string& name, const std::string& keyword,
+                       const std::string& value) {
+    edit.change = name + "(" + keyword + "=" + value + ")";
+    set_keyword(edit, step, name, keyword, value);
+  };
+  const TrainingLibrary framework = training_library(step);
+  if (framework == TrainingLibrary::kTrainer)
+    set("TrainingArguments", brief, "True");
+  else if (framework == TrainingLibrary::kLightning)
+    set("Trainer", "precision", "\"" + brief.substr(half == Dtype::kFp16 ? 2 : 0) + "-mixed\"");
+  // Accelerate's setting covers only the models that it has prepared, and a frozen one seldom is.
+  else if (framework == TrainingLibrary::kAccelerate && main_models(step).size() <= 1)
+    set("Accelerator", "mixed_precision", "\"" + brief + "\"");
+  else
+    enclose_passes(edit, step, half);
+  if (step.has("binary_cross_entropy")) {
+    edit.how = "Autocast rejects BCELoss: use BCEWithLogitsLoss, without the sigmoid. " + edit.how;
+    edit.changes.clear();
+  }
+  return edit;
+}
+
 std::optional<Finding> find_autocast(const EditableStep& step, const Report&) {
   const int capability = capability_of(step.header());
   // Require more than half of the FLOPs to be in fp32, because a script that already uses mixed
@@ -287,23 +331,7 @@ std::optional<Finding> find_autocast(const EditableStep& step, const Report&) {
       share_of_flops(step, [](const RecordedOperator& op) { return is_fp32(op.inputs[1]); }) <= 0.5)
     return {};
   const Dtype half = capability >= 80 ? Dtype::kBf16 : Dtype::kFp16;
-  const std::string brief(name_of(half)), dtype = half == Dtype::kBf16 ? "bfloat16" : "float16";
-  const std::string plain = "torch.autocast(\"cuda\", torch." + dtype + ")";
-  Edit edit{
-      .sources = step.rank().sites.model_calls,
-      .change = worded_for(
-          step, {plain, "TrainingArguments(" + brief + "=True)",
-                 "Trainer(precision=\"" + brief.substr(half == Dtype::kFp16 ? 2 : 0) + "-mixed\")",
-                 "Accelerator(mixed_precision=\"" + brief + "\")"}),
-      .numerics = Numerics::kPrecision,
-      .forced = "autocast=" + dtype};
-  if (edit.change == plain)
-    edit.how = half == Dtype::kBf16
-                   ? "Enclose the forward pass and the loss."
-                   : "Enclose the forward pass and the loss, and add a torch.amp.GradScaler.";
-  if (step.has("binary_cross_entropy"))
-    edit.how = "Autocast rejects BCELoss: use BCEWithLogitsLoss, without the sigmoid. " + edit.how;
-  return Finding{edit,
+  return Finding{autocast_edit(step, half),
                  [half](EditableStep& edited) {
                    if (half == Dtype::kFp16) add_loss_scaler(edited);
                    Autocaster(edited, half).run();

@@ -20,12 +20,26 @@ bool converts_back(const EditableStep& step) {
   });
 }
 
+/// Converts the models before DDP wraps them, since it lays out its buckets like their weights.
+void convert_models(Edit& edit, const EditableStep& step) {
+  if (!named_model(step)) return;
+  edit.sources.clear();
+  std::string names;
+  for (const std::size_t index : main_models(step)) {
+    const ScriptName model = unwrapped_name(step.rank().sites.models[index]);
+    if (model.name.empty()) continue;
+    insert_code(edit, model.before, model.name + ".to(memory_format=torch.channels_last)");
+    names += (names.empty() ? "`" : " and `") + model.name + "`";
+  }
+  edit.how = "Convert " + names + " before that line. " + edit.how;
+}
+
 std::optional<Finding> find_channels_last(const EditableStep& step, const Report&) {
   const auto is_transposed = [&](const RecordedOperator& op) {
     return is_channels_first(step, op) && (is_half(op.inputs[1]) || step.header().tf32_convolution);
   };
   // Skip compiled steps, because Inductor chooses the memory format itself.
-  if (!step.has("convolution") || step.has("inductor.*") ||
+  if (!step.has("convolution") || is_model_compiled(step) ||
       share_of_flops(step, is_transposed) < 0.25)
     return {};
   Finding finding{{.sources = placement_sources(step),
@@ -38,7 +52,7 @@ std::optional<Finding> find_channels_last(const EditableStep& step, const Report
     finding.edit.how =
         "Time it first: GroupNorm, InstanceNorm and reflection padding convert the tensors back.";
   } else {
-    finding.edit.forced = "channels_last";
+    convert_models(finding.edit, step);
     finding.rewrite = use_channels_last;
     finding.range = {0.3, 1.6};
   }

@@ -7,21 +7,9 @@
 
 #include "sim/advice/dataflow.h"
 #include "sim/advice/rule.h"
-#include "sim/base/plain_text.h"
 
 namespace stepcast::advice {
 namespace {
-
-/// Returns the prefix of the module path up to and including its `depth`-th numeric component, such
-/// as "layers.3" for "layers.3.mlp.0" at depth 1. Returns "" if there are fewer numeric components.
-std::string block_of(const std::string& module, int depth) {
-  std::string path;
-  for (const std::string& name : split_at(module, ".")) {
-    path += (path.empty() ? "" : ".") + name;
-    if (name.find_first_not_of("0123456789") == std::string::npos && --depth == 0) return path;
-  }
-  return "";
-}
 
 struct BlockCall {
   std::string path;
@@ -126,12 +114,33 @@ Edit checkpointing_edit(const EditableStep& step, const std::vector<BlockCall>& 
                                                   : "checkpoint(block, x, use_reentrant=False)";
   Edit edit{.sources = step.rank().sites.model_calls,
             .change = worded_for(step, {plain, "gradient_checkpointing=True for the Trainer"}),
-            .forced = "checkpointing=" + std::to_string(depth)};
-  if (!is_transformers_model && edit.change == plain)
+            .changes_collectives = true};
+  if (edit.change != plain) {
+    set_keyword(edit, step, "TrainingArguments", "gradient_checkpointing", "True");
+    return edit;
+  }
+  if (!is_transformers_model)
     edit.how =
         "Call each block" +
         (calls.empty() ? "" : ", from " + calls.front().path + " to " + calls.back().path + ",") +
         " through torch.utils.checkpoint.";
+  const ModelSite* const model = named_model(step);
+  if (!model || (!is_transformers_model && (depth > 1 || model->blocks.empty()))) return edit;
+  const ScriptName inner = unwrapped_name(*model);
+  edit.sources.clear();
+  if (is_transformers_model) {
+    insert_code(edit, inner.before,
+                inner.name + ".gradient_checkpointing_enable({\"use_reentrant\": False})");
+    return edit;
+  }
+  for (const BlockList& blocks : model->blocks) {
+    insert_code(edit, inner.before,
+                "for block in " + inner.name + member_of(*model, blocks) +
+                    ": block.forward = functools.partial(torch.utils.checkpoint.checkpoint, "
+                    "block.forward, use_reentrant=False)",
+                "import functools");
+    edit.changes.back().arguments.emplace_back("import torch.utils.checkpoint");
+  }
   return edit;
 }
 

@@ -1,244 +1,164 @@
-// Suggests torch.compile for a model that runs eagerly. The rewrite imitates Inductor: connected
-// operators between two library calls (such as GEMMs) are fused into one kernel, whose intermediate
-// results cause no memory traffic.
+// Suggests torch.compile for a model that runs eagerly, or for its blocks under FSDP2. The gain is
+// that of the modules that the edit names, and of no other code.
 #include <algorithm>
-#include <cmath>
-#include <map>
 #include <set>
 
-#include "sim/advice/dataflow.h"
+#include "sim/advice/fusion.h"
 #include "sim/advice/image_layout.h"
 #include "sim/advice/rule.h"
+#include "sim/base/plain_text.h"
 
 namespace stepcast::advice {
 namespace {
 
-/// The operators that reduce over the batch. When compiled, they need a second pass over their
-/// inputs and two extra kernels.
-constexpr std::string_view kReducesOverBatch =
-    "*_batch_norm *_norm_backward _native_batch_norm* _batch_norm* native_group_norm";
+/// The code that an edit compiles. An empty set stands for all models, or for all of their modules.
+struct CompiledModules {
+  std::set<std::int64_t> models = {};
+  std::set<std::string> block_lists = {};
+  bool only_blocks = false;
 
-constexpr std::string_view kReducesRows =
-    "sum mean var* amax max *softmax *softmax_backward_data native_layer_norm* _fused_rms_norm* "
-    "linalg_vector_norm";
-
-class Fuser {
- public:
-  explicit Fuser(EditableStep& step)
-      : step_(step),
-        flow_(step),
-        group_of_(step.entries().size(), kNone),
-        is_in_model_(step.entries().size()) {}
-
-  void run() && {
-    Position run_begin = 0;
-    const RecordedOperator* previous = nullptr;
-    for (Position at = 0; at < step_.entries().size(); ++at) {
-      const StepEntry& entry = step_.entries()[at];
-      if (std::holds_alternative<AllocatorCall>(entry)) continue;
-      const auto* const op = std::get_if<RecordedOperator>(&entry);
-      if (op) is_in_model_[at] = belongs_to_model(at);
-      if (!op || !previous || previous->phase != op->phase) run_begin = at;
-      if (op && is_in_model_[at] && is_fusable(*op)) join(at, run_begin);
-      previous = op;
-    }
-    for (const Position at : step_.operators())
-      if (is_in_model_[at]) move_into_graph(step_.change(at));
-    for (const auto& [last, members] : groups_) fuse(last, members);
+  bool operator()(const EditableStep& step, Position at) const {
+    const RecordedOperator& op = step.op(at);
+    const std::string& path = step.rank().text(op.module);
+    if (op.phase == Phase::kRecompute && !only_blocks) return true;
+    if (path.empty() || path.ends_with("Loss") || step.is(op, "fsdp.*")) return false;
+    if (op.phase == Phase::kForward && !models.empty() && !models.contains(op.argument("model", 0)))
+      return false;
+    if (!only_blocks) return true;
+    if (block_lists.empty()) return !block_of(path, 1).empty();
+    return std::ranges::any_of(block_lists, [&](const std::string& list) {
+      return list.empty() || path.starts_with(list + ".");
+    });
   }
-
- private:
-  using Tensors = std::map<std::uint32_t, RecordedTensor>;  // keyed by allocation
-
-  /// Makes `op` look as if it had been recorded in a compiled graph: it has no module path, and a
-  /// GEMM's output is allocated by aten.empty_strided.
-  void move_into_graph(RecordedOperator& op) {
-    op.module = 0;
-    if (step_.kind(op) == OperatorKind::kGemm)
-      step_.changed_rank().memory.allocations[op.outputs[0].allocation].op =
-          step_.text_of("aten.empty_strided");
-  }
-
-  /// Returns whether an operator belongs to the model, and not to the loss or the optimizer. A
-  /// backward pass is attributed to the loss until the first operator that uses tensor cores or
-  /// reads a tensor written by the model.
-  bool belongs_to_model(Position at) {
-    const RecordedOperator& op = step_.op(at);
-    if (op.phase == Phase::kRecompute) return true;
-    if (op.phase != Phase::kBackward) {
-      has_left_loss_ = false;
-      return op.phase == Phase::kForward && op.module != 0 &&
-             !step_.rank().text(op.module).ends_with("Loss");
-    }
-    return has_left_loss_ = has_left_loss_ || uses_tensor_cores(step_.kind(op)) ||
-                            std::ranges::any_of(op.inputs, [&](const RecordedTensor& input) {
-                              const Position writer = flow_.writer(at, input);
-                              return writer != kNone && is_in_model_[writer];
-                            });
-  }
-
-  /// Returns whether Inductor can fuse `op`. Gradient accumulation and DDP's copies of gradients
-  /// are not fusable, because they run outside the compiled graph.
-  bool is_fusable(const RecordedOperator& op) const {
-    if (step_.kind(op) < OperatorKind::kEmpty) return false;
-    const RecordedTensor& output = op.outputs[0];
-    return !is_in_place(op) || (is_forward(op) && output.shape.empty()) ||
-           (!step_.predates_step(output.allocation) &&
-            !step_.holds(output, BufferCategory::kGradients));
-  }
-
-  /// Merges the operator at `at` with the fusion groups that compute its inputs. A group stays
-  /// separate if an operator outside it reads one of its results before `at`.
-  void join(Position at, Position run_begin) {
-    constexpr std::size_t kLargestGroup = 64;  // Inductor's max_fusion_size
-    std::vector<Position> members = {at};
-    for (const RecordedTensor& input : step_.op(at).inputs) {
-      const Position writer = flow_.writer(at, input);
-      if (writer == kNone || writer < run_begin) continue;
-      const auto group = groups_.find(group_of_[writer]);
-      if (group == groups_.end() || members.size() + group->second.size() > kLargestGroup ||
-          is_needed_before(at, group->second))
-        continue;
-      members.insert(members.end(), group->second.begin(), group->second.end());
-      groups_.erase(group);
-    }
-    for (const Position member : members) group_of_[member] = at;
-    groups_[at] = std::move(members);
-  }
-
-  bool is_needed_before(Position at, const std::vector<Position>& members) const {
-    for (const Position member : members)
-      for (const RecordedTensor& output : step_.op(member).outputs)
-        for (const Position reader : flow_.readers(member, output))
-          if (reader < at && group_of_[reader] != group_of_[member]) return true;
-    return false;
-  }
-
-  static double bytes_in(const Tensors& tensors) {
-    double bytes = 0;
-    for (const auto& entry : tensors) bytes += entry.second.bytes;
-    return bytes;
-  }
-
-  static std::vector<RecordedTensor> listed(const Tensors& tensors) {
-    std::vector<RecordedTensor> list;
-    for (const auto& entry : tensors) list.push_back(entry.second);
-    return list;
-  }
-
-  void add_inputs(Position at, Tensors& inputs) const {
-    const RecordedOperator& op = step_.op(at);
-    for (RecordedTensor input : op.inputs) {
-      const Position writer = flow_.writer(at, input);
-      if (input.allocation == kNone || (writer != kNone && group_of_[writer] == group_of_[at]))
-        continue;
-      if (step_.is(op, "embedding index index_select gather"))
-        input.bytes = std::min(input.bytes, op.outputs[0].bytes);
-      if (const auto sources = recomputed_.find(input.allocation); sources != recomputed_.end())
-        inputs.insert(sources->second.begin(), sources->second.end());
-      else if (const auto [known, is_new] = inputs.emplace(input.allocation, input);
-               !is_new && input.layout == TensorLayout::kStrided)
-        known->second.bytes =
-            std::min(known->second.bytes + input.bytes,
-                     static_cast<double>(step_.allocation(input.allocation).size.value()));
-    }
-  }
-
-  /// Adds to `outputs` the results of the operator at `at` that its fused kernel must write to
-  /// memory. A forward result that only fused backward operators read is added to `saved` instead,
-  /// because they could recompute it.
-  void add_outputs(Position at, Tensors& outputs, Tensors& saved) const {
-    const RecordedOperator& op = step_.op(at);
-    for (const RecordedTensor& output : op.outputs) {
-      if (output.allocation == kNone) continue;
-      std::vector<Position> readers = flow_.readers(at, output);
-      const bool is_result =
-          (readers.empty() && at == group_of_[at]) || step_.outlives_step(output.allocation);
-      std::erase_if(readers, [&](Position reader) { return group_of_[reader] == group_of_[at]; });
-      if (readers.empty() && !is_result) continue;
-      const bool is_saved =
-          !is_result && is_forward(op) && output.is_floating &&
-          std::ranges::all_of(readers, [&](Position reader) {
-            return step_.op(reader).phase == Phase::kBackward && group_of_[reader] != kNone;
-          });
-      (is_saved ? saved : outputs).emplace(output.allocation, output);
-    }
-  }
-
-  void fuse(Position last, const std::vector<Position>& members) {
-    Tensors inputs, outputs, saved;
-    double second_pass = 0;
-    bool reduces = false;
-    for (const Position at : members) {
-      add_inputs(at, inputs);
-      add_outputs(at, outputs, saved);
-      step_.remove(at);
-      reduces |= step_.is(step_.op(at), kReducesRows);
-      if (step_.is(step_.op(at), kReducesOverBatch))
-        for (const RecordedTensor& input : step_.op(at).inputs) second_pass += input.bytes;
-    }
-    // For the backward pass, AOTAutograd's partitioner saves either a kernel's inputs or its
-    // intermediate results, whichever are smaller.
-    if (bytes_in(inputs) <= bytes_in(saved))
-      for (const auto& entry : saved) recomputed_[entry.first] = inputs;
-    else
-      outputs.merge(saved);
-    const auto add_kernel = [&](const char* name, double bytes, const Tensors& read,
-                                const Tensors& written) {
-      RecordedOperator kernel =
-          step_.new_operator(name, step_.op(last), listed(read), listed(written));
-      kernel.arguments = {{"bytes", {std::max<std::int64_t>(std::llround(bytes), 1)}}};
-      step_.insert_before(last, std::move(kernel));
-    };
-    if (outputs.empty()) return;
-    if (second_pass > 0) {
-      add_kernel("inductor.triton_red_fused", std::min(second_pass, bytes_in(inputs)), inputs,
-                 outputs);
-      add_kernel("inductor.triton_per_fused", 0, {}, outputs);
-    }
-    add_kernel(reduces ? "inductor.triton_red_fused" : "inductor.triton_poi_fused",
-               bytes_in(inputs) + bytes_in(outputs), inputs, outputs);
-  }
-
-  EditableStep& step_;
-  const Dataflow flow_;
-  // The groups of fused operators, by the position of their last operator.
-  std::map<Position, std::vector<Position>> groups_;
-  std::vector<Position> group_of_;
-  std::vector<bool> is_in_model_;
-  std::map<std::uint32_t, Tensors>
-      recomputed_;  // for each unsaved tensor, the inputs from which backward recomputes it
-  bool has_left_loss_ = false;
 };
 
-void compile_model(EditableStep& step) {
-  if (!has_grouped_convolutions(step)) use_channels_last(step);
-  Fuser(step).run();
+/// Module.compile() changes a module in place. Unlike torch.compile(module), it keeps the keys of
+/// the state dict, and leaves no uncompiled or unwrapped module that could be called by mistake.
+std::string compile_code(const std::string& module, bool compiles_forward) {
+  return compiles_forward ? module + ".forward = torch.compile(" + module + ".forward)"
+                          : module + ".compile()";
+}
+
+/// Returns whether the CPU reads a value inside a checkpointed block. Dynamo breaks its graph
+/// there, and then gives up the whole checkpoint, so only the code inside the checkpoint can be
+/// compiled.
+bool breaks_graph_in_checkpoint(const EditableStep& step) {
+  Phase phase = Phase::kForward;
+  for (const StepEntry& entry : step.entries()) {
+    if (const auto* op = std::get_if<RecordedOperator>(&entry))
+      phase = step.is(*op, "host_to_device") ? Phase::kOther : op->phase;
+    if (const auto* call = std::get_if<StreamCall>(&entry);
+        call && call->kind == StreamCall::Kind::kSyncStream && phase == Phase::kRecompute)
+      return true;
+  }
+  return false;
+}
+
+/// Adds the statements that compile the named models to `edit`, and returns them.
+std::vector<std::string> add_statements(Edit& edit, CompiledModules& compiled,
+                                        const EditableStep& step) {
+  std::vector<std::string> statements;
+  const std::string block = breaks_graph_in_checkpoint(step)
+                                ? "getattr(block, \"_checkpoint_wrapped_module\", block)"
+                                : "block";
+  for (const std::size_t index : main_models(step)) {
+    const ModelSite& model = step.rank().sites.models[index];
+    const std::size_t first = statements.size();
+    if (compiled.only_blocks) {
+      for (const BlockList& blocks : model.blocks) {
+        statements.push_back("for block in " + blocks.name + ": " +
+                             compile_code(block, blocks.compiles_forward));
+        compiled.block_lists.insert(blocks.path);
+      }
+    } else if (!model.named.name.empty()) {
+      statements.push_back(compile_code(model.compiles_forward ? model.unwrapped : model.named.name,
+                                        model.compiles_forward));
+    }
+    for (std::size_t i = first; i < statements.size(); ++i) {
+      insert_code(edit, model.named.before, statements[i]);
+      compiled.models.insert(static_cast<std::int64_t>(index));
+    }
+  }
+  return statements;
+}
+
+/// Words the edit for `statements`. `change` replaces the usual summary, unless it is empty.
+void word_statements(Edit& edit, const std::vector<std::string>& statements, std::string change) {
+  constexpr std::size_t kLongestChange = 44;
+  const bool is_short =
+      change.empty() && statements.size() == 1 && statements[0].size() <= kLongestChange;
+  if (change.empty())
+    change = is_short ? statements[0] : "compile " + counted(std::ssize(statements), "module");
+  edit.change = std::move(change);
+  std::string code;
+  for (const std::string& statement : statements)
+    code += (code.empty() ? "`" : " and `") + statement + "`";
+  edit.how = "Insert " + (is_short ? "it" : code) +
+             " before the line that starts the training, after any wrapper such as DDP.";
+}
+
+/// Words the edit for a record that has no name for the model.
+void word_without_names(Edit& edit, const EditableStep& step, bool only_blocks) {
+  const std::string plain = only_blocks ? "block.compile() for each block" : "model.compile()";
+  edit.sources = step.rank().sites.model_calls;
+  edit.change = worded_for(step, {.plain = plain,
+                                  .trainer = "TrainingArguments(torch_compile=True)",
+                                  .accelerate = "Accelerator(dynamo_backend=\"inductor\")"});
+  if (edit.change == plain)
+    edit.how = "Do so once for each model that is called there, after any wrapper such as DDP.";
+  else if (training_library(step) == TrainingLibrary::kTrainer)
+    set_keyword(edit, step, "TrainingArguments", "torch_compile", "True");
+}
+
+void keep_original_parameters(Edit& edit, const EditableStep& step) {
+  Edit keyword{.sources = {}, .change = ""};
+  set_keyword(keyword, step, "FullyShardedDataParallel", "use_orig_params", "True");
+  edit.how += " Pass use_orig_params=True to FSDP, without which Dynamo skips its modules." +
+              (keyword.how.empty() ? "" : " " + keyword.how);
+  edit.caveat +=
+      " The optimizer then sees the weights' own names, so check any parameter groups that depend "
+      "on them.";
+  edit.sources.insert(edit.sources.end(), keyword.sources.begin(), keyword.sources.end());
+  if (keyword.changes.empty()) edit.changes.clear();
+  if (!edit.changes.empty())
+    edit.changes.insert(edit.changes.end(), keyword.changes.begin(), keyword.changes.end());
 }
 
 std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   // Skip steps that are already compiled or cannot be: Dynamo does not trace recurrent layers or
-  // sparse tensors.
-  if (step.has("inductor.* sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") ||
-      has_double_backward(step))
+  // sparse tensors. If the script's own torch.compile has no effect, a warning says so.
+  if (is_model_compiled(step) || step.header().has_warning("compiled_nothing") ||
+      step.has("sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") || has_double_backward(step))
     return {};
-  const std::vector<SourceLocation>& calls = step.rank().sites.model_calls;
-  std::vector<SourceLocation> sources = placement_sources(step);
-  if (calls.size() > 1) sources.insert(sources.end(), calls.begin(), calls.end());
-  const bool compiles_blocks = step.has("fsdp.*");
-  const std::string plain =
-      compiles_blocks ? "block.compile() for each block" : "compiled = torch.compile(model)";
-  Edit edit{.sources = sources,
-            .change = worded_for(step, {.plain = plain,
-                                        .trainer = "TrainingArguments(torch_compile=True)",
-                                        .accelerate = "Accelerator(dynamo_backend=\"inductor\")"}),
-            .how = "Graph breaks and varying shapes gain less.",
-            .numerics = Numerics::kRounding,
-            .forced = "compile"};
-  if (!compiles_blocks && edit.change == plain)
-    edit.how = std::string(calls.size() > 1 ? "Do so for each module that is called there. " : "") +
-               "Call `compiled`, but save `model`, whose keys stay. " + edit.how;
-  return Finding{edit, compile_model, {0.5, 1.5}};
+  const ModelSite* const model = named_model(step);
+  CompiledModules compiled{.only_blocks =
+                               (step.has("fsdp.*") || breaks_graph_in_checkpoint(step)) &&
+                               !(model && model->blocks.empty())};
+  Edit edit{.sources = {},
+            .change = "",
+            .caveat = "Graph breaks and varying shapes gain less.",
+            .numerics = Numerics::kRounding};
+  const bool has_flat_parameters = model && model->has_flat_parameters;
+  const std::vector<std::string> statements = add_statements(edit, compiled, step);
+  if (statements.empty())
+    word_without_names(edit, step, compiled.only_blocks);
+  else
+    word_statements(edit, statements,
+                    has_flat_parameters    ? "use_orig_params=True, and compile"
+                    : compiled.only_blocks ? "compile each block"
+                                           : "");
+  if (has_flat_parameters) keep_original_parameters(edit, step);
+  if (breaks_graph_in_checkpoint(step)) {
+    edit.caveat =
+        "The blocks read values from the GPU, which breaks their graphs, so time it first.";
+    return Finding{edit};
+  }
+  return Finding{edit,
+                 [compiled](EditableStep& edited) {
+                   if (!has_grouped_convolutions(edited)) use_channels_last(edited);
+                   compile_operators(edited, compiled);
+                 },
+                 {0.5, 1.5}};
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ std::optional<Finding> find_expandable_segments(const EditableStep& step, const 
       {.sources = {},
        .change = "PYTORCH_ALLOC_CONF=expandable_segments:True",
        .how = "Set this environment variable against fragmentation.",
-       .forced = "expandable_segments"},
+       .changes = {{kSetVariable, {}, {"PYTORCH_ALLOC_CONF", "expandable_segments:True"}}}},
       [](EditableStep& edited) { edited.changed_rank().memory.has_expandable_segments = true; }};
 }
 

@@ -102,24 +102,51 @@ void fuse_update(EditableStep& step, const Update& update) {
   step.insert_before(first, std::move(fused));
 }
 
+/// Adds the edit of an optimizer that a library builds. The script keeps that call, since the
+/// library also chooses the parameter groups, such as one without weight decay.
+void fuse_after_library(Edit& edit, const SourceLocation& source) {
+  const std::string code =
+      "for group in optimizer.param_groups: group.update(fused=True, foreach=False)";
+  edit.change = "fused=True for " + source.library_name() + "'s optimizer";
+  edit.how = source.library_name() +
+             " builds the optimizer and its parameter groups, so keep that call. Add `" + code +
+             "` after it.";
+  edit.changes.push_back({"after_assignment", {source}, {"optimizer", code}});
+}
+
+Edit fused_edit(const EditableStep& step, const Update& first) {
+  Edit edit{
+      .sources = {}, .change = "fused=True for the optimizer", .numerics = Numerics::kRounding};
+  if (capability_of(step.header()) > 0 && !step.is(step.op(first.operators[0]), "_foreach_*"))
+    edit.how = "Remove any foreach=False.";
+  for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers) {
+    if (!is_listed(optimizer.name, "torch.optim.Adam torch.optim.AdamW torch.optim.SGD")) continue;
+    const SourceLocation& source = optimizer.source;
+    edit.sources.push_back(source);
+    if (source.has_path("transformers/trainer") && first.is_adam) {
+      edit.change = "TrainingArguments(optim=\"adamw_torch_fused\")";
+      set_keyword(edit, step, "TrainingArguments", "optim", "\"adamw_torch_fused\"");
+    } else if (source.is_in_library()) {
+      fuse_after_library(edit, source);
+    } else {
+      const std::string names = optimizer.name.substr(optimizer.name.rfind('.') + 1) + " *";
+      edit.change = optimizer.name + "(..., fused=True)";
+      edit.changes.push_back({"keyword", {source}, {names, "foreach", "?False"}});
+      edit.changes.push_back({"keyword", {source}, {names, "fused", "True"}});
+    }
+  }
+  return edit;
+}
+
 std::optional<Finding> find_fused_optimizer(const EditableStep& step, const Report&) {
   const std::vector<Update> updates = unfused_updates(step);
   if (updates.empty()) return {};
-  Edit edit{.sources = {},
-            .change = "fused=True for the optimizer",
-            .numerics = Numerics::kRounding,
-            .forced = "fused_optimizer"};
-  for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers)
-    if (is_listed(optimizer.name, "torch.optim.Adam torch.optim.AdamW torch.optim.SGD")) {
-      edit.sources.push_back(optimizer.source);
-      edit.change = optimizer.source.has_path("transformers/trainer") && updates[0].is_adam
-                        ? "TrainingArguments(optim=\"adamw_torch_fused\")"
-                        : optimizer.name + "(..., fused=True)";
-    }
-  if (capability_of(step.header()) > 0 && !step.is(step.op(updates[0].operators[0]), "_foreach_*"))
-    edit.how = "Remove any foreach=False.";
-  return Finding{edit, [updates](EditableStep& edited) {
-                   const bool has_scaler = edited.has("_amp_foreach_*");
+  const Edit edit = fused_edit(step, updates[0]);
+  // GradScaler leaves its check to an optimizer only if that was constructed as a fused one.
+  const bool is_set_later =
+      std::ranges::count(edit.changes, "after_assignment", &ScriptChange::action) > 0;
+  return Finding{edit, [updates, is_set_later](EditableStep& edited) {
+                   const bool has_scaler = edited.has("_amp_foreach_*") && !is_set_later;
                    for (const Update& update : updates) {
                      if (has_scaler) remove_wait_of_scaler(edited, update.operators.front());
                      fuse_update(edited, update);

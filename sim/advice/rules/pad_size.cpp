@@ -54,13 +54,15 @@ std::optional<Finding> find_pad_size(const EditableStep& step, const Report&) {
        .change = "pad the layer's size " + std::to_string(side) + " to " + std::to_string(padded),
        .how = runs_code_in(step, "transformers/models/")
                   ? "For a vocabulary, call model.resize_token_embeddings(" +
-                        std::to_string(padded) + "), and ignore the added logits when you sample."
-                  : "The weight's shape changes. Ignore any added logits when you sample.",
-       .numerics = Numerics::kRounding},
+                        std::to_string(padded) + ")."
+                  : "",
+       .caveat = "The weight's shape changes, and added logits enter the softmax; ignore them "
+                 "when you sample.",
+       .numerics = Numerics::kModel},
       [=](EditableStep& edited) { pad_side(edited, side, padded); },
       // For a compiled step, the gain may be zero: Inductor pads some GEMMs itself in a real run,
       // although it does not during a capture.
-      step.has("inductor.*") ? GainRange{0, 1} : GainRange{}};
+      is_model_compiled(step) ? GainRange{0, 1} : GainRange{}};
 }
 
 }  // namespace

@@ -18,12 +18,17 @@ std::optional<Finding> find_pin_memory(const EditableStep& step, const Report&) 
       bytes[op.source] += op.outputs[0].bytes;
     }
   if (copies.empty()) return {};
-  return Finding{{.sources = heaviest_first(step, bytes),
-                  .change = worded_for(step, {"copy the batch from pinned memory",
-                                              "dataloader_pin_memory=True for the Trainer"}),
-                  .how = "The DataLoader needs pin_memory=True, and a torch.cat() or a cast, which "
-                         "unpins, must follow the copy."},
-                 [copies](EditableStep& edited) {
+  Edit edit{.sources = heaviest_first(step, bytes),
+            .change = worded_for(step, {"copy the batch from pinned memory",
+                                        "dataloader_pin_memory=True for the Trainer"}),
+            .how =
+                "The DataLoader needs pin_memory=True, and a torch.cat() or a cast, which "
+                "unpins, must follow the copy."};
+  if (training_library(step) == TrainingLibrary::kTrainer)
+    set_keyword(edit, step, "TrainingArguments", "dataloader_pin_memory", "True");
+  else
+    set_keyword(edit, step, "DataLoader", "pin_memory", "True");
+  return Finding{edit, [copies](EditableStep& edited) {
                    for (const Position at : copies)
                      for (auto& [key, values] : edited.change(at).arguments)
                        if (key == "pinned") values = {1};

@@ -2,6 +2,7 @@
 // GEMM, a softmax and another batched GEMM.
 #include <algorithm>
 #include <set>
+#include <tuple>
 
 #include "sim/advice/dataflow.h"
 #include "sim/advice/rule.h"
@@ -25,6 +26,7 @@ struct Attention {
   std::vector<Position> backward_gemms = {};
   std::optional<RecordedTensor> mask = {}, bias_gradient = {};
   std::int64_t heads = 1;
+  bool has_heads = false;  ///< whether the scores have a dimension for the heads
   bool has_softmax = false, is_causal = false, has_dropout = false;
   /// Whether the probabilities are averaged over the heads, as nn.MultiheadAttention does for the
   /// attention weights that it returns.
@@ -97,6 +99,7 @@ class AttentionMatcher {
         found_.mask = input;
     }
     if (op.outputs[0].shape.size() == 4) found_.heads = op.outputs[0].shape[1];
+    found_.has_heads |= op.outputs[0].shape.size() == 4;
     found_.has_softmax |= mentions("softmax") || step_.is(op, "exp") || mentions("_exp_");
     found_.has_dropout |= mentions("dropout");
     found_.is_math_backend |= mentions("_safe_softmax");
@@ -178,6 +181,7 @@ class AttentionFuser {
   explicit AttentionFuser(EditableStep& step) : step_(step), flow_(step) {}
 
   void fuse(const Attention& attention) {
+    is_math_backend_ = attention.is_math_backend;
     const RecordedOperator &first = step_.op(attention.scores),
                            &second = step_.op(attention.values);
     const std::int64_t matrices = left_of(first).shape[0], head = left_of(first).shape[2];
@@ -191,16 +195,15 @@ class AttentionFuser {
     };
     const bool has_scores_left =
         attention.forward.contains(flow_.writer(attention.values, left_of(second)));
-    const RecordedTensor& value = has_scores_left ? right_of(second) : left_of(second);
+    const RecordedTensor value =
+        uncopied(attention.values, has_scores_left ? right_of(second) : left_of(second));
     const std::int64_t value_head = value.shape[has_scores_left ? 2 : 1];
     std::vector inputs = {shaped(uncopied(attention.scores, left_of(first)), queries, head),
                           shaped(uncopied(attention.scores, right_of(first)), keys, head),
-                          shaped(uncopied(attention.values, value), keys, value_head)};
-    if (attention.mask) {
-      RecordedTensor& mask = inputs.emplace_back(shaped(*attention.mask, queries, keys));
-      mask.dtype = value.dtype;
-      mask.is_floating = true;
-    }
+                          shaped(value, keys, value_head)};
+    if (attention.mask)
+      inputs.push_back(
+          shaped(as_bias(*attention.mask, value.dtype, attention.values), queries, keys));
     const RecordedTensor output = shaped(copied(attention.values), queries, value_head);
     const std::string name =
         attention_operator(step_.header(), inputs[0], attention.mask.has_value());
@@ -238,6 +241,24 @@ class AttentionFuser {
   }
 
  private:
+  /// Returns `mask` as the fused kernels take it, a contiguous bias of the type `dtype`, and
+  /// inserts the copies that this needs before `at`.
+  RecordedTensor as_bias(RecordedTensor mask, Dtype dtype, Position at) {
+    const auto copy = [&](const char* name, TensorLayout layout) {
+      RecordedTensor bias = mask;
+      bias.bytes = mask.elements() * static_cast<double>(size_of(dtype));
+      std::tie(bias.dtype, bias.is_floating, bias.layout) = std::tuple(dtype, true, layout);
+      bias = step_.new_tensor(bias, step_.op(at));
+      kept_.insert(mask.allocation);
+      step_.insert_before(at, step_.new_operator(name, step_.op(at), {mask}, {bias}));
+      mask = bias;
+    };
+    if (!mask.is_floating || mask.dtype != dtype) copy("aten._to_copy", mask.layout);
+    if (mask.layout == TensorLayout::kChannelsLast || mask.layout == TensorLayout::kTransposed)
+      copy("aten.clone", TensorLayout::kContiguous);
+    return mask;
+  }
+
   void add_fused(const std::string& name, const Attention& attention, Position at,
                  const std::vector<RecordedTensor>& inputs,
                  const std::vector<RecordedTensor>& outputs) {
@@ -257,30 +278,45 @@ class AttentionFuser {
            op.inputs[0].bytes >= op.outputs[0].bytes;
   }
 
+  /// Returns whether the math backend of SDPA has added the operator: it scales the queries and the
+  /// keys, and computes in fp32.
+  bool is_of_math_backend(Position at) const {
+    const RecordedOperator& op = step_.op(at);
+    return is_math_backend_ && step_.is(op, "mul _to_copy") && op.inputs.size() == 1 &&
+           op.outputs.size() == 1 && op.inputs[0].allocation != kNone &&
+           op.inputs[0].elements() == op.outputs[0].elements();
+  }
+
   /// If `input` is a contiguous copy of another tensor, returns `input` redirected to the original
   /// tensor's allocation; otherwise returns it unchanged. A batched GEMM needs such copies, whereas
   /// fused attention accepts strided inputs.
   RecordedTensor uncopied(Position at, RecordedTensor input) {
     const Position writer = flow_.writer(at, input);
-    if (writer == kNone || !is_plain_copy(writer)) return input;
-    input.allocation = step_.op(writer).inputs[0].allocation;
+    if (writer == kNone || !(is_plain_copy(writer) || is_of_math_backend(writer))) return input;
+    const RecordedTensor& original = step_.op(writer).inputs[0];
+    input.allocation = original.allocation;
     if (step_.kind(step_.op(writer)) == OperatorKind::kCompiled) removed_.insert(writer);
-    return input;
+    if (!is_math_backend_) return input;
+    return is_half(original) ? with_dtype(input, original.dtype) : uncopied(writer, input);
   }
 
-  /// Returns the tensor that fused attention writes in place of `gemm`. If the GEMM's only reader
-  /// is the copy that merges the heads, removes that copy and returns its output, because fused
-  /// attention writes the [tokens, heads] layout directly. Otherwise returns the GEMM's output.
-  RecordedTensor copied(Position gemm) {
-    const std::vector<Position> readers = flow_.readers(gemm, step_.op(gemm).outputs[0]);
-    if (readers.size() != 1 || !is_plain_copy(readers[0])) return step_.op(gemm).outputs[0];
+  /// Returns the tensor that fused attention writes in place of the operator `at`. If its only
+  /// reader is the copy that merges the heads, removes that copy and returns its output, because
+  /// fused attention writes the [tokens, heads] layout directly.
+  RecordedTensor copied(Position at) {
+    const RecordedTensor& output = step_.op(at).outputs[0];
+    const std::vector<Position> readers = flow_.readers(at, output);
+    if (readers.size() != 1) return output;
+    const bool continues = is_fp32(output) && is_of_math_backend(readers[0]);
+    if (!continues && !is_plain_copy(readers[0])) return output;
     removed_.insert(readers[0]);
-    return step_.op(readers[0]).outputs[0];
+    return continues ? copied(readers[0]) : step_.op(readers[0]).outputs[0];
   }
 
   EditableStep& step_;
   const Dataflow flow_;
   std::set<Position> removed_;
+  bool is_math_backend_ = false;  // whether the attention that is being fused has run that backend
   // The allocations that the fused attention operators read or write.
   std::set<std::uint32_t> kept_;
 };
@@ -293,8 +329,26 @@ std::string sdpa_arguments(const std::vector<Attention>& found) {
   if (std::ranges::any_of(found, &Attention::is_causal))
     text += "; is_causal=True if the mask is causal, as assumed";
   if (std::ranges::any_of(found, [](const Attention& each) { return each.mask.has_value(); }))
-    text += "; a mask (True attends) or bias as attn_mask";
+    text +=
+        "; a mask (True attends) or bias as attn_mask, made contiguous, since SDPA otherwise falls "
+        "back to its math backend";
   return text + "; scale unless it is 1/sqrt(size).";
+}
+
+/// Returns the changes that rewrite each distinct attention in the user's code, or none if any of
+/// them is not confined to one of the user's files.
+std::vector<ScriptChange> rewriting_changes(const EditableStep& step,
+                                            const std::vector<Attention>& found) {
+  std::vector<ScriptChange> changes;
+  std::set<std::uint32_t> seen;
+  for (const Attention& attention : found) {
+    if (!seen.insert(step.op(attention.scores).source).second) continue;
+    const SourceLocation first = step.rank().location(step.op(attention.scores).source),
+                         second = step.rank().location(step.op(attention.values).source);
+    if (first.text.empty() || first.is_in_library() || first.file != second.file) return {};
+    changes.push_back({"sdpa", {first, second}, {attention.has_heads ? "4" : "3"}});
+  }
+  return changes;
 }
 
 Edit attention_edit(const EditableStep& step, const std::vector<Attention>& found) {
@@ -307,18 +361,30 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
   if (std::ranges::any_of(found, &Attention::is_math_backend)) {
     edit.change = "let SDPA use a fused backend";
     edit.how =
-        "It has fallen back to its math backend. Pass 4-D tensors with a contiguous last dimension "
-        "and equally many heads.";
+        "It has fallen back to its math backend. Pass 4-D tensors with equally many heads, and "
+        "make the last dimension of each and of attn_mask contiguous.";
   } else if (std::ranges::any_of(found, &Attention::averages_heads)) {
     edit.change = "need_weights=False for MultiheadAttention";
+    for (const SourceLocation& source : edit.sources)
+      if (!source.is_in_library())
+        edit.changes.push_back(
+            {"keyword", {source}, {"MultiheadAttention *", "need_weights", "False"}});
   } else if (!step.rank().sites.lacks_sdpa && !edit.sources.empty() &&
              edit.sources[0].has_path("transformers/models/")) {
     edit.change = "attn_implementation=\"sdpa\"";
     edit.how = "Pass it to from_pretrained() or from_config().";
+    if (const ModelSite* const model = named_model(step)) {
+      const ScriptName inner = unwrapped_name(*model);
+      edit.changes = {
+          {"insert", {inner.before}, {inner.name + ".set_attn_implementation(\"sdpa\")"}}};
+    }
   } else {
     edit.how = sdpa_arguments(found);
     if (!edit.sources.empty() && edit.sources[0].is_in_library())
-      edit.how = "Override the library's code: " + edit.sources[0].text + ". " + edit.how;
+      edit.how = "Override the code in " + edit.sources[0].library_file + ". " + edit.how;
+    if (!is_model_compiled(step)) edit.changes = rewriting_changes(step, found);
+    if (std::ranges::any_of(found, [](const Attention& each) { return each.mask.has_value(); }))
+      edit.caveat = "A query whose keys are all masked gets zeros.";
   }
   return edit;
 }

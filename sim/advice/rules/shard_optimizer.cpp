@@ -48,12 +48,19 @@ std::optional<Finding> find_shard_optimizer(const EditableStep& step, const Repo
     }
   if (!reduction || shards_state(step.rank())) return {};
   reduction->number = last_number;
-  return Finding{
-      {.sources = optimizer_sources(step),
-       .change = "ZeroRedundancyOptimizer(params, type, ...)",
-       .how = "It is in torch.distributed.optim, and takes your optimizer's class and arguments.",
-       .forced = "shard_optimizer"},
-      [like = *reduction](EditableStep& edited) { shard_state(edited, like); }};
+  Edit edit{
+      .sources = optimizer_sources(step),
+      .change = "ZeroRedundancyOptimizer(params, type, ...)",
+      .how = "It is in torch.distributed.optim, and takes your optimizer's class and arguments.",
+      .caveat = "Call its consolidate_state_dict() on all ranks before you save its state.",
+      .changes_collectives = true};
+  for (const SourceLocation& source : edit.sources)
+    if (source.is_in_library())
+      edit.how +=
+          " " + source.library_name() + " builds the optimizer, so pass on its param_groups.";
+    else
+      edit.changes.push_back({"shard_optimizer", {source}, {"AdamW Adam SGD *"}});
+  return Finding{edit, [like = *reduction](EditableStep& edited) { shard_state(edited, like); }};
 }
 
 }  // namespace

@@ -17,13 +17,13 @@ std::optional<Finding> find_tf32(const EditableStep& step, const Report&) {
   if (capability_of(step.header()) < 80 || step.header().tf32_matmul ||
       share_of_flops(step, is_fp32_gemm) < kLeastShare)
     return {};
-  return Finding{{.sources = placement_sources(step),
-                  .change = worded_for(step, {"torch.set_float32_matmul_precision(\"high\")",
-                                              "TrainingArguments(tf32=True)"}),
-                  .numerics = Numerics::kPrecision,
-                  .forced = "tf32"},
-                 allow_tf32,
-                 {0.6, 1.3}};
+  const std::string code = "torch.set_float32_matmul_precision(\"high\")";
+  Edit edit{.sources = placement_sources(step), .change = code, .numerics = Numerics::kPrecision};
+  if (const ModelSite* const model = named_model(step)) {
+    edit.sources.clear();
+    insert_code(edit, model->named.before, code);
+  }
+  return Finding{edit, allow_tf32, {0.6, 1.3}};
 }
 
 }  // namespace

@@ -1,28 +1,163 @@
 #include "tools/cli/capture/edit_check.h"
 
+#include <algorithm>
 #include <cstdio>
+#include <filesystem>
 
+#include "sim/base/file_io.h"
+#include "sim/base/json_document.h"
+#include "sim/base/json_list.h"
+#include "sim/base/program_output.h"
+#include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recapture.h"
+#include "tools/cli/common/abort.h"
+#include "tools/cli/common/answer.h"
 
 namespace stepcast::cli {
+namespace {
 
-CaptureWithEdits capture_with_edits(const Scenario& captured, const Library& library) {
+namespace fs = std::filesystem;
+
+/// The variable from which tools/python/stepcast_capture/edited_sources.py reads the hunks.
+constexpr std::string_view kHunksVariable = "STEPCAST_EDITED_LINES";
+
+/// Returns the real path of a file as the record names it. That name starts at the folder in which
+/// the script was at the time, so it is matched against the files that the capture has read.
+std::string real_path(const std::string& name, const CaptureRecipe& recipe) {
+  std::vector<fs::path> found;
+  const fs::path direct = (fs::path(recipe.command.folder) / name).lexically_normal();
+  for (const auto& [path, signature] : recipe.inputs.value_or(ScriptInputs{}))
+    if (path.ends_with("/" + name) && path.find("-packages/") == std::string::npos)
+      found.emplace_back(path);
+  if (found.empty() || std::ranges::count(found, direct) > 0) found = {direct};
+  std::error_code failed;
+  const fs::path real = fs::canonical(found.front(), failed);
+  if (failed || found.size() > 1)
+    throw Error(ErrorKind::kUnsupported,
+                name + (failed ? " is not one of your files" : " names several of your files"));
+  return real;
+}
+
+void write_hunks(JsonWriter& json, const ScriptPatch& patch) {
+  json.begin_array();
+  for (const PatchHunk& hunk : patch.hunks) {
+    json.begin_object();
+    json.member("file", hunk.file);
+    json.member("line", hunk.line);
+    json.member("removed", hunk.removed);
+    json.member("text", hunk.text);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+/// Returns the request that tools/python/stepcast_capture/edits/patch.py reads.
+std::string request_for(const ScriptPatch& patch, const std::vector<ScriptChange>& changes,
+                        const CaptureRecipe& recipe) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_object();
+  json.member("folder", recipe.command.folder);
+  json.key("hunks");
+  write_hunks(json, patch);
+  json.key("changes");
+  json.begin_array();
+  for (const ScriptChange& change : changes) {
+    std::vector<std::int64_t> lines;
+    for (const SourceLocation& source : change.lines)
+      lines.push_back(number_of<std::int64_t>(source.line).value_or(0));
+    json.begin_object();
+    json.member("action", change.action);
+    json.member("file", patch.paths.at(change.lines.front().file));
+    write_list(json, "lines", lines);
+    write_list(json, "arguments", change.arguments);
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+  return json.text();
+}
+
+void change_sources(ScriptPatch& patch, const std::vector<ScriptChange>& changes,
+                    const CaptureRecipe& recipe, const Library& library) {
+  for (const ScriptChange& change : changes)
+    patch.paths.try_emplace(change.lines.front().file,
+                            real_path(change.lines.front().file, recipe));
+  const ProgramOutput output =
+      run_program({recipe.python, "-I", "-S", "-B", recorder_file("edits/__main__.py", library)},
+                  request_for(patch, changes, recipe));
+  abort_if_interrupted();
+  if (output.code != 0)
+    throw Error(ErrorKind::kUnsupported, recipe.python + " could not edit a copy of the source");
+  const JsonValue answer = parse_json(output.text, "the patch").root();
+  if (const auto reason = answer.member("reason"))
+    throw Error(ErrorKind::kUnsupported, *reason->as_string());
+  patch.diff = *answer.member("diff")->as_string();
+  patch.folder = *answer.member("folder")->as_string();
+  patch.hunks.clear();
+  for (const JsonValue& hunk : answer.member("hunks")->elements())
+    patch.hunks.push_back({*hunk.member("file")->as_string(), *hunk.member("line")->as_integer(),
+                           *hunk.member("removed")->as_integer(),
+                           *hunk.member("text")->as_string()});
+}
+
+ScriptPatch with_edit(ScriptPatch patch, const Edit& edit, const CaptureRecipe& recipe,
+                      const Library& library) {
+  std::vector<ScriptChange> of_sources;
+  for (const ScriptChange& change : edit.changes)
+    if (change.action == kSetArgument || change.action == kSetVariable)
+      (change.action == kSetArgument ? patch.arguments : patch.variables)
+          .emplace_back(change.arguments.at(0), change.arguments.at(1));
+    else
+      of_sources.push_back(change);
+  if (!of_sources.empty()) change_sources(patch, of_sources, recipe, library);
+  std::fprintf(stderr, "explain: checking %s\n", edit.change.c_str());
+  return patch;
+}
+
+CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  write_hunks(json, patch);
+  recipe.command.variables.push_back(std::string(kHunksVariable) + "=" + json.text());
+  for (const auto& [name, value] : patch.variables)
+    recipe.command.variables.push_back(name + "=" + value);
+  return recipe;
+}
+
+void save_diff(ScriptPatch& patch, const fs::path& file) {
+  patch.file = file;
+  write_text_file_atomically(patch.file, patch.diff);
+  if (std::error_code gone; fs::equivalent(patch.folder, ".", gone))
+    patch.apply_command = {"git apply", pasteable(patch.file)};
+  else
+    patch.apply_command = {"git -C", pasteable(patch.folder), "apply",
+                           pasteable(fs::absolute(file))};
+}
+
+}  // namespace
+
+ScriptPatcher script_patcher(const Scenario& captured, const Library& library) {
   const RecordOrigin& origin = captured.recorded->origin;
-  const auto original = remembered_recipe(origin.file);
-  if (!original)
+  const auto recipe = remembered_recipe(origin.file);
+  if (!recipe)
     throw Error(ErrorKind::kUsage,
                 "--check runs the script again, but " + origin.file +
                     " was not captured by this user on this machine, so its command is not known; "
                     "capture it here first, or remove --check");
-  return [&, original](const std::vector<std::string>& forced) {
-    std::string edits;
-    for (const std::string& edit : forced) edits += (edits.empty() ? "" : ",") + edit;
-    std::fprintf(stderr, "capture: checking %s\n", edits.c_str());
-    CaptureRecipe recipe = *original;
-    recipe.command.variables.push_back("STEPCAST_FORCED_EDITS=" + edits);
-    return captured_again(origin.file, recipe, captured.topology, origin.ranks, {}, library);
-  };
+  return {
+      .add = [&, recipe](const ScriptPatch& earlier,
+                         const Edit& edit) { return with_edit(earlier, edit, *recipe, library); },
+      .capture =
+          [&, recipe](const ScriptPatch& patch) {
+            return captured_again(origin.file, patched(*recipe, patch), captured.topology,
+                                  origin.ranks, patch.arguments, library);
+          },
+      .save =
+          [&](ScriptPatch& patch, const std::string& name) {
+            save_diff(patch,
+                      fs::path(origin.file).replace_extension().replace_extension(".captures") /
+                          (name + ".patch"));
+          }};
 }
 
 }  // namespace stepcast::cli

@@ -1,14 +1,14 @@
-// Captures a script with the edits that `explain --check` tests.
+// Patches and captures a script for `explain --check`, without changing the user's files.
 #pragma once
 
-#include "sim/advice/advice.h"
+#include "sim/advice/script_patch.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast::cli {
 
-/// Returns a callback that captures the script of `captured` again while the recorder applies the
-/// given edits (STEPCAST_FORCED_EDITS). --check uses it to test suggested edits. Both arguments
-/// must outlive the callback. Throws Error(kUsage) if the script's command line is not in the
-/// user's cache.
-CaptureWithEdits capture_with_edits(const Scenario& captured, const Library& library);
+/// Returns the patcher for the script of `captured`. It keeps its records and diffs in the folder
+/// NAME.captures beside the record. Both arguments must outlive it. Throws Error(kUsage) if the
+/// script's command line is not in the user's cache.
+ScriptPatcher script_patcher(const Scenario& captured, const Library& library);
 
 }  // namespace stepcast::cli

@@ -9,6 +9,7 @@ import runpy
 import sys
 import types
 
+from stepcast_capture import edited_sources
 from stepcast_capture.settings import USAGE, fail
 
 # These programs and modules start the ranks of another program.
@@ -30,6 +31,7 @@ class Program:
 
     def run(self) -> None:
         sys.argv = [self.name, *self.arguments]
+        edited_sources.install()
         if self.text is None and not self.is_module and not os.path.exists(self.name):
             fail(f"{self.name}: no such file in {os.getcwd()}", USAGE)
         if not getattr(sys.flags, "safe_path", sys.flags.isolated):

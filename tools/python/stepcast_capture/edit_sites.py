@@ -1,20 +1,29 @@
-"""Records the source lines at which a script calls its models and creates its data loaders. `stepcast explain` cites
-these lines in the edits that it suggests."""
+"""Records where a script calls its models and constructs its data loaders and trainers. `stepcast explain` places the
+edits that it suggests at these lines."""
 from __future__ import annotations
 
 import dataclasses
-import sys
-from types import FrameType
 from typing import Any
 
 import torch
 
-from stepcast_capture.call_site import MODULE_CALL, source_line
-from stepcast_capture.patching import Call, replaces
+from stepcast_capture import script_names
+from stepcast_capture.call_site import source_line
+from stepcast_capture.log import Operator
+from stepcast_capture.model_sites import ModelSites, direct_caller_of_forward
+from stepcast_capture.passes import Passes
+from stepcast_capture.patching import Call, after_import, replaces
 from stepcast_capture.settings import printable
+from stepcast_capture.steps import FEWEST_STEPS, Step
 from stepcast_capture.values import KnownValues
 
-MAX_MODEL_CALLS = 8
+MAX_MODEL_CALLS, MAX_CONSTRUCTORS = 8, 32
+# The classes whose arguments an edit may set: the module, the class, and a method that runs during construction.
+CONFIGURABLE = (("accelerate.accelerator", "Accelerator", "__init__"),
+                ("transformers.training_args", "TrainingArguments", "__post_init__"),
+                ("lightning.pytorch.trainer.trainer", "Trainer", "__init__"),
+                ("pytorch_lightning.trainer.trainer", "Trainer", "__init__"),
+                ("torch.distributed.fsdp.fully_sharded_data_parallel", "FullyShardedDataParallel", "__init__"))
 
 
 @dataclasses.dataclass
@@ -24,36 +33,42 @@ class _CallingLine:
     steps: set[int] = dataclasses.field(default_factory=set)
 
 
-def _direct_call_of_forward() -> str:
-    """Returns the source line that calls model.forward() directly instead of model(), or "" if there is none. Such a
-    call bypasses Module.__call__, so the model's submodules appear to be the outermost modules."""
-    found = None
-    frame: FrameType | None = sys._getframe(1)
-    while frame:
-        code = frame.f_code
-        if code is MODULE_CALL:
-            found = None
-        elif code.co_name == "forward" and code.co_varnames[:1] == ("self",):
-            found = frame.f_back
-        frame = frame.f_back
-    return source_line(found) if found else ""
-
-
 class EditSites:
     def __init__(self, values: KnownValues) -> None:
         self._values = values
         self._model_calls: dict[str, _CallingLine] = {}
+        self._models, self._passes = ModelSites(), Passes()
+        self._running_model = 0
+        self._constructors: list[dict[str, str]] = []
         self._loaders: dict[str, int] = {}  # maps the source line that creates a DataLoader to its num_workers
         self._positions = self._tokens = 0
         self._lacks_sdpa = False
+        for module, kind, method in CONFIGURABLE:
+            self._watch(module, kind, method)
 
         @replaces(torch.utils.data.DataLoader, "__init__")
         def noticed(call: Call, num_workers: int) -> None:
             call()
             self._loaders[source_line()] = num_workers
+            self._add_constructor("DataLoader", call.args[0])
+
+    def _watch(self, module: str, kind: str, method: str) -> None:
+        def noticed(call: Call) -> Any:
+            self._add_constructor(kind, call.args[0])
+            return call()
+
+        after_import(module, lambda imported: replaces(getattr(imported, kind), method)(noticed))
+
+    def _add_constructor(self, kind: str, built: Any) -> None:
+        site = {"class": kind, "source": script_names.constructor_line(built)}
+        if site not in self._constructors and len(self._constructors) < MAX_CONSTRUCTORS:
+            self._constructors.append(site)
 
     def add_model_call(self, model: Any, line: str, trained_elements: int, kwargs: dict[str, Any], step: int) -> None:
-        line = _direct_call_of_forward() or line
+        forward = direct_caller_of_forward()
+        line = source_line(forward.f_back) if forward else line
+        self._running_model = self._models.index_of(model, forward)
+        self._passes.add_model_call(model)
         if trained_elements and line not in self._model_calls:
             self._lacks_sdpa |= any(not getattr(type(each), "_supports_sdpa", True) for each in model.modules())
         if trained_elements:
@@ -67,12 +82,25 @@ class EditSites:
             self._positions += mask.numel()
             self._tokens += int(self._values.get(mask).count_nonzero())
 
-    def header(self) -> dict[str, Any]:
+    def add_operator(self, operator: Operator) -> None:
+        self._passes.add_operator(operator.site.phase)
+        if self._running_model and operator.site.module and operator.site.phase == "forward":
+            operator.arguments = {**operator.arguments, "model": self._running_model}
+
+    def finish_step(self) -> None:
+        script_names.mark_running_frames()
+
+    def header(self, steps: list[Step]) -> dict[str, Any]:
         # Omit a model call that computes no gradients and occurs in only one step, since it is an evaluation.
         calls = {line: (not call.has_gradients, -call.trained_elements) for line, call in self._model_calls.items()
                  if call.has_gradients or len(call.steps) > 1}
         lines = sorted(calls, key=calls.__getitem__)[:MAX_MODEL_CALLS]
-        header: dict[str, Any] = {"model_calls": list(map(printable, lines))}
+        first = [step.batch for step in steps[:FEWEST_STEPS]]
+        header: dict[str, Any] = {
+            "model_calls": list(map(printable, lines)), "models": self._models.header(),
+            "passes": self._passes.header(), "constructors": self._constructors,
+            "first_steps": {"samples": sum(each.samples for each in first),
+                            "tokens": sum(each.tokens for each in first)}}
         if self._lacks_sdpa:
             header["lacks_sdpa"] = True
         if self._positions:

@@ -2,17 +2,20 @@
 as that of a GAN's generator does."""
 from __future__ import annotations
 
+import collections
 import dataclasses
-import sys
 import weakref
-from types import FrameType
 from typing import Any
 
 import torch
 
-from stepcast_capture.call_site import source_line
 from stepcast_capture.patching import Call, replaces
+from stepcast_capture.script_names import constructor_line
 from stepcast_capture.settings import printable
+
+HYPERPARAMETERS = ("lr", "weight_decay", "decoupled_weight_decay", "betas", "eps", "momentum", "dampening", "nesterov",
+                   "amsgrad", "maximize")
+MAX_GROUPS = 256
 
 
 @dataclasses.dataclass
@@ -20,6 +23,8 @@ class _Built:
     line: str
     # The indices of the captured steps in which the optimizer ran.
     steps: list[int] = dataclasses.field(default_factory=list)
+    # The parameter groups at the first update, so that they do not depend on how long a capture runs.
+    groups: list[dict[str, Any]] = dataclasses.field(default_factory=list)
 
 
 def _trained(optimizer: Any) -> set[int]:
@@ -27,16 +32,18 @@ def _trained(optimizer: Any) -> set[int]:
             if weight.requires_grad}
 
 
-def _constructor_line(optimizer: Any) -> str:
-    """Returns the source line that creates `optimizer`, skipping the __init__ frames of any user-defined subclass."""
-    caller: FrameType | None = sys._getframe(1)
-    frame = caller
-    while frame:
-        code = frame.f_code
-        if code.co_name == "__init__" and code.co_argcount and frame.f_locals.get(code.co_varnames[0]) is optimizer:
-            caller = frame.f_back
-        frame = frame.f_back
-    return source_line(caller)
+def _is_number(value: Any) -> bool:
+    return all(map(_is_number, value)) if isinstance(value, (tuple, list)) else isinstance(value, (int, float))
+
+
+def _groups(optimizer: Any) -> list[dict[str, Any]]:
+    """Returns the number of weights that each distinct set of hyperparameters applies to."""
+    weights: collections.Counter[str] = collections.Counter()
+    for group in optimizer.param_groups:
+        settings = " ".join(f"{key}={value}".replace(" ", "") for key, value in sorted(group.items())
+                            if key in HYPERPARAMETERS and _is_number(value))
+        weights[settings] += sum(weight.numel() for weight in group["params"] if weight.requires_grad)
+    return [{"settings": settings, "weights": count} for settings, count in weights.most_common(MAX_GROUPS) if count]
 
 
 def _class_name(optimizer: Any) -> str:
@@ -53,12 +60,13 @@ class Optimizers:
         def noticed(call: Call) -> None:
             self.has_any = True
             call()
-            self._built[call.args[0]] = _Built(_constructor_line(call.args[0]))
+            self._built[call.args[0]] = _Built(constructor_line(call.args[0]))
 
     def add_update(self, optimizer: Any, step: int) -> None:
         built = self._built.get(optimizer) if isinstance(optimizer, torch.optim.Optimizer) else None
         if built and step not in built.steps:
             built.steps.append(step)
+            built.groups = built.groups or _groups(optimizer)
 
     def awaited(self, weights: set[int]) -> list[str]:
         """Returns the source line that created each optimizer that the capture must still wait for. Each weight in
@@ -68,9 +76,9 @@ class Optimizers:
         return [built.line for each, built in self._built.items()
                 if len(built.steps) < 2 and _trained(each) & weights - covered]
 
-    def header(self) -> list[dict[str, str]]:
-        """Returns, for each optimizer that has stepped, its class name and the source line that created it."""
-        return [{"class": _class_name(each), "source": printable(built.line)}
+    def header(self) -> list[dict[str, Any]]:
+        """Returns, for each optimizer that has stepped, its class, the source line that created it, and its groups."""
+        return [{"class": _class_name(each), "source": built.line, "groups": built.groups}
                 for each, built in self._built.items() if built.steps]
 
     def period(self) -> int:

@@ -1,0 +1,193 @@
+"""The source edits of `explain --check` (tools/python/stepcast_capture/edits), through `git apply`.
+
+An edited attention must compute what the original computes, which PyTorch decides on random tensors.
+"""
+import json
+import pathlib
+import subprocess
+import tempfile
+import textwrap
+import unittest
+from typing import Any
+
+from captures import FOLDER, PYTHON, main
+
+EDITOR = FOLDER.parents[1] / "tools/python/stepcast_capture/edits/__main__.py"
+ATTENTION = """\
+import math
+import torch
+from torch import nn
+from torch.nn import functional as F
+
+
+class Attention(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.scale, self.drop = 0.3, None
+        self.drop_weights = nn.Dropout(0.5)
+        self.attend = nn.Softmax(dim=-1)
+        self.register_buffer("past", torch.tril(torch.ones(9, 9)).view(1, 1, 9, 9))
+        self.register_buffer("window", torch.ones(9, 9).tril().triu(-2))
+
+    def forward(self, q, k, v, mask, bias):
+        T = q.shape[-2]
+{}
+        return y
+"""
+# Each form has the arguments that SDPA must get, or the reason for which it gets no patch.
+ATTENTION_FORMS = [
+    ("is_causal=True", """
+     att = (q @ k.transpose(-2, -1)) * (1.0 / math.sqrt(k.size(-1)))  # a
+     att = att.masked_fill(self.past[:, :, :T, :T] == 0, float("-inf"))
+     att = self.drop_weights(F.softmax(att, dim=-1))
+     y = (att @ v).transpose(1, 2)  # b"""),
+    ("attn_mask=", """
+     att = q @ k.mT  # a
+     att.masked_fill_(self.window[:T, :T] == 0, -1e9)
+     y = att.softmax(-1) @ v  # b"""),
+    ("attn_mask=", """
+     scores = torch.matmul(q / 2, k.transpose(2, 3))  # a
+     if mask is not None:
+         mask = mask.unsqueeze(1)
+         scores = scores.masked_fill(~mask, torch.finfo(scores.dtype).min)
+     weights = F.dropout(F.softmax(scores.float(), dim=-1).type_as(q), 0.1, self.training)
+     y = torch.matmul(weights, v)  # b"""),
+    ("attn_mask=", """
+     dots = torch.einsum("b h i d, b h j d -> b h i j", q, k) * self.scale / 2  # a
+     bias = bias.to(dots.device)
+     dots += bias.permute(2, 0, 1).to(dots.dtype)
+     unrelated = T + 1
+     if mask is not None:
+         dots = torch.where(mask[:, None], dots, -torch.inf)
+     dots = self.attend(dots)
+     if self.drop is not None:
+         dots = self.drop_weights(dots)
+     y = torch.einsum("bhij,bhjd->bhid", dots, v) * unrelated  # b"""),
+    ("[None]", """
+     q, k, v = q.flatten(0, 1), k.flatten(0, 1).mT, v.flatten(0, 1)
+     y = torch.bmm(torch.softmax(torch.bmm(q, k) / 4, 2), v)  # a b"""),
+    ("no known equivalent of `att.softmax(-2)`", """
+     att = q @ k.mT  # a
+     y = att.softmax(-2) @ v  # b"""),
+    ("no known equivalent", """
+     att = (q @ k.mT + bias.permute(2, 0, 1)) * self.scale  # a
+     y = att.softmax(-1) @ v  # b"""),
+    ("no known equivalent", """
+     att = (q @ k.mT).masked_fill(self.past[:, :, :T, :T] == 0, -5)  # a
+     y = att.softmax(-1) @ v  # b"""),
+    ("is changed between its two GEMMs", """
+     att = q @ k.mT  # a
+     q = q * 2
+     y = att.softmax(-1) @ v  # b""")]
+COMPARISON = """
+import runpy, sys, torch
+for old in sys.argv[1:]:
+    for has_mask in (False, True):
+        results = []
+        for file in (old, old.replace("old", "new")):
+            torch.manual_seed(0)
+            q, k, v = inputs = [torch.randn(2, 3, 7, 8, dtype=torch.float64, requires_grad=True) for _ in range(3)]
+            mask, bias = (torch.rand(2, 7, 7) > 0.5) | torch.eye(7).bool(), torch.randn(7, 7, 3, dtype=torch.float64)
+            y = runpy.run_path(file)["Attention"]().eval()(q, k, v, mask if has_mask else None, bias)
+            results.append([y, *torch.autograd.grad(y.square().sum(), inputs)])
+        torch.testing.assert_close(*results, rtol=1e-4, atol=1e-4, msg=lambda text: f"{old}: {text}")
+"""
+
+
+class Edits(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = pathlib.Path(folder.name).resolve()
+
+    def answer(self, text: str, *changes: tuple[str, ...], name: str = "train.py") -> Any:
+        """A change is an action, its lines as letters that the lines' comments have, and its arguments."""
+        file = self.folder / name
+        file.write_bytes(text.encode())
+        comments = [line.partition("  # ")[2].split() for line in text.splitlines()]
+        request = {"folder": str(self.folder), "hunks": [], "changes": [
+            {"action": action, "file": str(file), "arguments": arguments,
+             "lines": [next(n for n, words in enumerate(comments, 1) if mark in words) for mark in marks]}
+            for action, marks, *arguments in changes]}
+        done = subprocess.run([PYTHON, "-I", "-S", "-B", EDITOR], input=json.dumps(request), capture_output=True,
+                              text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(file.read_bytes(), text.encode())
+        return json.loads(done.stdout)
+
+    def edited(self, text: str, *changes: tuple[str, ...], name: str = "train.py") -> str:
+        answer = self.answer(text, *changes, name=name)
+        if "reason" in answer:
+            return answer["reason"]
+        subprocess.run(["git", "apply", "--whitespace=nowarn"], cwd=answer["folder"], input=answer["diff"].encode(),
+                       check=True)
+        return (self.folder / name).read_bytes().decode()
+
+    def test_a_fused_attention_has_the_results_and_gradients_of_the_original(self) -> None:
+        originals = []
+        for number, (expected, form) in enumerate(ATTENTION_FORMS):
+            text = ATTENTION.format(textwrap.indent(textwrap.dedent(form).strip(), " " * 8))
+            edited = self.edited(text, ("sdpa", "ab", "3" if "bmm" in form else "4"), name=f"new{number}.py")
+            self.assertIn(expected, edited)
+            if "scaled_dot_product_attention" in edited:
+                self.assertNotRegex(edited.partition("def forward")[2], "softmax|attend")
+                originals.append(f"old{number}.py")
+                (self.folder / originals[-1]).write_text(text)
+        self.assertEqual(len(originals), 5)
+        self.assertIn("dropout_p=self.drop_weights.p if self.drop_weights.training else 0.0",
+                      (self.folder / "new0.py").read_text())
+        subprocess.run([PYTHON, "-c", COMPARISON, *originals], cwd=self.folder, check=True)
+
+    def test_a_patch_keeps_line_ends_tabs_and_a_missing_last_newline(self) -> None:
+        text = "\ufeffimport torch\r\ndef train(é):\r\n\tloss = net(é)  # a\r\n\tloss.backward()  # b"
+        self.assertEqual(self.edited(text, ("enclose", "ab", "torch.autocast()"), name="my train.py"),
+                         text.replace("\tloss =", "\twith torch.autocast():\r\n\t\tloss ="))
+
+    def test_a_patch_applies_from_a_folder_inside_a_repository_or_beside_the_file(self) -> None:
+        subprocess.run(["git", "init", "-q", self.folder], check=True)
+        for name in ("run", "source"):
+            (self.folder / name).mkdir()
+        self.folder /= "run"
+        for name in ("train.py", "../source/train.py"):
+            self.assertEqual(self.edited("a()  # a\n", ("insert", "a", "b()"), name=name), "b()\na()  # a\n")
+
+    def test_autocast_encloses_the_loss_but_never_a_backward_pass_or_an_update(self) -> None:
+        context = "import torch\nwith torch.autocast():\n"
+        for text, expected in (
+                ("y = net(x)  # a\nloss = f(y)\nlog(y)\nloss.backward()  # b\n",
+                 context + "    y = net(x)  # a\n    loss = f(y)\nlog(y)\nloss.backward()  # b\n"),
+                ("loss = 0\nnet(x).mean().backward()  # a b\n", "    loss_2 = net(x).mean()\nloss_2.backward()\n"),
+                ("with autocast(enabled=False):\n    loss = net(x)  # a\nloss.backward()  # b\n",
+                 "False):\n    with torch.autocast():\n        loss = net(x)"),
+                ("y = net(x)  # a\nother.step()\nloss = f(y)\nloss.backward()  # b\n", "an update lies between"),
+                ("y = net(x, '''a  # a\nb''')\ny.backward()  # b\n", "would change a string")):
+            self.assertIn(expected, self.edited(text, ("enclose", "ab", "torch.autocast()")))
+
+    def test_a_keyword_is_passed_in_any_form_of_call(self) -> None:
+        for call, expected in (("Adam((p))", "Adam((p), fused=True)"), ("Adam(p,)", "Adam(p,fused=True)"),
+                               ("kind(p, fused=args.fused)", "kind(p, fused=True)"),
+                               ("wrap(Adam(p for p in ps))", "wrap(Adam((p for p in ps), fused=True))"),
+                               ("Adam(p, **options)", 'Adam(p, **{**options, "fused": True})')):
+            self.assertEqual(self.edited(f"o = {call}  # a\n", ("keyword", "a", "Adam *", "fused", "True")),
+                             f"o = {expected}  # a\n")
+
+    def test_gradients_are_reduced_in_the_microbatch_that_precedes_the_update(self) -> None:
+        start = "for i in range(8):\n    net(i)  # a\n"
+        for loop in (start + "    if (i + 1) % 4 == 0:\n        step()  # b\n",
+                     start + "    count += 1\n    is_last = count % 4 == 0\n    if is_last:\n        step()  # b\n",
+                     start + "    if i % 4 != 3:\n        continue\n    step()  # b\n",
+                     "for _ in range(2):\n    for i in range(2 + 2):\n        net(i)  # a\n    step()  # b\n"):
+            events: list[Any] = []
+            net = type("Net", (), {"__call__": lambda self, i: events.append(self.require_backward_grad_sync)})()
+            exec(self.edited(loop, ("no_sync", "ab", "net")), {"net": net, "count": 0, "step": lambda: events.append("step")})
+            self.assertEqual(events, [False, False, False, True, "step"] * 2, loop)
+
+    def test_a_compiled_loss_gets_its_inputs_and_returns_what_is_used_later(self) -> None:
+        edited = self.edited("import torch\ndef loss(logits, y):\n    p = logits.log_softmax(-1)  # a\n"
+                             "    total = p[y].sum() / SIZE  # b\n    return total\n", ("compile", "ab", "fused"))
+        self.assertIn("@torch.compile\ndef fused(logits, y):\n    p = logits", edited)
+        self.assertIn("    return total\n\n\ndef loss(logits, y):\n    total = fused(logits, y)\n", edited)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,99 @@
+"""Proves from the source that an attention mask is causal. A record cannot tell, since it has no values."""
+from __future__ import annotations
+
+import ast
+import math
+import operator
+from typing import Any
+
+from stepcast_capture.edits.source import Source, called_name
+
+# A square matrix with one value on and below its diagonal, and another above it.
+Triangle = tuple[float, float]
+KEEPS_VALUES = ("view", "reshape", "unsqueeze", "to", "cuda", "float", "type_as", "contiguous", "clone", "detach")
+OPERATORS: dict[type, Any] = {ast.Eq: operator.eq, ast.NotEq: operator.ne, ast.Sub: operator.sub,
+                              ast.Mult: operator.mul, ast.Gt: operator.gt, ast.Lt: operator.lt}
+
+
+def constant(node: ast.AST) -> float | None:
+    """Returns the value of a number such as -1e9, float("-inf") or torch.finfo(dtype).min, or None."""
+    if isinstance(node, ast.Constant) and isinstance(node.value, (int, float)):
+        return node.value
+    if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.USub):
+        return None if (value := constant(node.operand)) is None else -value
+    if isinstance(node, ast.Attribute):
+        limits = {"min": -math.inf, "max": math.inf} if called_name(node.value) == "finfo" else {"inf": math.inf}
+        return limits.get(node.attr)
+    if isinstance(node, ast.Call) and called_name(node) == "float" and node.args:
+        return {"-inf": -math.inf, "inf": math.inf}.get(str(getattr(node.args[0], "value", "")).lower())
+    return None
+
+
+def _definition(source: Source, node: Any) -> ast.expr | None:
+    """Returns the only value that the function assigns to a variable, or that the class assigns to self.NAME."""
+    text, kind = ast.unparse(node), ast.FunctionDef if isinstance(node, ast.Name) else ast.ClassDef
+    scope = next((each for each in source.ancestors(node) if isinstance(each, kind)), source.tree)
+    values: list[ast.expr | None] = []
+    for each in ast.walk(scope):
+        if isinstance(each, ast.arg) and each.arg == text:
+            values.append(None)
+        elif isinstance(each, ast.Call) and called_name(each) == "register_buffer" and len(each.args) > 1 and \
+                f"self.{getattr(each.args[0], 'value', '')}" == text:
+            values.append(each.args[1])
+        elif isinstance(each, (ast.Name, ast.Attribute)) and ast.unparse(each) == text:
+            parent = next(source.ancestors(each))
+            if isinstance(each.ctx, ast.Store):
+                values.append(parent.value if isinstance(parent, ast.Assign) else None)
+            # An assignment to its elements, or a method that works in place, changes it too.
+            elif isinstance(getattr(parent, "ctx", None), ast.Store) or getattr(parent, "attr", "").endswith("_"):
+                values.append(None)
+    return values[0] if len(values) == 1 else None
+
+
+def _keeps_the_corner(index: ast.expr) -> bool:
+    """Returns whether an index such as [:, None, :T, :T] selects a square in the upper left corner."""
+    items = index.elts if isinstance(index, ast.Tuple) else [index]
+    ends = [ast.unparse(each.upper) for each in items if isinstance(each, ast.Slice) and each.upper]
+    return len(ends) in (0, 2) and len(set(ends)) <= 1 and all(
+        not each.lower and not each.step if isinstance(each, ast.Slice) else
+        isinstance(each, ast.Constant) and each.value in (None, ...) for each in items)
+
+
+def _of_call(source: Source, call: Any, depth: int) -> Triangle | None:
+    name, arguments = called_name(call), list(call.args)
+    if isinstance(call.func, ast.Attribute) and ast.unparse(call.func.value) != "torch":
+        arguments.insert(0, call.func.value)
+    if name in ("ones", "full"):
+        value = 1 if name == "ones" else constant(arguments[1]) if len(arguments) > 1 else None
+        return None if value is None else (value, value)
+    if not arguments or (matrix := triangle(source, arguments[0], depth + 1)) is None:
+        return None
+    if name in ("tril", "triu"):
+        diagonals = [*arguments[1:], *(each.value for each in call.keywords if each.arg == "diagonal")]
+        diagonal = constant(diagonals[0]) if diagonals else 0
+        return {("tril", 0): (matrix[0], 0), ("triu", 1): (0, matrix[1])}.get((name, diagonal))  # type: ignore[arg-type]
+    if name in ("bool", "logical_not"):
+        return bool(matrix[0]) == (name == "bool"), bool(matrix[1]) == (name == "bool")
+    return matrix if name in KEEPS_VALUES else None
+
+
+def triangle(source: Source, node: Any, depth: int = 0) -> Triangle | None:
+    """Returns the two values of `node` if the source shows that it is such a square matrix, and otherwise None."""
+    if depth > 32:
+        return None
+    if (value := constant(node)) is not None:
+        return value, value
+    if isinstance(node, (ast.Name, ast.Attribute)):
+        definition = _definition(source, node)
+        return definition and triangle(source, definition, depth + 1)
+    if isinstance(node, ast.Subscript):
+        return triangle(source, node.value, depth + 1) if _keeps_the_corner(node.slice) else None
+    if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Invert):
+        matrix = triangle(source, node.operand, depth + 1)
+        return matrix and (not matrix[0], not matrix[1])
+    if isinstance(node, (ast.BinOp, ast.Compare)):
+        kind, right = (node.op, node.right) if isinstance(node, ast.BinOp) else (node.ops[0], node.comparators[-1])
+        a, b, apply = triangle(source, node.left, depth + 1), triangle(source, right, depth + 1), \
+            OPERATORS.get(type(kind))
+        return a and b and apply and (apply(a[0], b[0]), apply(a[1], b[1]))
+    return _of_call(source, node, depth) if isinstance(node, ast.Call) else None

@@ -1,0 +1,84 @@
+"""Turns the changes that an edit asks for (sim/advice/edit.h) into a patch of the user's files."""
+from __future__ import annotations
+
+import difflib
+import json
+import os
+import pathlib
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from stepcast_capture.edited_sources import with_hunks
+from stepcast_capture.edits import attention, calls, statements, training_loop
+from stepcast_capture.edits.source import NoPatch, Source
+
+ACTIONS: dict[str, Callable[..., None]] = {
+    "insert": statements.insert, "after_assignment": statements.after_assignment, "compile": statements.compile_lines,
+    "compile_call": calls.compile_call, "keyword": calls.set_keyword,
+    "call_on_blocks": calls.call_on_blocks, "shard_optimizer": calls.shard_optimizer,
+    "enclose": training_loop.enclose, "no_sync": training_loop.skip_reductions, "sdpa": attention.fuse}
+
+
+def _lines(data: bytes) -> list[str]:
+    return [line.decode() for line in data.splitlines(keepends=True)]
+
+
+def _hunks(file: str, old: list[str], new: list[str]) -> Iterator[dict[str, Any]]:
+    """Yields the differences in ascending order. A line that is only indented gets a separate hunk, so that its number
+    can be traced back."""
+    matcher = difflib.SequenceMatcher(None, [line.strip() for line in old], [line.strip() for line in new], False)
+    for kind, begin, end, new_begin, new_end in matcher.get_opcodes():
+        if kind != "equal":
+            yield {"file": file, "line": begin + 1, "removed": end - begin, "text": "".join(new[new_begin:new_end])}
+            continue
+        for index, line in enumerate(new[new_begin:new_end], begin):
+            if line != old[index]:
+                yield {"file": file, "line": index + 1, "removed": 1, "text": line}
+
+
+def _quoted(path: str) -> str:
+    return json.dumps(path, ensure_ascii=False) if any(letter in ' "\\\t\n' for letter in path) else path
+
+
+def _diff(path: str, old: list[str], new: list[str]) -> str:
+    a, b = _quoted(f"a/{path}"), _quoted(f"b/{path}")
+    lines = [line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"
+             for line in difflib.unified_diff(old, new, a, b)]
+    return f"diff --git {a} {b}\n" + "".join(lines)
+
+
+def _folders(files: list[str], of_command: str) -> tuple[pathlib.Path, pathlib.Path]:
+    """Returns the folder that the diff's paths start from, and one in which `git apply` reaches all files. In a
+    repository, git takes paths from its root, and silently skips the files outside the current folder."""
+    shared = pathlib.Path(os.path.commonpath([os.path.dirname(file) for file in files]))
+    command = pathlib.Path(os.path.realpath(of_command))
+    root = next((each for each in (shared, *shared.parents) if (each / ".git").exists()), None)
+    if shared.is_relative_to(command) and (root is None or command.is_relative_to(root)):
+        return root or command, command
+    return root or shared, root or shared
+
+
+def _patch(request: dict[str, Any]) -> dict[str, Any]:
+    originals: dict[str, bytes] = {}
+    sources: dict[str, Source] = {}
+    for file in sorted({os.path.realpath(each["file"]) for each in (*request["hunks"], *request["changes"])}):
+        originals[file] = pathlib.Path(file).read_bytes()
+        sources[file] = Source(with_hunks(originals[file], [each for each in request["hunks"] if each["file"] == file]))
+    for change in request["changes"]:
+        ACTIONS[change["action"]](sources[os.path.realpath(change["file"])], change["lines"], *change["arguments"])
+    texts = {file: (_lines(originals[file]), _lines(source.edited())) for file, source in sources.items()}
+    root, folder = _folders(list(texts), request["folder"])
+    return {"hunks": [hunk for file, (old, new) in texts.items() for hunk in _hunks(file, old, new)],
+            "diff": "".join(_diff(os.path.relpath(file, root), old, new) for file, (old, new) in texts.items()
+                            if old != new),
+            "folder": str(folder)}
+
+
+def answer(request: dict[str, Any]) -> dict[str, Any]:
+    """The request has the `hunks` of the earlier edits, the `changes` of the next one, whose lines are those after the
+    hunks, and the command's `folder`. The answer has the `hunks` and the `diff` of all edits and the `folder` in which
+    the diff applies, or a `reason`."""
+    try:
+        return _patch(request)
+    except (NoPatch, OSError) as error:
+        return {"reason": str(error)}

@@ -1,0 +1,207 @@
+"""A Python file under change. It is edited as text at the positions of its syntax tree, so that its comments and its
+formatting stay."""
+from __future__ import annotations
+
+import ast
+import os
+import re
+from collections.abc import Iterator
+from typing import Any
+
+SCOPES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Module)
+ATOMS = (ast.Name, ast.Attribute, ast.Subscript, ast.Call)
+
+
+class NoPatch(Exception):
+    """The source has a form in which the edit cannot be made safely. The message is a clause for the user."""
+
+
+def called_name(node: ast.AST) -> str:
+    """Returns "softmax" for both softmax(x) and F.softmax(x), and "" for a node that is no such call."""
+    function = node.func if isinstance(node, ast.Call) else None
+    return function.id if isinstance(function, ast.Name) else getattr(function, "attr", "")
+
+
+def names_in(nodes: Any, context: type = ast.Load) -> list[ast.Name]:
+    """Returns the variables that a node or a list of nodes reads, or with ast.Store those that it assigns."""
+    return [each for node in (nodes if isinstance(nodes, list) else [nodes]) for each in ast.walk(node)
+            if isinstance(each, ast.Name) and isinstance(each.ctx, context)]
+
+
+def variables_in(nodes: Any, context: type = ast.Load) -> set[str]:
+    return {name.id for name in names_in(nodes, context)}
+
+
+class Source:
+    def __init__(self, data: bytes) -> None:
+        try:
+            self.tree = ast.parse(data.decode("utf-8-sig"))
+        except (SyntaxError, ValueError) as error:
+            raise NoPatch("the file is not Python source in UTF-8") from error
+        self._data, self._lines = data, data.removeprefix(b"\xef\xbb\xbf").splitlines(keepends=True)
+        self._starts = [len(data) - sum(map(len, self._lines))]
+        for line in self._lines:
+            self._starts.append(self._starts[-1] + len(line))
+        self._newline = "\r\n" if self._lines and self._lines[0].endswith(b"\r\n") else "\n"
+        self._parents = {child: node for node in ast.walk(self.tree) for child in ast.iter_child_nodes(node)}
+        self._replacements: list[tuple[int, int, str]] = []
+
+    def text(self, node: Any) -> str:
+        """Returns a node's source. One of several lines is joined, since it may lose the brackets around it."""
+        begin, end = self._span(node)
+        return self._data[begin:end].decode() if node.lineno == node.end_lineno else ast.unparse(node)
+
+    def text_between(self, begin: tuple[int, int], end: tuple[int, int]) -> str:
+        """Returns the text between two positions, each a line and a column of the syntax tree."""
+        return self._data[self._offset(*begin):self._offset(*end)].decode()
+
+    def text_before(self, node: Any) -> str:
+        """Returns the part of a node's first line that precedes it."""
+        return self.text_between((node.lineno, 0), (node.lineno, node.col_offset))
+
+    def operand(self, node: Any) -> str:
+        """Like text(), but in parentheses unless a method can be called on it as it is."""
+        return self.text(node) if isinstance(node, ATOMS) else f"({self.text(node)})"
+
+    def ancestors(self, node: ast.AST) -> Iterator[Any]:
+        while node in self._parents:
+            node = self._parents[node]
+            yield node
+
+    def scope_of(self, node: ast.AST) -> Any:
+        return next(each for each in self.ancestors(node) if isinstance(each, SCOPES))
+
+    def statement_at(self, line: int) -> Any:
+        """Returns the innermost statement that contains `line`."""
+        found = [node for node in ast.walk(self.tree)
+                 if isinstance(node, ast.stmt) and node.lineno <= line <= (node.end_lineno or 0)]
+        if not found:
+            raise NoPatch("its line has no statement")
+        return found[-1]
+
+    def block_of(self, statement: ast.AST) -> list[Any]:
+        return next(value for _, value in ast.iter_fields(self._parents[statement])
+                    if isinstance(value, list) and statement in value)
+
+    def statements_between(self, first: ast.stmt, last: ast.stmt) -> list[Any]:
+        """Returns the statements of the innermost block that contains both, from the one that contains `first` to the
+        one that contains `last`. Returns [] if `last` comes first."""
+        if self.scope_of(first) is not self.scope_of(last):
+            raise NoPatch("its lines are in different functions")
+        around_last = [last, *self.ancestors(last)]
+        for begin in (first, *self.ancestors(first)):
+            block = self.block_of(begin) if isinstance(begin, ast.stmt) else []
+            if end := next((each for each in around_last if each in block), None):
+                return block[block.index(begin):block.index(end) + 1]
+        return []
+
+    def indent_of(self, statement: Any) -> str:
+        before = self.text_before(statement)
+        after = self._lines[statement.end_lineno - 1][statement.end_col_offset:].strip(b"; \t\r\n")
+        if before.strip() or after[:1] not in (b"", b"#"):
+            raise NoPatch("its statement shares a line with another")
+        return before
+
+    def indent_unit(self) -> str:
+        blocks = (node.body[0] for node in self.tree.body
+                  if isinstance(getattr(node, "body", None), list) and node.body[0].lineno > node.lineno)
+        return next(map(self.text_before, blocks), "    ")
+
+    def lines_of(self, statements: list[Any]) -> list[str]:
+        """Returns the lines of adjacent statements without their common indentation and their line ends."""
+        indent = os.path.commonprefix([self.indent_of(each) for each in statements])
+        first, last = statements[0].lineno, statements[-1].end_lineno
+        for node in (each for statement in statements for each in ast.walk(statement)):
+            if isinstance(node, (ast.Constant, ast.JoinedStr)) and node.lineno != node.end_lineno and \
+                    re.search(rb"\"\"\"|'''|\\\r?\n", self._data[slice(*self._span(node))]):
+                raise NoPatch("indenting its statements would change a string of several lines")
+        return [line.decode().rstrip("\r\n").removeprefix(indent) for line in self._lines[first - 1:last]]
+
+    def indented(self, lines: list[str]) -> list[str]:
+        return [self.indent_unit() + line if line.strip() else "" for line in lines]
+
+    def unused_name(self, name: str, near: ast.AST) -> str:
+        """Returns `name`, or a variant of it that no code around `near` uses."""
+        scope = self.scope_of(near)
+        taken = {getattr(node, key, None) for node in ast.walk(scope) for key in ("id", "arg", "name", "asname")}
+        return next(each for each in (name, *(f"{name}_{number}" for number in range(2, len(taken) + 3)))
+                    if each not in taken)
+
+    def replace(self, node: Any, text: str) -> None:
+        self._replace(*self._span(node), text)
+
+    def replace_between(self, begin: tuple[int, int], end: tuple[int, int], text: str) -> None:
+        self._replace(self._offset(*begin), self._offset(*end), text)
+
+    def replace_statements(self, statements: list[Any], lines: list[str]) -> None:
+        self.indent_of(statements[-1])
+        self._replace(self._starts[statements[0].lineno - 1], self._starts[statements[-1].end_lineno],
+                      self._block(self.indent_of(statements[0]), lines))
+
+    def insert_before(self, statement: Any, lines: list[str]) -> None:
+        """Inserts `lines` above the statement, its decorators and the comment that precedes it."""
+        line = min(each.lineno for each in (statement, *getattr(statement, "decorator_list", ())))
+        while line > 2 and self._lines[line - 2].lstrip().startswith(b"#"):
+            line -= 1
+        self._replace(self._starts[line - 1], self._starts[line - 1], self._block(self.indent_of(statement), lines))
+
+    def define_before(self, statement: Any, lines: list[str]) -> None:
+        """Inserts a function at the top level, above the class, function or block that contains `statement`."""
+        self.insert_before([statement, *self.ancestors(statement)][-2], [*lines, "", ""])
+
+    def insert_after(self, statement: Any, lines: list[str]) -> None:
+        end = self._starts[statement.end_lineno]
+        self._replace(end, end, ("" if self._data[:end].endswith(b"\n") else self._newline) +
+                      self._block(self.indent_of(statement), lines))
+
+    def alias_of(self, module: str) -> str:
+        """Returns the name under which the file has imported `module`, and imports it if it has not."""
+        for node in self.tree.body:
+            for each in node.names if isinstance(node, (ast.Import, ast.ImportFrom)) else ():
+                if (f"{node.module}.{each.name}" if isinstance(node, ast.ImportFrom) else each.name) == module:
+                    return each.asname or each.name
+                if isinstance(node, ast.Import) and not each.asname and each.name.startswith(f"{module}."):
+                    return module
+        self.add_import(f"import {module}")
+        return module
+
+    def add_import(self, line: str) -> None:
+        """Adds an import after the first group of imports that has PyTorch's, or else after the file's first group.
+        Statements before that group may set variables that PyTorch reads when it is imported."""
+        body, is_import = self.tree.body, [isinstance(each, (ast.Import, ast.ImportFrom)) for each in self.tree.body]
+        imports = [ast.unparse(each) if is_one else "" for each, is_one in zip(body, is_import)]
+        if line in imports:
+            return
+        if not any(is_import):
+            return self.insert_before(body[ast.get_docstring(self.tree) is not None], [line])
+        index = next((index for index, text in enumerate(imports) if " torch" in text), is_import.index(True))
+        while is_import[index + 1:index + 2] == [True]:
+            index += 1
+        self.insert_after(body[index], [line])
+
+    def edited(self) -> bytes:
+        data, limit = self._data, len(self._data)
+        # Of two insertions at one position, the earlier one ends up first.
+        for begin, end, text in reversed(sorted(self._replacements, key=lambda each: each[:2])):
+            if end > limit:
+                raise NoPatch("two of its changes overlap")
+            data, limit = data[:begin] + text.encode() + data[end:], begin
+        try:
+            compile(data, "edited", "exec", dont_inherit=True)
+        except SyntaxError as error:
+            raise NoPatch(f"the edited file would not be valid Python: {error.msg}") from error
+        return data
+
+    def _span(self, node: Any) -> tuple[int, int]:
+        return self._offset(node.lineno, node.col_offset), self._offset(node.end_lineno, node.end_col_offset)
+
+    def _offset(self, line: int, column: int) -> int:
+        return self._starts[line - 1] + column
+
+    def _block(self, indent: str, lines: list[str]) -> str:
+        return "".join((indent + line if line else "") + "\n" for line in lines)
+
+    def _replace(self, begin: int, end: int, text: str) -> None:
+        replacement = (begin, end, text.replace("\r\n", "\n").replace("\n", self._newline))
+        if replacement not in self._replacements:
+            self._replacements.append(replacement)

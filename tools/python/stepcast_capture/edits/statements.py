@@ -1,0 +1,88 @@
+"""Edits that add statements, or move some into a function."""
+from __future__ import annotations
+
+import ast
+import re
+from typing import Any
+
+from stepcast_capture.edits.source import NoPatch, Source, names_in, variables_in
+
+
+def _as_lines(source: Source, code: str, near: ast.stmt) -> list[str]:
+    """Formats one statement for the place `near`. A loop gets a variable that the script does not use there."""
+    statement: Any = ast.parse(code).body[0]
+    if "torch" in variables_in(statement) and (alias := source.alias_of("torch")) != "torch":
+        code = re.sub(r"(?<![\w.])torch\.", f"{alias}.", code)
+    if not isinstance(statement, ast.For):
+        return [code]
+    variable = ast.unparse(statement.target)
+    code = re.sub(rf"(?<![\w.\"]){variable}\b", source.unused_name(variable, near), code)
+    header, _, body = code.partition(": ")
+    return [f"{header}:", *source.indented([body])]
+
+
+def insert(source: Source, lines: list[int], code: str, *imports: str) -> None:
+    """Inserts the statement `code` before the one that starts at the line."""
+    statement = next((each for each in ast.walk(source.tree) if isinstance(each, ast.stmt) and each.lineno == lines[0]),
+                     None) or source.statement_at(lines[0])
+    for line in imports:
+        source.add_import(line)
+    source.insert_before(statement, _as_lines(source, code, statement))
+
+
+def after_assignment(source: Source, lines: list[int], name: str, code: str) -> None:
+    """Runs `code`, in which `name` stands for the result of the line's statement, right after that statement."""
+    statement = source.statement_at(lines[0])
+    targets = statement.targets if isinstance(statement, ast.Assign) else [getattr(statement, "target", None)]
+    if isinstance(statement, ast.Return) and isinstance(statement.value, ast.Call):
+        result = source.unused_name(name, statement)
+        first, *others = source.lines_of([statement])
+        source.replace_statements([statement], [
+            f"{result} ={first.removeprefix('return')}", *others,
+            *_as_lines(source, code.replace(name, result, 1), statement), f"return {result}"])
+    elif isinstance(statement, (ast.Assign, ast.AnnAssign)) and isinstance(targets[0], (ast.Name, ast.Attribute)):
+        source.insert_after(statement, _as_lines(source, code.replace(name, source.text(targets[0]), 1), statement))
+    else:
+        raise NoPatch(f"its line does not assign the {name} to one variable")
+
+
+def _inputs(source: Source, statements: list[Any]) -> list[str]:
+    """Returns the variables of the enclosing functions, or of the script, that `statements` read before they assign
+    them."""
+    scopes = [each for each in source.ancestors(statements[0]) if isinstance(each, ast.FunctionDef)] or [source.tree]
+    variables = variables_in(scopes, ast.Store) | {
+        getattr(node, "arg", None) or getattr(node, "asname", None) or node.name for scope in scopes
+        for node in ast.walk(scope) if scope is not source.tree and node is not scopes[-1] and
+        isinstance(node, (ast.arg, ast.alias, ast.FunctionDef))}
+    inputs: list[str] = []
+    for statement in statements:
+        read = [*names_in(statement), *(name for each in ast.walk(statement) if isinstance(each, ast.AugAssign)
+                                        for name in names_in(each.target, ast.Store))]
+        own = {name for each in ast.walk(statement) if isinstance(each, ast.comprehension)
+               for name in variables_in(each.target, ast.Store)}
+        inputs += [name.id for name in sorted(read, key=lambda name: (name.lineno, name.col_offset))
+                   if name.id in variables - own]
+        if isinstance(statement, ast.Assign):
+            variables -= variables_in(statement, ast.Store)
+    return list(dict.fromkeys(inputs))
+
+
+def compile_lines(source: Source, lines: list[int], name: str) -> None:
+    """Moves the statements from the first line to the last into a compiled function."""
+    statements = source.statements_between(source.statement_at(min(lines)), source.statement_at(max(lines)))
+    if not statements or not all(isinstance(each, (ast.Assign, ast.AugAssign, ast.Return, ast.Expr, ast.If))
+                                 for each in statements):
+        raise NoPatch("its lines are not a sequence of simple statements")
+    returns = isinstance(statements[-1], ast.Return)
+    inside = {node for each in statements for node in ast.walk(each)}
+    if any(isinstance(node, (ast.Return, ast.Yield, ast.Break, ast.Continue)) and node is not statements[-1] or
+           getattr(node, "attr", "") == "backward" for node in inside):
+        raise NoPatch("its lines also leave the block, or run the backward pass")
+    read_elsewhere = {node.id for node in ast.walk(source.scope_of(statements[0]))
+                      if isinstance(node, ast.Name) and node not in inside}
+    results = ", ".join(sorted(variables_in(statements, ast.Store) & read_elsewhere))
+    call = f"{source.unused_name(name, source.tree.body[0])}({', '.join(_inputs(source, statements))})"
+    body = source.lines_of(statements) + ([f"return {results}"] if results and not returns else [])
+    source.define_before(statements[0], [f"@{source.alias_of('torch')}.compile", f"def {call}:",
+                                         *source.indented(body)])
+    source.replace_statements(statements, [("return " if returns else f"{results} = " if results else "") + call])
