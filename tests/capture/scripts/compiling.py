@@ -12,7 +12,7 @@ class Gate(nn.Linear):
 
 class Fused(nn.Linear):
     def forward(self, x: torch.Tensor) -> torch.Tensor:
-        y = super().forward(x).tanh()
+        y = super().forward(x).tanh() * torch.tensor(2.0, device=x.device)  # The tracer would fold this constant.
         return y * x if torch.cuda.is_available() else y  # This query must not break the graph.
 
 

@@ -106,6 +106,7 @@ def _adapt_dynamo() -> None:
     from torch._dynamo.output_graph import OutputGraph
     from torch._dynamo.variables import torch as functions
     from torch._functorch import config
+    from torch.fx.experimental import proxy_tensor
     # Dynamo folds queries such as torch.cuda.is_available() into constants, and knows them by their function objects.
     # Add their replacements, which would otherwise break the graph.
     for name in ("constant_fold_functions", "constant_fold_functions_need_guards"):
@@ -117,6 +118,16 @@ def _adapt_dynamo() -> None:
     for name in ("current_device set_device device_count stream current_stream set_stream synchronize "
                  "get_device_properties memory_allocated is_bf16_supported").split():
         replace(CudaInterface, **{name: staticmethod(getattr(torch.cuda, name))})
+
+    @replaces(proxy_tensor, "proxy_call")
+    def without_gpu_constants(call: Call, kwargs: dict[str, Any]) -> Any:
+        """Keeps the tracer from folding torch.tensor(1.0, device="cuda"), which it would do on a real device."""
+        limit = member(proxy_tensor, "CONSTANT_NUMEL_LIMIT")
+        proxy_tensor.CONSTANT_NUMEL_LIMIT = -1 if "cuda" in str(kwargs.get("device")) else limit
+        try:
+            return call()
+        finally:
+            proxy_tensor.CONSTANT_NUMEL_LIMIT = limit
 
     @replaces(OutputGraph, "example_inputs")
     def inputs_of_the_compiler(call: Call, self: Any) -> list[Any]:

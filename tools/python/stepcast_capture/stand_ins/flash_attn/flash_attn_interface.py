@@ -32,7 +32,10 @@ def _attend(q: Tensor, k: Tensor, v: Tensor, starts: tuple[Tensor, Tensor], leng
 
 def _length_of_equal_work(starts: Tensor, longest: int) -> int:
     """Returns the effective length of packed sequences, sum(length^2) / sum(length). Splitting the same tokens into
-    sequences of that length gives the same number of attention scores. `starts` is cu_seqlens."""
+    sequences of that length gives the same number of attention scores. `starts` is cu_seqlens. Compiled code has no
+    values, so it gets the longest length."""
+    if torch.compiler.is_compiling():
+        return int(longest)
     ends = known_values(starts) or [0, int(longest)]
     return round(sum((b - a) ** 2 for a, b in zip(ends, ends[1:])) / max(ends[-1], 1))
 
