@@ -9,7 +9,7 @@ import random
 import sys
 from typing import Any, NoReturn
 
-from stepcast_capture import bypasses, caches, errors, launchers, native, releases, stand_in, trackers
+from stepcast_capture import bypasses, caches, errors, fast_imports, launchers, native, releases, stand_in, trackers
 from stepcast_capture.command import program_of
 from stepcast_capture.patching import after_import
 from stepcast_capture.settings import Settings, fail, say
@@ -76,6 +76,8 @@ class Rank:
             native.hide_gpus(settings)
             stand_in.install(settings.stand_ins)
         after_import("torch", self._start_session, before=lambda: native.load(settings) if is_fake else None)
+        if not settings.measured_steps:
+            fast_imports.install()
         try:
             program.run()
         except SystemExit as ended:
