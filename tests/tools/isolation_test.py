@@ -390,19 +390,23 @@ class OrdinaryScripts(ComparedWithARealRun):
         (self.project / "job.lock").touch()
         (self.project / "step.pt").write_text("step")
         os.link(self.project / "step.pt", self.project / "best.pt")
-        if not (PREFIX / "libbase.so").exists():
-            subprocess.run(["cc", "-shared", "-xc", "-", "-o", PREFIX / "libbase.so"], check=True, text=True,
-                           input="int base() { return 20; }")
-        (self.project / "lib").mkdir()
-        shutil.copy(PREFIX / "libbase.so", self.project / "lib")
         self.hand_over()
 
-    def test_own_sockets_earlier_readers_and_new_libraries_work(self) -> None:
+    def test_own_sockets_and_earlier_readers_work(self) -> None:
         for setting in self.settings():
             with setting:
                 self.make_files()
                 self.assert_operations("fork_server", "own_stream_socket", "own_datagram_sockets", "earlier_readers",
-                                       "earlier_database_reader", "earlier_lock", "one_hard_link", "linked_libraries")
+                                       "earlier_database_reader", "earlier_lock", "one_hard_link")
+
+    def test_the_loader_finds_new_libraries(self) -> None:
+        self.user, self.mechanism = USERS[-1], "library"
+        self.make_project()
+        (self.project / "lib").mkdir()
+        subprocess.run(["cc", "-shared", "-xc", "-", "-o", self.project / "lib/libbase.so"], check=True, text=True,
+                       input="int base() { return 20; }")
+        self.hand_over()
+        self.assert_operations("linked_libraries")
 
     def test_a_long_temporary_folder_does_not_limit_sockets(self) -> None:
         self.temporary, self.mechanism = self.home / ("long" * 30), "library"

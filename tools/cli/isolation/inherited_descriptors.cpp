@@ -141,7 +141,7 @@ std::vector<InheritedDescriptor> inherited_descriptors() {
     found.push_back(std::move(inherited));
   }
   // Writers come first, so that a reader of the same file opens the copy.
-  std::ranges::stable_partition(found, can_write);
+  std::stable_partition(found.begin(), found.end(), can_write);
   return found;
 }
 
