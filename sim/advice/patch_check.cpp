@@ -46,12 +46,12 @@ CheckedEdit PatchCheck::check(const EditedScript& script, const Edit& edit) cons
       return {.reason = "the patched script cannot be captured: " + first_line(error)};
     return {.reason = "the patched script fails: " + first_line(error), .has_failed = true};
   }
-  if (checked.script->first_rank().header().has_warning(kGuessedValueCode) &&
-      !script.first_rank().header().has_warning(kGuessedValueCode))
-    return {.reason = "the patched script acts on a value that its capture has to guess"};
   if (const std::string difference = difference_between(script, *checked.script, edit);
       !difference.empty())
     return {.reason = "it would change the training: " + difference, .has_failed = true};
+  if (checked.script->first_rank().header().has_warning(kGuessedValueCode) &&
+      !script.first_rank().header().has_warning(kGuessedValueCode))
+    return {.reason = "the patched script acts on a value that its capture has to guess"};
   return checked;
 }
 

@@ -6,6 +6,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/offers/decision_text.h"
+#include "sim/offers/estimated_rows.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/topology/device_labels.h"
 
@@ -226,6 +227,7 @@ std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan
     add(offer.ownership.has_value(),
         plan.lacks_utilization ? "owned; needs share_in_use" : "owned");
   }
+  add(is_estimated(comparison.answers[plan.answer]), "estimated");
   add(plan.bill.pays_idle_hours(), "pays " + duration_text(Seconds(3600 * plan.bill.paid_hours)));
   add(plan.bill.gpus > static_cast<double>(comparison.answers[plan.answer].num_gpus),
       "pays " + with_thousands(plan.bill.gpus) + " GPUs");

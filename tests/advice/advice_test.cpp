@@ -29,9 +29,9 @@ std::set<std::string_view> rules_in(const Advice& advice) {
 
 TEST(Advice, RowsAccumulateFromTheBestEdit) {
   const Advice advice = advice_for("decoder-none");
-  EXPECT_EQ(rules_in(advice),
-            (std::set<std::string_view>{"autocast", "sdpa", "pad_size", "fused_optimizer",
-                                        "loop_over_weights", "host_reads", "compile"}));
+  EXPECT_EQ(rules_in(advice), (std::set<std::string_view>{
+                                  "autocast", "sdpa", "pad_size", "fused_optimizer",
+                                  "loop_over_weights", "host_reads", "compile", "compile_loss"}));
   EXPECT_EQ(advice.edits.at(0).edit.numerics, Numerics::kPrecision);
   EXPECT_EQ(advice.edits.at(0).alternatives.at(0).edit.rule, "tf32");
   EXPECT_EQ(advice.edits.at(1).edit.rule, "sdpa");
@@ -46,7 +46,7 @@ TEST(Advice, RowsAccumulateFromTheBestEdit) {
 }
 
 TEST(Advice, ATunedScriptHasNoFinding) {
-  EXPECT_TRUE(rules_in(advice_for("decoder-compile")).empty());
+  EXPECT_TRUE(rules_in(advice_for("decoder-compile_loss")).empty());
 }
 
 TEST(Advice, AJobThatDoesNotFitGetsTheEditsThatMakeItFit) {
@@ -71,21 +71,59 @@ TEST(Advice, UnwrappedBlocksAreNamedAtTheCallOfFsdp) {
   EXPECT_EQ(edit.sources.at(0).text, marked_line("fsdp_wrap"));
 }
 
-TEST(Advice, ACheckReplacesTheEstimateOrSaysWhyNot) {
-  const Scenario edited = stored_script("decoder-compile"),
-                 same = stored_script("decoder-host_reads");
-  const auto checked = [](const CaptureWithEdits& capture) {
-    return advice_for("decoder-host_reads", 80, {.capture = capture});
-  };
-  const Advice advice = checked([&](const auto&) { return edited.recorded->origin.file; });
-  EXPECT_TRUE(advice.edits.at(0).is_checked);
-  EXPECT_NEAR(advice.edited().step_time / predict(edited).report.expected_step_time, 1, 1e-9);
-  const Advice unchanged = checked([&](const auto&) { return same.recorded->origin.file; });
-  EXPECT_TRUE(unchanged.warnings.at(0).text.ends_with("no effect on this script"));
-  const Advice failed =
-      checked([](const auto&) -> std::string { throw Error(ErrorKind::kInput, "it raised"); });
-  EXPECT_FALSE(failed.edits.at(0).is_checked);
-  EXPECT_TRUE(failed.warnings.at(0).text.ends_with("could not be checked: it raised"));
+/// Returns a patcher whose every capture is the stored record `name`, or fails if `name` is empty.
+ScriptPatcher patcher_giving(const std::string& name, ErrorKind failure = ErrorKind::kInput) {
+  return {.add = [](const ScriptPatch&, const Edit&) { return ScriptPatch{.diff = "the diff"}; },
+          .capture =
+              [=](const ScriptPatch&) {
+                if (name.empty()) throw Error(failure, "it raised.\nTraceback");
+                return stored_script(name).recorded->origin.file;
+              },
+          .save = [](ScriptPatch& patch, const std::string& file) { patch.file = file; }};
+}
+
+Advice checked_with(const ScriptPatcher& patcher) {
+  return advice_for("decoder-compile", 80, {.patcher = patcher});
+}
+
+TEST(Advice, ACheckedRowHasTheStepOfThePatchedScript) {
+  const Advice advice = checked_with(patcher_giving("decoder-compile_loss"));
+  EXPECT_EQ(advice.edits.at(0).patch.value().file, "1-compile_loss");
+  EXPECT_NEAR(advice.edits[0].after.step_time /
+                  predict(stored_script("decoder-compile_loss")).report.expected_step_time,
+              1, 1e-9);
+}
+
+TEST(Advice, AnEditThatFailsItsCheckIsWithdrawnWithTheReason) {
+  for (const auto& [record, reason] :
+       {std::pair{"", "the patched script fails: it raised"},
+        {"decoder-compile", "the patched script is 1.00 times as fast, and not 1."},
+        // That record has the vocabulary without its 63 added rows, in two matrices of width 512.
+        {"decoder-sdpa",
+         "it would change the training: it trains 20,802,560 weights instead of 20,867,072"}}) {
+    const Advice advice = checked_with(patcher_giving(record));
+    EXPECT_TRUE(advice.edits.empty());
+    EXPECT_TRUE(advice.withdrawn.at(0).reason.starts_with(reason)) << advice.withdrawn[0].reason;
+  }
+}
+
+TEST(Advice, AnEditThatCannotBeCheckedKeepsItsEstimateAndSaysWhy) {
+  const Advice advice = checked_with(patcher_giving("", ErrorKind::kUnsupported));
+  EXPECT_FALSE(advice.edits.at(0).patch);
+  EXPECT_EQ(advice.edits[0].why_no_patch, "the patched script cannot be captured: it raised");
+  EXPECT_EQ(advice.warnings.at(0).code, "edit_not_checked");
+}
+
+TEST(Advice, LinesOfThePatchedScriptAreShownAsThoseOfTheOriginal) {
+  // Two lines are added before line 3, and lines 5 to 7 become one. The patched file's lines 1 to 9
+  // thus come from these lines.
+  const ScriptPatch patch{.hunks = {{"/a.py", 3, 0, "x\ny\n"}, {"/a.py", 5, 3, "z\n"}},
+                          .paths = {{"a.py", "/a.py"}}};
+  for (int line = 0; const int original : {1, 2, 3, 3, 3, 4, 5, 8, 9})
+    EXPECT_EQ(
+        patch.original(parse_source_location("a.py:" + std::to_string(++line) + " (in b/c.py:7)"))
+            .text,
+        "a.py:" + std::to_string(original) + " (in b/c.py:7)");
 }
 
 }  // namespace

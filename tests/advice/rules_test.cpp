@@ -54,6 +54,7 @@ const HandEdit kHandEdits[] = {
     {"decoder", "host_reads", "checkpointing"},
     // The gain of compilation is shown as a range.
     {"decoder", "host_reads", "compile", 0.3, 0.15},
+    {"decoder", "compile", "compile_loss", 0.3, 0.15},
     {"images", "none", "autocast"},
     {"images", "autocast", "channels_last"},
     {"images", "channels_last", "compile", 0.3, 0.15},

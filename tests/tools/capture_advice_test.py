@@ -1,39 +1,88 @@
-"""`stepcast explain --check`, against captures of the script that was edited by hand (tests/advice/records)."""
+"""`stepcast explain --check`: its patch is applied with git, captured, and trained for real."""
+import gzip
 import json
+import os
+import shutil
+import subprocess
 from typing import Any
 
-from captures import FOLDER, PYTHON, InAFolder, main, stepcast, tree_of
+from captures import PYTHON, InAFolder, environment, main, stepcast, tree_of
+
+# A library builds this optimizer. The script refuses to run with a compiled model.
+GUARDED = """import torch
+from optimizer_factory import create_optimizer
+model = torch.nn.Sequential(*(torch.nn.Sequential(torch.nn.Linear(4096, 4096), torch.nn.GELU(), torch.nn.Dropout(),
+                                                  torch.nn.Tanh()) for _ in range(4))).cuda().bfloat16()
+optimizer = create_optimizer(model)
+for _ in range(6):
+    assert "forward" not in vars(model), "no compiler, please"
+    model(torch.randn(8192, 4096, device="cuda", dtype=torch.bfloat16)).sum().backward()
+    optimizer.step()
+"""
+FACTORY = """import torch
+def create_optimizer(model):
+    weights, biases = ([p for p in model.parameters() if p.dim() == n] for n in (2, 1))
+    return torch.optim.AdamW([{"params": weights}, {"params": biases, "weight_decay": 0}])
+"""
 
 
-class ForcedEdits(InAFolder):
-    def answer(self, *words: str, **variables: str) -> Any:
-        done = stepcast(self.folder, words[0], "--json", *words[1:], **variables)
+class Patches(InAFolder):
+    def answer(self, *words: str) -> Any:
+        done = stepcast(self.folder, words[0], "--json", *words[1:])
         self.assertEqual(done.returncode, 0, done.stderr)
         return json.loads(done.stdout)
 
-    def assert_like(self, step: Any, name: str) -> None:
-        by_hand = self.answer("predict", str(FOLDER.parent / f"advice/records/{name}.json"))
-        for key in ("expected_step_time_s", "peak_memory_bytes"):
-            self.assertAlmostEqual(step[key] / by_hand[key], 1, delta=0.05, msg=key)
+    def losses(self, script: str) -> list[float]:
+        """Trains on two CPU ranks. Compiling for CPUs would take a minute, so the compiled function runs eagerly."""
+        done = subprocess.run([PYTHON, "-m", "torch.distributed.run", "--standalone", "--local-addr", "127.0.0.1",
+                               "--nproc-per-node", "2", script], cwd=self.folder, capture_output=True, text=True,
+                              env=environment(TORCHDYNAMO_DISABLE="1", GLOO_SOCKET_IFNAME="lo"))
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return list(map(float, done.stdout.split()))
 
-    def test_a_check_captures_each_edit_and_changes_no_file(self) -> None:
-        done = stepcast(self.folder, *"capture --topology a100 -o run.json --".split(), PYTHON, "untuned.py", "images")
-        self.assertRegex(done.stdout, r"edits make the step .* as fast: stepcast explain run.json")
+    def test_the_offered_patch_applies_gives_its_row_and_trains_to_the_same_losses(self) -> None:
+        capture = "capture --topology l40s -o {} -- torchrun --nproc-per-node 4 accumulating.py"
+        self.answer(*capture.format("run.json").split())
+        estimated = self.answer("explain", "run.json")["advice"]["edits"]
         before = {name: facts for name, facts in tree_of(self.folder).items() if name != str(self.folder)}
         advice = self.answer("explain", "run.json", "--check")["advice"]
-        self.assertEqual({row["rule"]: row["is_checked"] for row in advice["edits"]},
-                         {"autocast": True, "channels_last": True, "compile": True}, advice["warnings"])
-        self.assert_like(advice["edits"][-1], "images-compile")
         self.assertLessEqual(before.items(), tree_of(self.folder).items())
+        rows = advice["edits"]
+        self.assertEqual({row["rule"]: row["is_checked"] for row in rows},
+                         dict.fromkeys(["autocast", "sdpa", "no_sync", "fused_optimizer", "compile_loss"], True),
+                         advice["warnings"])
+        # The lines are those of the user's file, although each edit was found in the patched one.
+        self.assertEqual({row["rule"]: row["line"] for row in rows}, {row["rule"]: row["line"] for row in estimated})
 
-    def test_forced_edits_equal_those_by_hand(self) -> None:
-        for name, cluster, by_hand, forced in (
-                ("ddp-shard_optimizer", "l40s --gpus 4", "", "no_sync=3,shard_optimizer"),
-                ("decoder-checkpointing", "a100", "loop_over_weights host_reads", "fused_optimizer,checkpointing=1")):
-            with self.subTest(name):
-                script = f"untuned.py {name.partition('-')[0]} autocast sdpa pad_size {by_hand}"
-                self.assert_like(self.answer(*f"capture --topology {cluster} -o run.json --".split(), PYTHON,
-                                             *script.split(), STEPCAST_FORCED_EDITS=forced), name)
+        shutil.copy(self.folder / "accumulating.py", self.folder / "original.py")
+        text = stepcast(self.folder, "explain", "run.json", "--check").stdout
+        subprocess.run(text.partition("Apply rows 1 to 5: ")[2].splitlines()[0], shell=True, cwd=self.folder, check=True)
+        patched = self.answer(*capture.format("patched.json").split())
+        for key in ("expected_step_time_s", "peak_memory_bytes"):
+            self.assertAlmostEqual(patched[key] / rows[-1][key], 1, places=6, msg=key)
+        original = self.losses("original.py")
+        self.assertEqual(len(original), 8)
+        for old, new in zip(original, self.losses("accumulating.py"), strict=True):
+            self.assertAlmostEqual(old, new, places=4)
+
+    def test_a_librarys_groups_stay_and_an_edit_that_fails_is_withdrawn(self) -> None:
+        library = self.folder / "site-packages/optimizer_factory"
+        library.mkdir(parents=True)
+        (library / "__init__.py").write_text(FACTORY)
+        (self.folder / "guarded.py").write_text(GUARDED)
+        self.answer(*"capture --topology l40s -o run.json --".split(), f"PYTHONPATH={library.parent}", PYTHON,
+                    "guarded.py")
+        advice = self.answer("explain", "run.json", "--check")["advice"]
+        (row,), (withdrawn,) = advice["edits"], advice["withdrawn"]
+        self.assertEqual(row["change"], "fused=True for optimizer_factory's optimizer")
+        self.assertIn(" optimizer = create_optimizer(model)\n+for group in optimizer.param_groups:\n",
+                      row["patch"]["diff"])
+        self.assertEqual((withdrawn["rule"], withdrawn["line"]), ("compile", 6))
+        self.assertRegex(withdrawn["reason"], "^the patched script fails: .*no compiler, please")
+        self.assertEqual([name for name in os.listdir(self.folder / "run.captures") if name.endswith(".patch")],
+                         ["1-fused_optimizer.patch"])
+        header = json.loads(gzip.decompress((self.folder / "run.capture.gz").read_bytes()).splitlines()[1][5:])
+        self.assertEqual([group["weights"] for group in header["optimizers"][0]["groups"]], [4 * 4096 ** 2, 4 * 4096])
 
 
 if __name__ == "__main__":

@@ -58,6 +58,10 @@ class Batches(Witnesses):
         self.assertEqual(self.priced_units(), ["tokens"])
         self.assertIn("drawn 209652396", capture.done.stderr)  # NumPy's first such number for the seed 0
 
+    def test_a_decoders_own_tokens_make_the_count_of_tokens_uncertain(self) -> None:
+        self.assertEqual(self.codes(self.loop("translation", 1)), ["uncertain_tokens"])
+        self.assertEqual(self.priced_units(), ["samples"])
+
     def test_pairs_without_a_loader_are_priced_only_in_tokens(self) -> None:
         capture = self.loop("pairs", 1)
         self.assertEqual(self.codes(capture), ["several_gpus_as_one", "uncertain_samples"])
@@ -69,6 +73,11 @@ class Plans(Witnesses):
     def test_hand_written_context_parallelism_is_recognized(self) -> None:
         self.assert_batch(self.loop("ulysses"), "cp 2, dp 2", 8, 8 * 64)
         self.assert_batch(self.loop("gathered"), "cp 4, dp 1", 4, 4 * 64)
+
+    def test_dtensors_all_to_all_is_a_collective(self) -> None:
+        capture = self.loop("resharded")
+        # Each pass exchanges 4 x 64 x 32 elements in fp32.
+        self.assertEqual((capture.report["plan"], capture.sent("all_to_all")), ("tp 2, dp 2", 2 * 4 * 64 * 32 * 4))
 
     def test_ranks_that_are_no_replicas_make_the_plan_uncertain(self) -> None:
         for name, cause in (("unused_dimension", self.line_of("witnesses.py", "mesh") + ': .*"tp" of size 2'),

@@ -97,9 +97,9 @@ std::optional<Finding> in_transformers(const EditableStep& step, const SourceLoc
 Finding around_the_call(const SourceLocation& source) {
   return loss_finding(
       {.sources = {source},
-       .change = "torch.compile() the loss function",
-       .how = "Compile it once, as in `cross_entropy = torch.compile(F.cross_entropy)`, and call "
-              "that.",
+       .change = "torch.compile the loss function",
+       .how = "Call it through a function of your own that has @torch.compile, and leave the "
+              "model's call outside. torch.compile(F.cross_entropy) compiles nothing.",
        .changes = {{"compile_call", {source}, {kFunction}}}},
       [text = source.text, is_inside = false](const EditableStep& own, Position at) mutable {
         const RecordedOperator& op = own.op(at);

@@ -212,12 +212,6 @@ class DecisionWriter {
     return limits_.ranks_by_time() ? count_text(score / 86400) : money_text(Dollars(score));
   }
 
-  std::string remarks_cell(const PricedPlan& plan) const {
-    std::string remarks = in_plain_words(remarks_on(comparison_, plan, today_));
-    if (is_estimated(answer_of(plan))) remarks += remarks.empty() ? "estimated" : "; estimated";
-    return remarks;
-  }
-
   void add_ranking() {
     TableRow header = {"Row", "Choice", "USD per GPU hour", "Time", "Expected cost", "Budget for"};
     header.emplace_back(limits_.ranks_by_time() ? "Score, USD x days" : "Score");
@@ -231,7 +225,7 @@ class DecisionWriter {
                    price_text(plan->bill.price), duration_text(plan->bill.run.time),
                    money_text(plan->bill.money), money_text(budget_for(*plan)), score_cell(*plan)});
       if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
-      cells.push_back(remarks_cell(*plan));
+      cells.push_back(in_plain_words(remarks_on(comparison_, *plan, today_)));
       colours.push_back(choice_colour(comparison_, *plan));
     }
     std::vector<bool> is_text(header.size(), false);

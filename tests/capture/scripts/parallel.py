@@ -63,10 +63,12 @@ def cp(model: Gpt) -> tuple[nn.Module, Step]:
 def pp(model: Gpt) -> tuple[nn.Module, Step]:
     mesh = init_device_mesh("cuda", (2, dist.get_world_size() // 2), mesh_dim_names=("pp", "dp"))
     stage = mesh["pp"].get_local_rank()
+    microbatches = [BATCH_SIZE if dist.get_rank() == 0 else 0]  # The other stage learns it from rank 0.
+    dist.broadcast_object_list(microbatches, src=0)
     part = nn.Sequential(*([model.embedding, model.layers[0]], [model.layers[1], model.head])[stage])
     fully_shard(part, mesh=mesh["dp"], mp_policy=MixedPrecisionPolicy(torch.bfloat16))
     schedule = Schedule1F1B(PipelineStage(part, stage, 2, torch.device("cuda"), group=mesh["pp"].get_group()),
-                            BATCH_SIZE, loss_of)
+                            microbatches[0], loss_of)
     return part, lambda tokens, labels: schedule.step(target=labels) if stage else schedule.step(tokens)
 
 

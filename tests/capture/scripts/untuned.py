@@ -58,16 +58,17 @@ def convolutions() -> Any:
 if KIND in ("ddp", "fsdp"):
     torch.distributed.init_process_group("nccl")
     torch.cuda.set_device(int(os.environ["LOCAL_RANK"]))
-model = (convolutions() if KIND == "images" else Decoder()).cuda()  # channels_last compile
+model = (convolutions() if KIND == "images" else Decoder()).cuda()
 if "channels_last" in EDITS:
-    model.to(memory_format=torch.channels_last)  # compile
+    model.to(memory_format=torch.channels_last)
 if KIND == "ddp":
     model = nn.parallel.DistributedDataParallel(model)
 if KIND == "fsdp":
     from torch.distributed.fsdp import fully_shard
     fully_shard(model)  # fsdp_wrap
 if "compile" in EDITS:
-    model = torch.compile(model)
+    model.forward = torch.compile(model.forward)
+cross_entropy = torch.compile(lambda x, y: F.cross_entropy(x, y)) if "compile_loss" in EDITS else F.cross_entropy
 weights = list(model.parameters())
 averages = [weight.detach().clone() for weight in weights] if KIND == "decoder" else []
 if "shard_optimizer" in EDITS:
@@ -75,14 +76,14 @@ if "shard_optimizer" in EDITS:
     optimizer = ZeroRedundancyOptimizer(weights, torch.optim.AdamW)
 else:
     optimizer = torch.optim.AdamW(weights, fused="fused_optimizer" in EDITS or None)  # fused_optimizer shard_optimizer
-for step in range(10):
+for step in range(10):  # channels_last compile checkpointing
     for is_last in (False, False, True) if KIND == "ddp" else (True,):
         shape = {"images": (128,), "decoder": (16, TOKENS)}.get(KIND, (2, TOKENS))
         labels = torch.randint(64, shape, device="cuda")
         batch = torch.randn(128, 8, 128, 128, device="cuda") if KIND == "images" else labels
         with model.no_sync() if "no_sync" in EDITS and not is_last else contextlib.nullcontext():
             with torch.autocast("cuda", torch.bfloat16, enabled="autocast" in EDITS):
-                loss = F.cross_entropy(model(batch), labels.flatten())  # autocast no_sync checkpointing
+                loss = cross_entropy(model(batch), labels.flatten())  # autocast no_sync compile_loss
             loss.backward()
     if averages and "host_reads" in EDITS:
         largest = torch.stack([weight.grad.max() for weight in weights]).max().item()

@@ -9,6 +9,7 @@ import torch.distributed as dist
 from torch import nn
 from torch.distributed import _functional_collectives as collectives
 from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.tensor import DTensor, Shard
 from torch.utils.data import DataLoader, DistributedSampler
 
 RANK, RANKS = int(os.environ.get("RANK", 0)), int(os.environ.get("WORLD_SIZE", 1))
@@ -90,6 +91,33 @@ def ulysses():
     loader = DataLoader(data, batch_size=4, sampler=DistributedSampler(data, RANKS // 2, RANK // 2))
     train(Decoder(lambda *inputs: exchanged(attention(*(exchanged(x, 2, 1) for x in inputs)), 1, 2)),
           (batch.chunk(2, 1)[RANK % 2] for batch in loader))
+
+
+def translation():
+    """The model derives its decoder's 16 tokens from the labels. Its loader is rebuilt after use, as by Lightning."""
+    class Translator(nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.words = nn.Embedding(1000, 8)
+
+        def forward(self, source, labels):
+            return self.words(source).mean() * self.words(labels.roll(1, 1)).mean()
+
+    loader = DataLoader(list(zip(texts(64), texts(64, 16))), batch_size=4, num_workers=2)
+    next(iter(loader))
+    train(Translator(), DataLoader(loader.dataset, 4, num_workers=loader.num_workers,
+                                   prefetch_factor=loader.prefetch_factor))
+
+
+def resharded():
+    """DTensor moves the shards of the queries from the tokens to the heads."""
+    mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("dp", "tp"))
+
+    def attend(q, k, v):
+        by_tokens = DTensor.from_local(q, mesh["tp"], [Shard(1)])
+        return by_tokens.redistribute(mesh["tp"], [Shard(2)]).to_local().reshape(q.shape)
+
+    train(Decoder(attend), [texts()] * 6, mesh["dp"].get_group())
 
 
 def gathered():

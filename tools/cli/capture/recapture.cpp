@@ -131,15 +131,7 @@ void allow_new_captures(const Scenario& captured, const Library& library, Replic
   options.traits = traits_of_script(*recipe);
   options.capture = [=, &library](const Topology& topology, std::int64_t gpus,
                                   const std::string& label) {
-    try {
-      return captured_again(file, *recipe, topology, gpus, {}, library, label);
-    } catch (const Error& error) {
-      // The recorder reports only a message, which tools/python/stepcast_capture/session.py words.
-      Problem problem = error.problems().front();
-      if (problem.message.find("starts no process group") == std::string::npos) throw;
-      problem.code = kNoProcessGroupCode;
-      throw Error(error.kind(), {std::move(problem)});
-    }
+    return captured_again(file, *recipe, topology, gpus, {}, library, label);
   };
 }
 

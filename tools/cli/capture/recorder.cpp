@@ -12,6 +12,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
 #include "sim/predict/load/load_capture.h"
+#include "sim/question/replica_search.h"
 #include "tools/cli/capture/user_command.h"
 #include "tools/preload/protocol.h"
 
@@ -94,9 +95,14 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
                       ", and without a training step: " + reason);
   }
   const JsonValue outcome = parse_json(ending.outcome, "the recorder's outcome").root();
+  // Only a search needs to know why a repeated capture has failed.
   if (const auto message = outcome.member("message"))
-    isolated.fail(ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
-                  *message->as_string());
+    isolated.fail(
+        ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
+        *message->as_string(),
+        run.recipe.command.is_quiet && outcome.member("problem")->as_string() == kNoProcessGroupCode
+            ? kNoProcessGroupCode
+            : "");
   run.recipe.python = *outcome.member("python")->as_string();
   std::vector<std::string> files = isolated.files_read();
   run.recipe.inputs = inputs_among(files, start,

@@ -274,9 +274,11 @@ std::vector<std::string> IsolatedRun::files_read() const {
   return paths_in(scratch_.folder() / preload::kReadsFile);
 }
 
-void IsolatedRun::fail(const Ending& ending, ErrorKind kind, const std::string& message) const {
+void IsolatedRun::fail(const Ending& ending, ErrorKind kind, const std::string& message,
+                       std::string_view code) const {
   print_output(ending.withheld_output);
-  if (!ending.has_run_out_of_space) throw Error(kind, message + ending.advice);
+  if (!ending.has_run_out_of_space)
+    throw Error(kind, {Problem{.message = message + ending.advice, .code = code}});
   abort_for_full_disk();
 }
 

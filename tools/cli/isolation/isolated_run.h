@@ -60,8 +60,9 @@ class IsolatedRun {
   std::vector<std::string> files_read() const;
 
   /// Throws Error(kind) for a command that has failed, or Abort if a full disk was the cause. First
-  /// prints the output that a quiet command has withheld.
-  [[noreturn]] void fail(const Ending& ending, ErrorKind kind, const std::string& message) const;
+  /// prints the output that a quiet command has withheld. `code` is that of Problem.
+  [[noreturn]] void fail(const Ending& ending, ErrorKind kind, const std::string& message,
+                         std::string_view code = {}) const;
 
  private:
   [[noreturn]] void abort_for_full_disk() const;

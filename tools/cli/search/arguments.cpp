@@ -117,7 +117,9 @@ void SearchArguments::declare(Options& options) {
            "value in USD of finishing one day earlier (default among clusters: 24, or 0.1 % of the "
            "cost if that is more; with --goal rent: 0)")
       .number_in(0, 1e12);
-  options.add("--exhaustive", exhaustive, "simulate every plan that fits in memory");
+  options.add(
+      "--exhaustive", exhaustive,
+      "simulate every plan that fits in memory; for a script, capture every GPU generation");
   declare_outputs(options);
   for (Option& option : options.all())
     if (is_listed(option.names, "--json --launch")) option.excludes(why_option);

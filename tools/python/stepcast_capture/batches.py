@@ -22,6 +22,7 @@ BATCH_NAMES = ("input_ids", "tokens", "idx", "pixel_values", "input_features", "
 ATTENTION = re.compile(r"attention|flex|attn")
 LOOKUPS = ("aten.embedding", "aten.index_select", "aten.index")
 MAX_LEVELS = 4  # how deeply an input may be nested in lists and dicts
+LEAST_VOCABULARY = 1000  # A smaller table may hold token types or relative positions.
 MAX_VIEWS = 4  # A concatenation of more tensors is taken to collate samples.
 
 
@@ -78,6 +79,9 @@ class ModelCall:
     sequences: int = 0  # the sequences whose boundaries its inputs mark
     repeats: str = ""  # why a sample may have several rows
     input_hash: str = ""  # set only until the first forward pass with gradients
+    # The addresses of the IDs that look like other sequences of the same samples, such as a decoder's targets.
+    other_sequences: set[tuple[int, int]] = dataclasses.field(default_factory=set)
+    is_encoder_decoder: bool = False  # whether the configuration of a Transformers model says so
     gemm_rows: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
 
     def add_lookup(self, table: Tensor, ids: Tensor) -> None:
@@ -85,13 +89,24 @@ class ModelCall:
         if self.is_integer and ids.numel() == self.shape[0] and _place(ids)[0] == next(iter(self.elements))[0]:
             self.column_tables.add(_place(table))
             self.has_features |= len(self.column_tables) > 1
+        if self.is_integer and len(self.shape) == ids.dim() == 2 and table.shape[0] >= LEAST_VOCABULARY and \
+                ids.shape[0] == self.shape[0] and 1 < ids.shape[1] != self.shape[1] and \
+                next(iter(self.elements)) in self.tables and _place(ids)[0] != next(iter(self.elements))[0]:
+            self.other_sequences.add(_place(ids))
+
+    def _text_places(self) -> list[tuple[int, int]]:
+        first = next(iter(self.elements))
+        return [place for place in self.elements
+                if place == first or first in self.tables and self.tables.get(place) == self.tables[first]]
 
     def texts(self) -> list[int]:
         """Returns the token counts of the batch input and of every other input that indexes the same embedding
         table."""
-        first = next(iter(self.elements))
-        return [count for place, count in self.elements.items()
-                if place == first or first in self.tables and self.tables.get(place) == self.tables[first]]
+        return [self.elements[place] for place in self._text_places()]
+
+    def has_uncounted_text(self) -> bool:
+        counted = self._text_places()
+        return len(counted) == 1 and (self.is_encoder_decoder or bool(self.other_sequences - set(counted)))
 
 
 def _place(tensor: Tensor) -> tuple[int, int]:
@@ -148,6 +163,9 @@ class Batches:
                                   not batch.is_floating_point() and not batch.is_complex(), model.training)
         self._current.elements = {_place(tensor): tensor.numel() for name, tensor in inputs
                                   if not tensor.is_floating_point() and (tensor is batch or "decoder" not in name)}
+        configuration = getattr(getattr(model, "module", model), "config", None)
+        self._current.is_encoder_decoder = getattr(type(configuration), "model_type", None) is not None and \
+            getattr(configuration, "is_encoder_decoder", False) is True
         self._calls.append(self._current)
         with _disable_current_modes():
             self._read_rows(self._current, batch, [tensor for _, tensor in inputs[1:]])
@@ -213,6 +231,8 @@ class Batches:
         batch.loader = next((loader for loader, _ in self._loaders.most_common(1)), None)
         if calls:
             batch.rows = self._of_model(calls).samples
+            if batch.tokens and any(call.has_uncounted_text() for call in calls):
+                batch.tokens_doubt = "the model also embeds a second sequence for each sample, such as a decoder's"
             batch.layer_rows = sum(rows for call in calls for rows, _ in call.gemm_rows.most_common(1))
             batch.sequences = sum(call.sequences for call in calls) if all(call.sequences for call in calls) else 0
             if batch.samples == self._drawn[-1] or batch.samples != batch.rows:

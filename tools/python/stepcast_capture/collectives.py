@@ -102,7 +102,8 @@ class Collectives:
         if not self._recorder.log.is_on_device(tensors_in(args[:1])[0]):
             return func(*args, **kwargs)
         result = self._recorder.run_unrecorded(func, args, kwargs)
-        group = named["group_name"]
+        # DTensor's all-to-all waits for its result, whereas the functional collectives leave that to wait_tensor.
+        group, named["async_op"] = named["group_name"], func.namespace != "_dtensor"
         self._exchange(kind, dist.distributed_c10d._resolve_process_group(group) if isinstance(group, str) else group,
                        tensors_in(args[:1]), tensors_in([result]), named)
         return result
@@ -221,6 +222,18 @@ class Collectives:
             self.has_joined = True
             call.original("fake", store=dist.HashStore(), rank=self._settings.rank, world_size=self._settings.gpus)
 
+        @replaces(c10d, "broadcast_object_list")
+        def broadcast_through_files(call: Call, object_list: list[Any], src: int | None, group: Any,
+                                    group_src: int | None) -> None:
+            if c10d._rank_not_in_group(group):
+                return call()
+            ranks = dist.get_process_group_ranks(group or dist.group.WORLD)
+            source = (src or 0) if group_src is None else ranks[group_src]
+            if not self.mailbox.broadcast_objects(object_list, source, ranks):
+                self._recorder.findings.guessed(f"was broadcast by rank {source}, which is not captured",
+                                                "this rank's own")
+            call(src=self._settings.rank, group_src=None)  # Acting as the source records the same collectives.
+
         def reduce_bucket(group: Any, bucket: Any) -> Any:
             """A DDP communication hook that all-reduces a bucket. It replaces DDP's built-in reduction, which needs a
             future that holds the result; a fake process group does not return such a future."""
@@ -239,6 +252,7 @@ class Collectives:
         reduce_bucket.__annotations__ = {}  # DDP would reject annotations that differ from its own types.
         for module in (dist, dist.device_mesh):
             replace(module, init_process_group=c10d.init_process_group)
+        replace(dist, broadcast_object_list=c10d.broadcast_object_list)
         for module in (dist, c10d):
             replace(module, is_nccl_available=returning(True))
         # Disable _set_pg_timeout(), which refers to ProcessGroupNCCL. CPU builds of PyTorch lack that class.

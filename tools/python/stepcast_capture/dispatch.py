@@ -16,7 +16,7 @@ from stepcast_capture.call_site import CallSites, source_line
 from stepcast_capture.guesses import Findings
 from stepcast_capture.host_weights import HostWeights
 from stepcast_capture.log import Log
-from stepcast_capture.recorder import Arguments, Keywords, Recorder, dispatches_itself
+from stepcast_capture.recorder import Arguments, Keywords, Recorder, dispatches_itself, is_collective
 from stepcast_capture.settings import UNSUPPORTED, fail
 from stepcast_capture.stand_in import unsupported
 from stepcast_capture.values import is_fake, tensors_in
@@ -73,7 +73,7 @@ class FakeGpu(Recorder):
             return func(*args, **kwargs)
         if isinstance(func, torch._ops.HigherOrderOperator):
             return self._higher_order(func, types, args, kwargs)
-        if "c10d" in func.namespace and self.run_collective:
+        if is_collective(func) and self.run_collective:
             return self.run_collective(func, args, kwargs)
         # Decompose composite operators. With autograd off, PyTorch passes them here undecomposed.
         if _is_composite(func):

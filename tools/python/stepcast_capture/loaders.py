@@ -12,6 +12,8 @@ from torch.utils.data._utils import collate, worker
 from stepcast_capture.patching import Call, member, replaces
 from stepcast_capture.pinned import pin
 
+IN_THIS_PROCESS = {"num_workers": 0, "pin_memory": False, "persistent_workers": False, "timeout": 0}
+
 
 @contextlib.contextmanager
 def _as_worker(info: Any) -> Iterator[None]:
@@ -25,15 +27,18 @@ def _as_worker(info: Any) -> Iterator[None]:
 def install() -> None:
     @replaces(torch.utils.data.DataLoader, "__iter__")
     def iterate_without_workers(call: Call, self: Any) -> Any:
-        has_workers = self.num_workers > 0 or vars(self).get("_had_workers", False)
-        pins = self.pin_memory or vars(self).get("_pinned_memory", False)
-        vars(self).update(num_workers=0, pin_memory=False, persistent_workers=False, timeout=0,
-                          _had_workers=has_workers, _pinned_memory=pins)
+        # The loader gets its settings back, since Lightning and Accelerate build other loaders from them.
+        settings = {name: getattr(self, name) for name in IN_THIS_PROCESS}
+        has_workers, pins = settings["num_workers"] > 0, settings["pin_memory"]
         info = worker.WorkerInfo(id=0, num_workers=1, seed=0, dataset=self.dataset) if has_workers else None
-        with _as_worker(info):
-            if has_workers and self.worker_init_fn:
-                self.worker_init_fn(0)
-            batches = call()
+        vars(self).update(IN_THIS_PROCESS)
+        try:
+            with _as_worker(info):
+                if has_workers and self.worker_init_fn:
+                    self.worker_init_fn(0)
+                batches = call()
+        finally:
+            vars(self).update(settings)
         if isinstance(batches, torch.utils.data.dataloader._BaseDataLoaderIter):
             batches.worker_info, batches.pins = info, pins
         return batches

@@ -16,7 +16,7 @@ import torch
 import torch.distributed as dist
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
-from stepcast_capture import devices, launchers, libraries
+from stepcast_capture import devices, launchers, pretrained
 from stepcast_capture.call_site import source_line
 from stepcast_capture.patching import Call, after_import, replace, replaces
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail, say, wait_for_the_end, write_at_once
@@ -76,7 +76,7 @@ class RealRun:
 
         for module in (dist, dist.device_mesh):
             replace(module, init_process_group=dist.distributed_c10d.init_process_group)
-        libraries.skip_downloads()
+        pretrained.install()
         replaces(torch, "save")(self._untimed)
         after_import("safetensors.torch", lambda module: replaces(module, "save_file")(self._untimed))
         after_import("torch.distributed.checkpoint.state_dict_saver",

@@ -44,6 +44,10 @@ def dispatches_itself(kind: Any) -> bool:
     return kind is not FakeTensor and kind.__torch_dispatch__ is not torch.Tensor.__torch_dispatch__
 
 
+def is_collective(func: Any) -> bool:
+    return "c10d" in func.namespace or func.namespace == "_dtensor" and func._opname == "shard_dim_alltoall"
+
+
 def named_arguments(func: Any, args: Arguments, kwargs: Keywords) -> Keywords:
     return {**dict(zip(_schema_of(func)[0], args)), **kwargs}
 
@@ -162,7 +166,7 @@ class RealCpu(Recorder):
         if isinstance(func, torch._ops.HigherOrderOperator):
             with self:
                 return args[0](*args[1:], **kwargs) if func.__name__ == "inductor_compiled_code" else NotImplemented
-        if "c10d" in func.namespace and self.run_collective:
+        if is_collective(func) and self.run_collective:
             return self.run_collective(func, args, kwargs)
         result, inputs = func(*args, **kwargs), tensors_in((*args, *kwargs.values()))
         if all(map(is_plain_cpu_tensor, inputs)):

@@ -111,7 +111,7 @@ class Session:
 
     def _reject(self, code: str, text: str, source: str) -> None:
         if not self._settings.force:
-            fail(f"{source}: {text}; --force captures it as it is")
+            fail(f"{source}: {text}; --force captures it as it is", problem=code)
         self._findings.warn(code, text, source)
 
     def _on_model_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:

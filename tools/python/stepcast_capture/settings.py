@@ -43,6 +43,7 @@ class Settings:
     has_own_capability: bool = False
     port: int = 29500
     standard_input: str = ""  # for `python -`, the file in which the program from stdin has been saved
+    main_folder: str = ""  # the `folder` of rank 0, in a process that has another one
     rank: int = -1  # this process's rank, or -1 in the parent process that starts the ranks
 
     @property
@@ -102,5 +103,6 @@ def conclude(**outcome: Any) -> NoReturn:
         wait_for_the_end()
 
 
-def fail(message: str, exit_code: int = BAD_INPUT) -> NoReturn:
-    conclude(code=exit_code, message=message.encode(errors="replace").decode())
+def fail(message: str, exit_code: int = BAD_INPUT, problem: str = "") -> NoReturn:
+    """Ends the capture with an error. `problem` is a code by which stepcast can tell the cause."""
+    conclude(code=exit_code, problem=problem, message=message.encode(errors="replace").decode())
