@@ -19,7 +19,8 @@ OperatorKind kind_of_operator(std::string_view name) {
                 "aten.*_attention_backward aten._foreach_* "
                 "aten._amp_* aten._cudnn_* aten._thnn_* aten.mkldnn_* aten._fft_* aten._linalg_* "
                 "aten._cdist_* "
-                "aten._ctc_* aten.sort aten.topk aten.nonzero aten._unique* aten._embedding_bag*");
+                "aten._weight_norm_* aten._ctc_* aten.sort aten.topk aten.nonzero aten._unique* "
+                "aten._embedding_bag*");
   return name.starts_with("aten.") && !is_library_call ? kFusable : kOpaque;
 }
 

@@ -63,7 +63,8 @@ class SiteReader {
                    .unwrapped = text(fields, "unwrapped"),
                    .before_ddp = {},
                    .compiles_forward = fields.boolean("compiles_forward", false),
-                   .has_flat_parameters = fields.boolean("has_flat_parameters", false)};
+                   .has_flat_parameters = fields.boolean("has_flat_parameters", false),
+                   .takes_arrays = fields.boolean("takes_arrays", false)};
     if (const auto before = fields.child("before_ddp")) {
       Fields own(*before, fields.problems());
       site.before_ddp = script_name(own);

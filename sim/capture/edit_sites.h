@@ -50,6 +50,7 @@ struct ModelSite {
   /// Whether compile() would have no effect, so that forward() must be passed to torch.compile.
   bool compiles_forward = false;
   bool has_flat_parameters = false;  ///< whether FSDP1 wraps it without use_orig_params
+  bool takes_arrays = false;         ///< whether its inputs are NumPy arrays
   std::vector<BlockList> blocks = {};
 };
 

@@ -66,6 +66,73 @@ TEST(Detection, AGradientPenaltyRulesOutCompilationAndSdpa) {
     for (const char* rule : {"compile", "sdpa"}) EXPECT_FALSE(found(rule, "decoder-none", penalty));
 }
 
+/// Returns the step of a stored record after the edit of `rule`.
+EditableStep rewritten(std::string_view rule, const std::string& name, const Plant& plant) {
+  RankRecord rank = load_record(stored_script(name).recorded->origin.file).ranks[0];
+  plant(rank);
+  EditableStep step(std::move(rank));
+  found(rule, name, plant).value().rewrite(step);
+  step.commit();
+  return step;
+}
+
+TEST(Detection, CompilationIsPricedOnlyForTheCodeThatItNames) {
+  const Plant nothing = [](RankRecord&) {};
+  EXPECT_EQ(found("compile", "fsdp-none", nothing).value().edit.changes.at(0).arguments.at(0),
+            "for block in model.blocks: block.compile()");
+  const EditableStep blocks = rewritten("compile", "fsdp-none", nothing);
+  EXPECT_FALSE(blocks.has("gelu gelu_backward"));
+  for (const char* outside : {"embedding", "_log_softmax", "_log_softmax_backward_data"})
+    EXPECT_TRUE(blocks.has(outside)) << outside;
+  const EditableStep loss = rewritten("compile_loss", "fsdp-none", nothing);
+  EXPECT_FALSE(loss.has("_log_softmax _log_softmax_backward_data"));
+  EXPECT_TRUE(loss.has("gelu") && loss.has("gelu_backward"));
+  // The activations now run in a second model, for which the script has no name.
+  EXPECT_TRUE(rewritten("compile", "decoder-host_reads",
+                        in_each("aten.gelu",
+                                [](RecordedOperator& op) {
+                                  op.arguments.push_back({"model", {1}});
+                                }))
+                  .has("gelu"));
+}
+
+TEST(Detection, CompilationStatesWhatItNeeds) {
+  const auto with_model = [](bool ModelSite::*flag) {
+    return found("compile", "ddp-none",
+                 [=](RankRecord& rank) { rank.sites.models[0].*flag = true; })
+        .value();
+  };
+  EXPECT_NE(with_model(&ModelSite::has_flat_parameters).edit.how.find("use_orig_params=True"),
+            std::string::npos);
+  EXPECT_EQ(with_model(&ModelSite::compiles_forward).edit.changes.at(0).arguments.at(0),
+            "model.module.forward = torch.compile(model.module.forward)");
+  EXPECT_FALSE(with_model(&ModelSite::takes_arrays).rewrite);
+  const Plant reads_in_checkpoint = [](RankRecord& rank) {
+    const auto recomputed = std::ranges::find_if(rank.step, [](const StepEntry& entry) {
+      const auto* const op = std::get_if<RecordedOperator>(&entry);
+      return op && op->phase == Phase::kRecompute;
+    });
+    rank.step.insert(recomputed + 1, StreamCall{StreamCall::Kind::kSyncStream});
+  };
+  EXPECT_FALSE(found("compile", "decoder-checkpointing", reads_in_checkpoint).value().rewrite);
+  EXPECT_FALSE(found("compile", "ddp-none", [](RankRecord& rank) {
+    rank.header.warnings.push_back({.code = "compiled_nothing"});
+  }));
+}
+
+TEST(Detection, ARecordWithoutNamesGetsTheSameEditsWithoutAPatch) {
+  const Plant older = [](RankRecord& rank) {
+    rank.sites.models.clear();
+    rank.sites.passes.clear();
+  };
+  for (const char* rule : {"autocast", "tf32", "channels_last", "compile"}) {
+    const Finding finding =
+        found(rule, rule[0] == 'c' ? "images-none" : "decoder-none", older).value();
+    EXPECT_TRUE(finding.rewrite && finding.edit.changes.empty() && !finding.edit.sources.empty())
+        << rule;
+  }
+}
+
 TEST(Detection, TheLargerPeakOfAnotherStepIsKept) {
   RankRecord rank = load_record(stored_script("decoder-none").recorded->origin.file).ranks[0];
   const Bytes huge(std::int64_t{1} << 36);

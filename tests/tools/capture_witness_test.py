@@ -113,6 +113,12 @@ class Errors(Witnesses):
         (self.folder / "four.py").write_text("import torch\ncount = torch.cuda.device_count()\nassert count == 4\n")
         self.assert_refused(self.capture("four.py", 0), 3, "sees 1 GPU; if it needs more, add --gpus N")
 
+    def test_the_error_of_a_process_that_trains_is_reported_although_its_parent_ignores_it(self) -> None:
+        (self.folder / "ignoring.py").write_text(
+            "import multiprocessing, torch\ndef train():\n    torch.nn.Linear(2, 2).cuda()(torch.ones(2).cuda())\n"
+            "    raise OSError('the cause')\nchild = multiprocessing.Process(target=train)\nchild.start()\nchild.join()\n")
+        self.assert_refused(self.capture("ignoring.py", 1), 3, "ignoring.py:4: rank 0 failed", "OSError: the cause")
+
     def test_triton_is_to_be_installed_and_not_replaced(self) -> None:
         (self.folder / "kernels.py").write_text("raise ModuleNotFoundError(name='triton')")
         self.assert_refused(self.capture("kernels.py", 1), 3, "Install Triton")

@@ -124,6 +124,18 @@ void keep_original_parameters(Edit& edit, const EditableStep& step) {
     edit.changes.insert(edit.changes.end(), keyword.changes.begin(), keyword.changes.end());
 }
 
+/// With dynamic shapes, Inductor of PyTorch 2.10 can generate an invalid slice of the workspace for
+/// its fused row and column reductions, and the second step then fails.
+void avoid_mixed_reductions(Edit& edit, const EditableStep& step) {
+  if (!step.header().torch.starts_with("2.10.") || !step.header().has_warning("steps_differ"))
+    return;
+  const std::string code = "torch._inductor.config.triton.mix_order_reduction = False";
+  const SourceLocation before = edit.changes.front().lines.front();
+  insert_code(edit, before, code, "import torch._inductor.config");
+  edit.how += " Also import torch._inductor.config and set `" + code +
+              "`, since that fusion can crash PyTorch 2.10 when shapes vary.";
+}
+
 std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   // Skip steps that are already compiled or cannot be: Dynamo does not trace recurrent layers or
   // sparse tensors. If the script's own torch.compile has no effect, a warning says so.
@@ -131,6 +143,11 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
       step.has("sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") || has_double_backward(step))
     return {};
   const ModelSite* const model = named_model(step);
+  if (model && model->takes_arrays)
+    return Finding{{.sources = step.rank().sites.model_calls,
+                    .change = "pass tensors to the model, and then compile it",
+                    .how = "It gets NumPy arrays, on whose conversion torch.compile can fail.",
+                    .numerics = Numerics::kRounding}};
   CompiledModules compiled{.only_blocks =
                                (step.has("fsdp.*") || breaks_graph_in_checkpoint(step)) &&
                                !(model && model->blocks.empty())};
@@ -148,6 +165,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
                     : compiled.only_blocks ? "compile each block"
                                            : "");
   if (has_flat_parameters) keep_original_parameters(edit, step);
+  if (!edit.changes.empty() && !statements.empty()) avoid_mixed_reductions(edit, step);
   if (breaks_graph_in_checkpoint(step)) {
     edit.caveat =
         "The blocks read values from the GPU, which breaks their graphs, so time it first.";

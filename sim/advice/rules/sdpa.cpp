@@ -358,10 +358,14 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
   Edit edit{.sources = heaviest_first(step, weights),
             .change = "F.scaled_dot_product_attention(q, k, v, ...)",
             .numerics = Numerics::kRounding};
+  const std::string in_library = !edit.sources.empty() && edit.sources[0].is_in_library()
+                                     ? "Override the code in " + edit.sources[0].library_file + ". "
+                                     : "";
   if (std::ranges::any_of(found, &Attention::is_math_backend)) {
     edit.change = "let SDPA use a fused backend";
     edit.how =
-        "It has fallen back to its math backend. Pass 4-D tensors with equally many heads, and "
+        in_library +
+        "SDPA has fallen back to its math backend. Pass 4-D tensors with equally many heads, and "
         "make the last dimension of each and of attn_mask contiguous.";
   } else if (std::ranges::any_of(found, &Attention::averages_heads)) {
     edit.change = "need_weights=False for MultiheadAttention";
@@ -379,9 +383,7 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
           {"insert", {inner.before}, {inner.name + ".set_attn_implementation(\"sdpa\")"}}};
     }
   } else {
-    edit.how = sdpa_arguments(found);
-    if (!edit.sources.empty() && edit.sources[0].is_in_library())
-      edit.how = "Override the code in " + edit.sources[0].library_file + ". " + edit.how;
+    edit.how = in_library + sdpa_arguments(found);
     if (!is_model_compiled(step)) edit.changes = rewriting_changes(step, found);
     if (std::ranges::any_of(found, [](const Attention& each) { return each.mask.has_value(); }))
       edit.caveat = "A query whose keys are all masked gets zeros.";

@@ -71,25 +71,26 @@ class CallSites:
         self._site = functools.cache(CallSite)
 
     def here(self) -> CallSite:
-        innermost = outermost = None
+        calls: list[FrameType] = []  # the running calls of modules, the innermost first
         has_gradients = torch.is_grad_enabled()
         frame: FrameType | None = sys._getframe(1)
         while frame:
             if frame.f_code is MODULE_CALL:
-                innermost, outermost = innermost or frame, frame
+                calls.append(frame)
             # torch.compile runs a training graph inside an autograd.Function, where torch.is_grad_enabled() is False
             # although gradients will be computed. Detect this case by that function's forward() frame.
             elif not has_gradients and frame.f_code.co_name == "forward":
                 has_gradients = frame.f_code.co_filename.endswith("runtime_wrappers.py")
             frame = frame.f_back
-        in_backward = torch._C._current_graph_task_id() != -1
+        in_backward, outermost = torch._C._current_graph_task_id() != -1, calls[-1] if calls else None
         # Report each model call only once. Store a marker in the frame instead of remembering the frame, because a
         # reference to it would keep its tensors alive.
         if outermost and not in_backward and SEEN not in outermost.f_locals:
             outermost.f_locals[SEEN] = True
             self._enter_model(outermost.f_locals, source_line(outermost))
         self.in_model_with_gradients = bool(outermost) and has_gradients
-        module = self._paths.get(innermost.f_locals["self"], "") if innermost else ""
+        # A module that forward() creates, as it may for the loss, has no path and counts as a part of its caller.
+        module = next(filter(None, (self._paths.get(call.f_locals["self"]) for call in calls)), "")
         return self._site(self._phase(in_backward), module, source_line())
 
     def in_other_thread(self, source: str) -> CallSite:

@@ -64,10 +64,11 @@ class EditSites:
         if site not in self._constructors and len(self._constructors) < MAX_CONSTRUCTORS:
             self._constructors.append(site)
 
-    def add_model_call(self, model: Any, line: str, trained_elements: int, kwargs: dict[str, Any], step: int) -> None:
+    def add_model_call(self, model: Any, line: str, trained_elements: int, args: tuple[Any, ...],
+                       kwargs: dict[str, Any], step: int) -> None:
         forward = direct_caller_of_forward()
         line = source_line(forward.f_back) if forward else line
-        self._running_model = self._models.index_of(model, forward)
+        self._running_model = self._models.index_of(model, forward, [*args, *kwargs.values()])
         self._passes.add_model_call(model)
         if trained_elements and line not in self._model_calls:
             self._lacks_sdpa |= any(not getattr(type(each), "_supports_sdpa", True) for each in model.modules())

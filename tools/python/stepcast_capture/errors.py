@@ -17,6 +17,8 @@ HIDDEN_FILES = re.compile("|".join([
 ADVICE = (
     (r"^(FileNotFound|NotADirectory|LocalEntryNotFound|OfflineModeIsEnabled)",
      "The script needs its tokenizer and a little of its data on this machine"),
+    (r"^(TorchRuntimeError|BackendCompilerFailed|InductorError)",
+     "torch.compile has failed here; if it also does so on a GPU, keep this code out of the compiled function"),
     (r"libcuda|NVML|nvidia-smi|pynvml|cuInit|CUDA driver|NVIDIA driver|nvcc|CUDA_HOME",
      "The script asks the GPU's driver or compiler directly, which capture does not have; turn that option off"),
     (r"FakeTensor|fake tensor|meta tensor|Meta\b|data_ptr|__cuda_array_interface__|dlpack",

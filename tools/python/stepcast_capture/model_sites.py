@@ -72,13 +72,15 @@ class ModelSites:
             self._before_ddp[module] = script_names.before_this_statement(module)
             call()
 
-    def index_of(self, model: Module, forward: Any) -> int:
+    def index_of(self, model: Module, forward: Any, inputs: list[Any]) -> int:
         """Returns the index of an outermost module in header(). `forward` is direct_caller_of_forward()."""
         owner = script_names.self_of(forward) if forward else None
         model = owner if isinstance(owner, torch.nn.Module) else model
         if model not in self._indices and len(self._sites) < MAX_MODELS:
             self._indices[model] = len(self._sites)
             self._sites.append(self._described(model, is_called=model is not owner))
+            if any(type(each).__module__ == "numpy" and getattr(each, "ndim", 0) for each in inputs):
+                self._sites[-1]["takes_arrays"] = True
         return self._indices.get(model, MAX_MODELS)
 
     def header(self) -> list[dict[str, Any]]:

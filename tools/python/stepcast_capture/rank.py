@@ -4,6 +4,7 @@ from __future__ import annotations
 import dataclasses
 import faulthandler
 import io
+import multiprocessing.process
 import os
 import random
 import sys
@@ -11,7 +12,7 @@ from typing import Any, NoReturn
 
 from stepcast_capture import bypasses, caches, errors, fast_imports, launchers, native, releases, stand_in, trackers
 from stepcast_capture.command import program_of
-from stepcast_capture.patching import after_import
+from stepcast_capture.patching import Call, after_import, replaces
 from stepcast_capture.settings import Settings, fail, say
 
 
@@ -53,6 +54,18 @@ class Rank:
         fail(errors.message_of(error, f"rank {self._settings.rank} failed{progress}",
                                "" if is_real else stand_in.advice_for(error) or errors.advice_for(error)))
 
+    def _report_errors_of_children(self) -> None:
+        """Reports the error of a process that the script has started in order to train. Its parent may ignore it."""
+        @replaces(multiprocessing.process.BaseProcess, "run")
+        def run_and_report(call: Call) -> None:
+            is_helper = self._session and self._session.has_begun
+            try:
+                call()
+            except Exception as error:
+                if is_helper or not (self._session and self._session.has_begun):
+                    raise
+                self._on_error(error)
+
     def run(self) -> None:
         settings, program = self._settings, program_of(sys.argv[1:], self._settings.standard_input)
         settings.standard_input = ""
@@ -64,6 +77,7 @@ class Rank:
             sys.stdout.reconfigure(line_buffering=True)
         random.seed(0)
         launchers.install(settings, program)
+        self._report_errors_of_children()
         trackers.turn_off(settings.folder)
         bypasses.install(settings.folder)
         # Use an empty cache, so that Inductor generates its kernels again and the recorder can intercept them.

@@ -122,7 +122,7 @@ class Session:
         # Ignore calls before the first step has ended, which may only evaluate the model or print its summary.
         if self.steps.finished:
             with _disable_current_modes():
-                self._edit_sites.add_model_call(model, line, trained_elements, kwargs, len(self.steps.finished))
+                self._edit_sites.add_model_call(model, line, trained_elements, args, kwargs, len(self.steps.finished))
         self._batches.add_call(model, args, kwargs, line)
 
     def _on_operator(self, operator: Operator, inputs: list[Any], outputs: list[Any]) -> None:
