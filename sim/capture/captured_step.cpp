@@ -269,7 +269,9 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
   add_batch(first, degrees, stated, facts);
   add_arithmetic(record, facts);
   facts.remark = count_text(static_cast<double>(facts.parameters)) + " parameters" +
-                 (first.parameters_are_per_rank ? " per rank" : "");
+                 (!first.parameters_are_per_rank ? ""
+                  : degrees.stages > 1           ? " per tensor-parallel rank of all stages"
+                                                 : " per rank");
   facts.description = facts.remark + ", ";
   if (facts.trainable_parameters != facts.parameters)
     facts.description += count_text(static_cast<double>(facts.trainable_parameters)) + " trained, ";

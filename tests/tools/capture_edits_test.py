@@ -182,6 +182,22 @@ class Edits(unittest.TestCase):
             exec(self.edited(loop, ("no_sync", "ab", "net")), {"net": net, "count": 0, "step": lambda: events.append("step")})
             self.assertEqual(events, [False, False, False, True, "step"] * 2, loop)
 
+    def test_a_loop_over_weights_becomes_foreach_calls_with_the_same_results(self) -> None:
+        start = ("import torch\ntorch.manual_seed(0)\ndecay = 0.9\n"
+                 "weights, means = ({name: torch.randn(name) for name in (2, 3, 4)} for _ in range(2))\n")
+        end = "print([mean.round(decimals=4).tolist() for mean in means.values()])\n"
+        loops = ("for mean, weight in zip(means.values(), weights.values()):\n"
+                 "    mean.detach().mul_(decay).add_(weight, alpha=1 - decay)  # a\n"
+                 "for name in weights:\n    if name > 2:\n"
+                 "        means[name].sub_((1 - decay) * (means[name] - weights[name].data))  # b\n")
+        edited = self.edited(start + loops + end, ("foreach", "ab"))
+        self.assertEqual(edited.count("torch._foreach_"), 5)
+        original, changed = subprocess.run([PYTHON, "-c", start + loops + end + edited], capture_output=True, text=True,
+                                           check=True).stdout.splitlines()
+        self.assertEqual(original, changed)
+        for body in ("total += p.sum()", "p.add_(torch.randn(3))", "p.mul_(1 / p)"):
+            self.assertIn("no known equivalent", self.edited(f"for p in ps:\n    {body}  # a\n", ("foreach", "a")))
+
     def test_a_compiled_loss_gets_its_inputs_and_returns_what_is_used_later(self) -> None:
         edited = self.edited("import torch\ndef loss(logits, y):\n    p = logits.log_softmax(-1)  # a\n"
                              "    total = p[y].sum() / SIZE  # b\n    return total\n", ("compile", "ab", "fused"))

@@ -138,9 +138,11 @@ void avoid_mixed_reductions(Edit& edit, const EditableStep& step) {
 
 std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   // Skip steps that are already compiled or cannot be: Dynamo does not trace recurrent layers or
-  // sparse tensors. If the script's own torch.compile has no effect, a warning says so.
+  // sparse tensors, and breaks its graph at each SyncBatchNorm. If the script's own torch.compile
+  // has no effect, a warning says so.
   if (is_model_compiled(step) || step.header().has_warning("compiled_nothing") ||
-      step.has("sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") || has_double_backward(step))
+      step.has("batch_norm_stats sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") ||
+      has_double_backward(step))
     return {};
   const ModelSite* const model = named_model(step);
   if (model && model->takes_arrays)

@@ -99,14 +99,20 @@ std::optional<Finding> find_loop_over_weights(const EditableStep& step, const Re
     kernels += std::ssize(loop);
     for (const Position at : loop) ++counts[step.op(at).source];
   }
-  return Finding{
-      {.sources = heaviest_first(step, counts),
-       .change = "torch._foreach_* instead of " + counted(kernels, "kernel"),
-       .how = "Pass all weights as lists, as to torch._foreach_lerp_() or torch._foreach_norm().",
-       .numerics = Numerics::kRounding},
-      [loops](EditableStep& edited) {
-        for (const WeightLoop& loop : loops) use_foreach(edited, loop);
-      }};
+  Edit edit{
+      .sources = heaviest_first(step, counts),
+      .change = "torch._foreach_* instead of " + counted(kernels, "kernel"),
+      .how = "Pass all weights as lists, as to torch._foreach_lerp_() or torch._foreach_norm().",
+      .numerics = Numerics::kRounding};
+  if (!edit.sources.empty()) {  // A patch covers the file with most of the kernels.
+    ScriptChange& change = edit.changes.emplace_back(ScriptChange{"foreach", edit.sources});
+    std::erase_if(change.lines, [&](const SourceLocation& source) {
+      return source.file != edit.sources[0].file;
+    });
+  }
+  return Finding{edit, [loops](EditableStep& edited) {
+                   for (const WeightLoop& loop : loops) use_foreach(edited, loop);
+                 }};
 }
 
 }  // namespace

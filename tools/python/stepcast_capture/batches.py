@@ -218,6 +218,16 @@ class Batches:
             self._current.has_features |= "embedding_bag" in name
             if name in LOOKUPS and len(inputs) == 2 and inputs[0].is_floating_point():
                 self._current.add_lookup(*inputs)
+            elif name.startswith("inductor.") and "embedding" in name:
+                self._add_compiled_lookup(self._current, inputs)
+
+    @staticmethod
+    def _add_compiled_lookup(call: ModelCall, inputs: list[Tensor]) -> None:
+        """Takes a fused kernel's largest matrix to be the table that it indexes, if it has only one tensor of IDs."""
+        ids = [tensor for tensor in inputs if tensor.dtype in (torch.int32, torch.int64)]
+        tables = [tensor for tensor in inputs if tensor.is_floating_point() and tensor.dim() == 2]
+        if len(ids) == 1 and tables:
+            call.add_lookup(max(tables, key=torch.numel), ids[0])
 
     def inference_lines(self) -> list[str]:
         """Returns the source line of each call in this step that ran a trainable model without gradients."""

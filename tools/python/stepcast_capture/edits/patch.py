@@ -9,14 +9,15 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from stepcast_capture.edited_sources import with_hunks
-from stepcast_capture.edits import attention, calls, statements, training_loop
+from stepcast_capture.edits import attention, calls, statements, training_loop, weight_loops
 from stepcast_capture.edits.source import NoPatch, Source
 
 ACTIONS: dict[str, Callable[..., None]] = {
     "insert": statements.insert, "after_assignment": statements.after_assignment, "compile": statements.compile_lines,
     "compile_call": calls.compile_call, "keyword": calls.set_keyword,
     "call_on_blocks": calls.call_on_blocks, "shard_optimizer": calls.shard_optimizer,
-    "enclose": training_loop.enclose, "no_sync": training_loop.skip_reductions, "sdpa": attention.fuse}
+    "enclose": training_loop.enclose, "no_sync": training_loop.skip_reductions, "sdpa": attention.fuse,
+    "foreach": weight_loops.use_foreach}
 
 
 def _lines(data: bytes) -> list[str]:
