@@ -68,6 +68,9 @@ class Batches(Witnesses):
         self.assertIn(self.line_of("witnesses.py", "second GPU"), capture.warnings[0])
         self.assertEqual(self.priced_units(), ["tokens"])
 
+    def test_a_compiled_model_counts_both_of_its_texts(self) -> None:
+        self.assert_batch(self.loop("compiled_texts", 1), "dp 1", 4, 4 * (64 + 16))
+
 
 class Plans(Witnesses):
     def test_hand_written_context_parallelism_is_recognized(self) -> None:

@@ -109,6 +109,19 @@ def translation():
                                    prefetch_factor=loader.prefetch_factor))
 
 
+def compiled_texts():
+    """Both inputs index one table inside compiled kernels, which also read the seeds of the dropout."""
+    class Matcher(nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.words = nn.Sequential(nn.Embedding(100, 8), nn.Dropout())
+
+        def forward(self, source, target):
+            return (self.words(source) @ self.words(target).mT).sum()
+
+    train(torch.compile(Matcher()), [(texts(), texts(4, 16))] * 6)
+
+
 def resharded():
     """DTensor moves the shards of the queries from the tokens to the heads."""
     mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("dp", "tp"))

@@ -223,8 +223,10 @@ class Batches:
 
     @staticmethod
     def _add_compiled_lookup(call: ModelCall, inputs: list[Tensor]) -> None:
-        """Takes a fused kernel's largest matrix to be the table that it indexes, if it has only one tensor of IDs."""
-        ids = [tensor for tensor in inputs if tensor.dtype in (torch.int32, torch.int64)]
+        """Takes a fused kernel's largest matrix to be the table that it indexes, if it reads only one of the model's
+        integer inputs."""
+        ids = [tensor for tensor in inputs if tensor.dtype in (torch.int32, torch.int64) and
+               _place(tensor) in call.elements]
         tables = [tensor for tensor in inputs if tensor.is_floating_point() and tensor.dim() == 2]
         if len(ids) == 1 and tables:
             call.add_lookup(max(tables, key=torch.numel), ids[0])
