@@ -143,7 +143,7 @@ void add_edits(Document& document, const Advice& advice) {
     const std::string number = std::to_string(++count);
     std::string note = caveats_of(row);
     const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
-                      : note.empty() && row.edit.how.empty()    ? Need::kMedium
+                      : note.empty()                            ? Need::kMedium
                                                                 : Need::kHigh;
     if (!row.patch) append_item(note, " ", row.edit.how);
     append_item(note, " ", row.edit.caveat);

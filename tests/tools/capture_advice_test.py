@@ -56,7 +56,8 @@ class Patches(InAFolder):
 
         shutil.copy(self.folder / "accumulating.py", self.folder / "original.py")
         text = stepcast(self.folder, "explain", "run.json", "--check").stdout
-        subprocess.run(text.partition("Apply rows 1 to 5: ")[2].splitlines()[0], shell=True, cwd=self.folder, check=True)
+        command = text.partition("Apply rows 1 to 5: ")[2].splitlines()[0]
+        subprocess.run(command, shell=True, cwd=self.folder, check=True)
         patched = self.answer(*capture.format("patched.json").split())
         for key in ("expected_step_time_s", "peak_memory_bytes"):
             self.assertAlmostEqual(patched[key] / rows[-1][key], 1, places=6, msg=key)

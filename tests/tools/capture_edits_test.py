@@ -179,7 +179,8 @@ class Edits(unittest.TestCase):
                      "for _ in range(2):\n    for i in range(2 + 2):\n        net(i)  # a\n    step()  # b\n"):
             events: list[Any] = []
             net = type("Net", (), {"__call__": lambda self, i: events.append(self.require_backward_grad_sync)})()
-            exec(self.edited(loop, ("no_sync", "ab", "net")), {"net": net, "count": 0, "step": lambda: events.append("step")})
+            edited = self.edited(loop, ("no_sync", "ab", "net"))
+            exec(edited, {"net": net, "count": 0, "step": lambda: events.append("step")})
             self.assertEqual(events, [False, False, False, True, "step"] * 2, loop)
 
     def test_a_loop_over_weights_becomes_foreach_calls_with_the_same_results(self) -> None:

@@ -119,7 +119,8 @@ class Errors(Witnesses):
     def test_the_error_of_a_process_that_trains_is_reported_although_its_parent_ignores_it(self) -> None:
         (self.folder / "ignoring.py").write_text(
             "import multiprocessing, torch\ndef train():\n    torch.nn.Linear(2, 2).cuda()(torch.ones(2).cuda())\n"
-            "    raise OSError('the cause')\nchild = multiprocessing.Process(target=train)\nchild.start()\nchild.join()\n")
+            "    raise OSError('the cause')\nchild = multiprocessing.Process(target=train)\n"
+            "child.start()\nchild.join()\n")
         self.assert_refused(self.capture("ignoring.py", 1), 3, "ignoring.py:4: rank 0 failed", "OSError: the cause")
 
     def test_triton_is_to_be_installed_and_not_replaced(self) -> None:

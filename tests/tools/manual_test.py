@@ -108,7 +108,7 @@ def with_examples_run(page):
             if "--today" not in script:
                 script = script.replace("--deadline", f"--today {TODAY} --deadline")
             done = subprocess.run(["bash", "-ec", script], cwd=folder, text=True, capture_output=True, timeout=300,
-                                  env={**os.environ, "PATH": f"{name}:{os.environ['PATH']}"})
+                                  env={**os.environ, "PATH": f"{name}:{os.environ['PATH']}", "XDG_CACHE_HOME": name})
             # Standard error may hold progress, which depends on the clock. A pipe hides the exit code, not the output.
             shows_error = "|| true" in script
             output = done.stdout + (done.stderr if shows_error else "")

@@ -155,7 +155,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
                                !(model && model->blocks.empty())};
   Edit edit{.sources = {},
             .change = "",
-            .caveat = "Graph breaks and varying shapes gain less.",
+            .caveat = "Graph breaks and varying shapes gain less, or even lose.",
             .numerics = Numerics::kRounding};
   const bool has_flat_parameters = model && model->has_flat_parameters;
   const std::vector<std::string> statements = add_statements(edit, compiled, step);

@@ -52,13 +52,11 @@ std::optional<Finding> find_pad_size(const EditableStep& step, const Report&) {
   return Finding{
       {.sources = heaviest_first(step, sources[side]),
        .change = "pad the layer's size " + std::to_string(side) + " to " + std::to_string(padded),
-       .how =
-           runs_code_in(step, "transformers/models/")
-               ? "For a vocabulary, call model.resize_token_embeddings(" + std::to_string(padded) +
-                     ")."
-               : "Change it where the layer is defined, and in any embedding that is tied to it.",
-       .caveat = "The weight's shape changes, and added logits enter the softmax; ignore them "
-                 "when you sample.",
+       .how = runs_code_in(step, "transformers/models/")
+                  ? "For a vocabulary, call model.resize_token_embeddings(" +
+                        std::to_string(padded) + ")."
+                  : "Set the size where the layer and any tied embedding are defined.",
+       .caveat = "Added logits enter the softmax; ignore them when you sample.",
        .numerics = Numerics::kModel},
       [=](EditableStep& edited) { pad_side(edited, side, padded); },
       // For a compiled step, the gain may be zero: Inductor pads some GEMMs itself in a real run,

@@ -71,7 +71,9 @@ def _of_call(source: Source, call: Any, depth: int) -> Triangle | None:
     if name in ("tril", "triu"):
         diagonals = [*arguments[1:], *(each.value for each in call.keywords if each.arg == "diagonal")]
         diagonal = constant(diagonals[0]) if diagonals else 0
-        return {("tril", 0): (matrix[0], 0), ("triu", 1): (0, matrix[1])}.get((name, diagonal))  # type: ignore[arg-type]
+        if name == "tril":
+            return (matrix[0], 0) if diagonal == 0 else None
+        return (0, matrix[1]) if diagonal == 1 else None
     if name in ("bool", "logical_not"):
         return bool(matrix[0]) == (name == "bool"), bool(matrix[1]) == (name == "bool")
     return matrix if name in KEEPS_VALUES else None
