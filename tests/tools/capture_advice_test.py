@@ -2,6 +2,7 @@
 import gzip
 import json
 import os
+import re
 import shutil
 import subprocess
 from typing import Any
@@ -38,7 +39,7 @@ class Patches(InAFolder):
                                "--nproc-per-node", "2", script], cwd=self.folder, capture_output=True, text=True,
                               env=environment(TORCHDYNAMO_DISABLE="1", GLOO_SOCKET_IFNAME="lo"))
         self.assertEqual(done.returncode, 0, done.stderr)
-        return list(map(float, done.stdout.split()))
+        return list(map(float, re.findall(r"loss (\S+)", done.stdout)))
 
     def test_the_offered_patch_applies_gives_its_row_and_trains_to_the_same_losses(self) -> None:
         capture = "capture --topology l40s -o {} -- torchrun --nproc-per-node 4 accumulating.py"

@@ -51,7 +51,7 @@ def main() -> None:
             optimizer.step()
             optimizer.zero_grad()
             if dist.get_rank() == 0:
-                print(loss.item())
+                print("loss", loss.item())
 
 
 main()

@@ -11,7 +11,12 @@ class Gate(nn.Linear):
 
 
 class Fused(nn.Linear):
+    def __init__(self, *sizes: int) -> None:
+        super().__init__(*sizes)
+        self.inner = sharded(Gate, True)
+
     def forward(self, x: torch.Tensor) -> torch.Tensor:
+        x = self.inner(x)  # This nested unit of FSDP enters other streams.
         y = super().forward(x).tanh() * torch.tensor(2.0, device=x.device)  # The tracer would fold this constant.
         return y * x if torch.cuda.is_available() else y  # This query must not break the graph.
 

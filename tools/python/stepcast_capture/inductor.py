@@ -102,8 +102,10 @@ def _once(function: Callable[[], None]) -> Callable[[], None]:
 
 @_once
 def _adapt_dynamo() -> None:
+    from torch._dynamo import exc
     from torch._dynamo.device_interface import CudaInterface
     from torch._dynamo.output_graph import OutputGraph
+    from torch._dynamo.variables import streams
     from torch._dynamo.variables import torch as functions
     from torch._functorch import config
     from torch.fx.experimental import proxy_tensor
@@ -118,6 +120,13 @@ def _adapt_dynamo() -> None:
     for name in ("current_device set_device device_count stream current_stream set_stream synchronize "
                  "get_device_properties memory_allocated is_bf16_supported").split():
         replace(CudaInterface, **{name: staticmethod(getattr(torch.cuda, name))})
+
+    @replaces(streams.StreamContextVariable, "create")
+    def break_at_streams(call: Call) -> Any:
+        """Breaks the graph where code enters one of the recorder's streams, as a nested FSDP1 unit does."""
+        if not isinstance(call.args[1].realize(), streams.StreamVariable):
+            exc.unimplemented(gb_type="CUDA stream", context="", explanation="Streams are recorded eagerly.", hints=[])
+        return call()
 
     @replaces(proxy_tensor, "proxy_call")
     def without_gpu_constants(call: Call, kwargs: dict[str, Any]) -> Any:

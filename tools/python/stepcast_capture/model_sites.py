@@ -79,7 +79,7 @@ class ModelSites:
         if model not in self._indices and len(self._sites) < MAX_MODELS:
             self._indices[model] = len(self._sites)
             self._sites.append(self._described(model, is_called=model is not owner))
-            if any(type(each).__module__ == "numpy" and getattr(each, "ndim", 0) for each in inputs):
+            if any(type(each).__module__ == "numpy" and len(getattr(each, "shape", ())) > 0 for each in inputs):
                 self._sites[-1]["takes_arrays"] = True
         return self._indices.get(model, MAX_MODELS)
 

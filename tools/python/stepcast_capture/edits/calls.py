@@ -20,8 +20,7 @@ def _calls_at(source: Source, line: int, names: str) -> list[Any]:
 
 
 def _first_argument(source: Source, call: ast.Call) -> Any:
-    first = call.args[0] if call.args else next((each.value for each in call.keywords if each.arg in
-                                                 ("module", "params")), None)
+    first = next(iter([*call.args, *(each.value for each in call.keywords if each.arg in ("module", "params"))]), None)
     if first is None or isinstance(first, ast.Starred):
         raise NoPatch(f"the first argument of {source.text(call.func)}() is not written out")
     return first

@@ -87,7 +87,7 @@ def triangle(source: Source, node: Any, depth: int = 0) -> Triangle | None:
         return value, value
     if isinstance(node, (ast.Name, ast.Attribute)):
         definition = _definition(source, node)
-        return definition and triangle(source, definition, depth + 1)
+        return triangle(source, definition, depth + 1) if definition else None
     if isinstance(node, ast.Subscript):
         return triangle(source, node.value, depth + 1) if _keeps_the_corner(node.slice) else None
     if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Invert):

@@ -103,7 +103,8 @@ class Source:
         return before
 
     def indent_unit(self) -> str:
-        blocks = (node.body[0] for node in self.tree.body
+        statements: list[Any] = self.tree.body
+        blocks = (node.body[0] for node in statements
                   if isinstance(getattr(node, "body", None), list) and node.body[0].lineno > node.lineno)
         return next(map(self.text_before, blocks), "    ")
 

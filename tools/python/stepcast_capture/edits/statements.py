@@ -33,7 +33,7 @@ def insert(source: Source, lines: list[int], code: str, *imports: str) -> None:
 def after_assignment(source: Source, lines: list[int], name: str, code: str) -> None:
     """Runs `code`, in which `name` stands for the result of the line's statement, right after that statement."""
     statement = source.statement_at(lines[0])
-    targets = statement.targets if isinstance(statement, ast.Assign) else [getattr(statement, "target", None)]
+    targets = getattr(statement, "targets", [getattr(statement, "target", None)])
     if isinstance(statement, ast.Return) and isinstance(statement.value, ast.Call):
         result = source.unused_name(name, statement)
         first, *others = source.lines_of([statement])
@@ -49,9 +49,10 @@ def after_assignment(source: Source, lines: list[int], name: str, code: str) -> 
 def _inputs(source: Source, statements: list[Any]) -> list[str]:
     """Returns the variables of the enclosing functions, or of the script, that `statements` read before they assign
     them."""
-    scopes = [each for each in source.ancestors(statements[0]) if isinstance(each, ast.FunctionDef)] or [source.tree]
+    scopes: list[Any] = [each for each in source.ancestors(statements[0]) if isinstance(each, ast.FunctionDef)]
+    scopes = scopes or [source.tree]
     variables = variables_in(scopes, ast.Store) | {
-        getattr(node, "arg", None) or getattr(node, "asname", None) or node.name for scope in scopes
+        node.arg if isinstance(node, ast.arg) else getattr(node, "asname", None) or node.name for scope in scopes
         for node in ast.walk(scope) if scope is not source.tree and node is not scopes[-1] and
         isinstance(node, (ast.arg, ast.alias, ast.FunctionDef))}
     inputs: list[str] = []

@@ -32,7 +32,7 @@ def _forward_statements(source: Source, forward: int, backward: int) -> list[Any
 
 def _enclose_chain(source: Source, statement: Any, context: str) -> None:
     """Splits a statement such as `model(x).mean().backward()`, since the backward pass belongs outside the context."""
-    call = statement.value if isinstance(statement, ast.Expr) else None
+    call: Any = statement.value if isinstance(statement, ast.Expr) else None
     if call is None or called_name(call) != "backward" or call.args:
         raise NoPatch("one statement runs both the forward and the backward pass")
     loss = source.unused_name("loss", statement)

@@ -63,7 +63,8 @@ class WeightLoop:
 
     def _statement(self, statement: Any) -> list[str]:
         """Returns a call for each method of a chain such as average.mul_(decay).add_(weight, alpha=1 - decay)."""
-        node, chain = statement.value if isinstance(statement, ast.Expr) else statement, []
+        node: Any = statement.value if isinstance(statement, ast.Expr) else statement
+        chain: list[Any] = []
         while called_name(node) in IN_PLACE and isinstance(node.func, ast.Attribute):
             chain.insert(0, node)
             node = node.func.value
