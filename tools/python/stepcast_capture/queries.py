@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 import torch
@@ -67,6 +67,12 @@ def _refusing(name: str, original: Any) -> Any:
     return type(name, (), methods) if isinstance(original, type) else refuse
 
 
+@contextlib.contextmanager
+def _without_pool(pool: Any, device: Any = None) -> Iterator[None]:
+    """Replaces use_mem_pool(). Dynamo expects the decorator, whose wrapped function it looks up."""
+    yield
+
+
 def _compiled_kernel(kernel_source: str, kernel_name: str, *options: Any, **keywords: Any) -> Any:
     def launch(*sizes: Any, **arguments: Any) -> None:
         stand_in.gpu.record(f"cuda.{kernel_name}", tensors_in([*sizes, *arguments.values()]), [], {})
@@ -107,7 +113,7 @@ def install(settings: Settings, findings: Findings) -> None:
                "_set_allocator_settings": configure_allocator,
                "make_graphed_callables": without_graphs, "cudart": returning(_Runtime()),
                "caching_allocator_disabled": lambda: contextlib.nullcontext(),
-               "use_mem_pool": lambda pool, device=None: contextlib.nullcontext(),
+               "use_mem_pool": _without_pool,
                "ExternalStream": Stream, "get_stream_from_external": lambda data_ptr, device=None: Stream(),
                "StreamContext": StreamContext, "_compile_kernel": _compiled_kernel}
     for module in (torch.cuda, torch.cuda.memory, torch.cuda.random, torch.cuda.profiler):
