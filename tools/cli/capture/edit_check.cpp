@@ -7,7 +7,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_list.h"
-#include "sim/base/program_output.h"
+#include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recapture.h"

@@ -5,7 +5,7 @@
 #include "sim/base/embedded_file.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/program_output.h"
+#include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/base/program_output.h"
+#include "sim/base/process/program_output.h"
 
 #include <fcntl.h>
 #include <spawn.h>
