@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "sim/base/text/english_list.h"
 #include "sim/offers/choice_notes.h"
 
 namespace stepcast {
@@ -17,10 +18,7 @@ std::string row_numbers_text(const std::vector<std::size_t>& rows) {
     items.push_back(std::to_string(rows[first]) +
                     (last > first ? " to " + std::to_string(rows[last]) : ""));
   }
-  std::string text = items.front();
-  for (std::size_t i = 1; i < items.size(); ++i)
-    text += (i + 1 < items.size() ? ", " : " and ") + items[i];
-  return text;
+  return joined_with_and(items);
 }
 
 }  // namespace

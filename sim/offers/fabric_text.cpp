@@ -10,6 +10,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/english_list.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/offers/decision_text.h"
 #include "sim/offers/run_pricing.h"
@@ -48,16 +49,6 @@ bool has_equal_steps(const FabricComparison& comparison) {
          std::ranges::all_of(comparison.ranking, [&](std::size_t index) {
            return comparison.fabrics[index].relative_time < kEqual;
          });
-}
-
-/// Joins `items` into an English list: "a", "a and b" or "a, b and c".
-std::string joined_with_and(const std::vector<std::string>& items) {
-  std::string text;
-  for (std::size_t i = 0; i < items.size(); ++i) {
-    if (i > 0) text += i + 1 == items.size() ? " and " : ", ";
-    text += items[i];
-  }
-  return text;
 }
 
 /// Returns the number of GPUs that stay idle on the nodes that the job occupies.

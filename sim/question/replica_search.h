@@ -42,7 +42,7 @@ struct ReplicaOptions {
 };
 
 /// The counterpart of compare_offers() for a captured script: ranks the offers by varying only the
-/// number of data-parallel replicas. The first row rests on a record of its own GPU generation, and
+/// number of data-parallel replicas. The first row comes from a capture for its GPU generation, and
 /// other rows may be estimates (sim/offers/estimated_rows.h).
 OfferComparison compare_replica_offers(const OfferQuestion& question, const ReplicaOptions& options,
                                        const Library& library);

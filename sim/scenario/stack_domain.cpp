@@ -4,6 +4,7 @@
 #include <cmath>
 #include <filesystem>
 
+#include "sim/base/text/english_list.h"
 #include "sim/model/vision_tower.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
@@ -18,14 +19,6 @@ constexpr double kImagesSigma = 0.45;
 
 bool trains_on_images(const Scenario& scenario) {
   return scenario.training.images && scenario.training.images->count > 0;
-}
-
-/// "a, b and c"
-std::string listed(const std::vector<std::string>& names) {
-  std::string text;
-  for (std::size_t i = 0; i < names.size(); ++i)
-    text += (i == 0 ? "" : i + 1 == names.size() ? " and " : ", ") + names[i];
-  return text;
 }
 
 /// Numbers of the devices in use, one for each generation.
@@ -100,8 +93,8 @@ std::string domain_text(const StackProfile& stack) {
   std::vector<std::string> precisions;
   for (const Dtype precision : stack.fitted_precisions) precisions.emplace_back(name_of(precision));
   std::string text;
-  if (!stack.fitted_generations.empty()) text += " on " + listed(stack.fitted_generations);
-  if (!precisions.empty()) text += " in " + listed(precisions);
+  if (!stack.fitted_generations.empty()) text += " on " + joined_with_and(stack.fitted_generations);
+  if (!precisions.empty()) text += " in " + joined_with_and(precisions);
   return text;
 }
 
@@ -122,7 +115,7 @@ std::string beyond_fitted_domain(const Scenario& scenario) {
   };
   return "stack \"" + stack.name + "\" was fitted" + domain_text(stack) +
          tokens(" to sequences of up to ", stack.fitted_seq_len) + ", but this is " +
-         std::string(name_of(precision)) + " on " + listed(generations_of(scenario)) +
+         std::string(name_of(precision)) + " on " + joined_with_and(generations_of(scenario)) +
          tokens(" with ", attended_length(scenario)) +
          ": its software (attention kernel, fusions, overlap) may differ; use a stack fitted to "
          "such runs, or fit one (stepcast fit)";

@@ -56,11 +56,10 @@ bool breaks_graph_in_checkpoint(const EditableStep& step) {
 
 /// Adds the statements that compile the named models to `edit`, and returns them.
 std::vector<std::string> add_statements(Edit& edit, CompiledModules& compiled,
-                                        const EditableStep& step) {
+                                        const EditableStep& step, bool breaks_checkpoint) {
   std::vector<std::string> statements;
-  const std::string block = breaks_graph_in_checkpoint(step)
-                                ? "getattr(block, \"_checkpoint_wrapped_module\", block)"
-                                : "block";
+  const std::string block =
+      breaks_checkpoint ? "getattr(block, \"_checkpoint_wrapped_module\", block)" : "block";
   for (const std::size_t index : main_models(step)) {
     const ModelSite& model = step.rank().sites.models[index];
     const std::size_t first = statements.size();
@@ -150,15 +149,16 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
                     .change = "pass tensors to the model, and then compile it",
                     .how = "It gets NumPy arrays, on whose conversion torch.compile can fail.",
                     .numerics = Numerics::kRounding}};
-  CompiledModules compiled{.only_blocks =
-                               (step.has("fsdp.*") || breaks_graph_in_checkpoint(step)) &&
-                               !(model && model->blocks.empty())};
+  const bool breaks_checkpoint = breaks_graph_in_checkpoint(step);
+  CompiledModules compiled{.only_blocks = (step.has("fsdp.*") || breaks_checkpoint) &&
+                                          !(model && model->blocks.empty())};
   Edit edit{.sources = {},
             .change = "",
             .caveat = "Graph breaks and varying shapes gain less, or even lose.",
             .numerics = Numerics::kRounding};
   const bool has_flat_parameters = model && model->has_flat_parameters;
-  const std::vector<std::string> statements = add_statements(edit, compiled, step);
+  const std::vector<std::string> statements =
+      add_statements(edit, compiled, step, breaks_checkpoint);
   if (statements.empty())
     word_without_names(edit, step, compiled.only_blocks);
   else
@@ -168,7 +168,7 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
                                            : "");
   if (has_flat_parameters) keep_original_parameters(edit, step);
   if (!edit.changes.empty() && !statements.empty()) avoid_mixed_reductions(edit, step);
-  if (breaks_graph_in_checkpoint(step)) {
+  if (breaks_checkpoint) {
     edit.caveat =
         "The blocks read values from the GPU, which breaks their graphs, so time it first.";
     return Finding{edit};

@@ -28,8 +28,7 @@ std::string real_path(const std::string& name, const CaptureRecipe& recipe) {
   std::vector<fs::path> found;
   const fs::path direct = (fs::path(recipe.command.folder) / name).lexically_normal();
   for (const auto& [path, signature] : recipe.inputs.value_or(ScriptInputs{}))
-    if (path.ends_with("/" + name) && path.find("-packages/") == std::string::npos)
-      found.emplace_back(path);
+    if (path.ends_with("/" + name) && !is_installed_file(path)) found.emplace_back(path);
   if (found.empty() || std::ranges::count(found, direct) > 0) found = {direct};
   std::error_code failed;
   const fs::path real = fs::canonical(found.front(), failed);
@@ -154,9 +153,7 @@ ScriptPatcher script_patcher(const Scenario& captured, const Library& library) {
           },
       .save =
           [&](ScriptPatch& patch, const std::string& name) {
-            save_diff(patch,
-                      fs::path(origin.file).replace_extension().replace_extension(".captures") /
-                          (name + ".patch"));
+            save_diff(patch, captures_folder(origin.file) / (name + ".patch"));
           }};
 }
 

@@ -89,6 +89,10 @@ UserCommand with_argument(UserCommand command, const std::string& name, const st
   return command;
 }
 
+fs::path captures_folder(const std::string& file) {
+  return fs::path(file).replace_extension().replace_extension(".captures");
+}
+
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
                            const ScriptArguments& arguments, const Library& library,
@@ -104,7 +108,7 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
   // The file name has a hash of the command and the original record, so that another capture never
   // overwrites a file that a saved scenario names.
   const std::uint64_t identity = fingerprint(recipe_json(recipe), fingerprint_of_record(file));
-  const fs::path folder = fs::path(file).replace_extension().replace_extension(".captures");
+  const fs::path folder = captures_folder(file);
   std::string again = folder / printed("%s-%d-%08x.capture.gz", topology.device.generation.c_str(),
                                        static_cast<int>(gpus), static_cast<unsigned>(identity));
   if (!is_reusable(again)) {

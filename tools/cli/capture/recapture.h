@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,6 +19,9 @@ using ScriptArguments = std::vector<std::pair<std::string, std::string>>;
 /// syntax, and a new argument is appended as --name=value. The value "on" adds a boolean flag, and
 /// "off" removes it.
 UserCommand with_argument(UserCommand command, const std::string& name, const std::string& value);
+
+/// Returns the folder NAME.captures beside the record `file`, for later records and for patches.
+std::filesystem::path captures_folder(const std::string& file);
 
 /// Captures a script again on other GPUs or with other `arguments`. `file` is the script's existing
 /// record, and `original` holds the command and options that produced it. Returns the path of the

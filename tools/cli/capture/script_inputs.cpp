@@ -25,7 +25,7 @@ constexpr std::string_view kSystemFiles =
 std::string signature_of(const std::string& path) {
   struct stat facts {};
   if (stat(path.c_str(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
-  if (path.find("-packages/") != std::string::npos)
+  if (is_installed_file(path))
     return path.ends_with(".py")
                ? std::to_string(facts.st_size) + "@" + std::to_string(facts.st_mtim.tv_sec)
                : "";

@@ -13,6 +13,11 @@ namespace stepcast::cli {
 /// Maps the absolute path of each input to a signature that changes when the file does.
 using ScriptInputs = std::map<std::string, std::string>;
 
+/// Returns whether `path` belongs to an installed Python package, as in site-packages.
+inline bool is_installed_file(const std::string& path) {
+  return path.find("-packages/") != std::string::npos;
+}
+
 /// Selects the files to track among the `files` that a command has read, and returns their
 /// signatures. It tracks the Python modules of installed packages, and other text files of up to 1
 /// MiB outside the system folders and `ignored_folders`. A file that was modified after `start`,

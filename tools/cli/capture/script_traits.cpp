@@ -37,7 +37,7 @@ ScriptTraits traits_of_script(const CaptureRecipe& recipe) {
   // The command holds the source of `python -c`, and a shell script that of a here-document.
   for (const std::string& word : recipe.command.words) add_traits(word, true, traits);
   for (const auto& [path, signature] : *recipe.inputs) {
-    const bool is_own = path.find("-packages/") == std::string::npos;
+    const bool is_own = !is_installed_file(path);
     const bool is_pytorch =
         mentions_any(path, {"-packages/torch/", "-packages/functorch/", "-packages/torchgen/"});
     if (is_pytorch || (!is_own && traits.may_be_distributed && traits.may_change_dtype)) continue;

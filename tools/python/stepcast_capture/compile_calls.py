@@ -13,6 +13,7 @@ import torch
 from stepcast_capture.call_site import MODULE_CALL, source_line
 from stepcast_capture.guesses import Findings
 from stepcast_capture.patching import Call, after_import, replaces
+from stepcast_capture.script_names import frames_from
 from stepcast_capture.source_files import shown_file
 
 REQUEST = "_stepcast_request"  # the attribute of a Dynamo context that holds its _Request
@@ -91,10 +92,7 @@ class CompileCalls:
     def _note_errors(self, errors: Any) -> None:
         def noted(call: Call) -> None:
             call()
-            frame: FrameType | None = sys._getframe(1)
-            while frame and not _request_of(frame):
-                frame = frame.f_back
-            if request := frame and _request_of(frame):
+            if request := next(filter(None, map(_request_of, frames_from(sys._getframe(1)))), None):
                 request.error = request.error or str(call.args[0]).strip().partition("\n")[0][:120].rstrip(":. ")
 
         for kind in (errors.Unsupported, errors.BackendCompilerFailed):

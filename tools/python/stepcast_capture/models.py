@@ -6,13 +6,13 @@ import dataclasses
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from types import FrameType
 from typing import Any
 
 import torch
 
 from stepcast_capture.call_site import WRAPPED, plain_path
 from stepcast_capture.log import Allocation, Log, Operator
+from stepcast_capture.script_names import frames_from
 from stepcast_capture.sparse import dense_parts
 from stepcast_capture.trained_weights import TrainedWeights, Weight, held_by, weights_of
 
@@ -43,12 +43,10 @@ def _name_of_owner(model: Any) -> str:
     """Returns the class of the outermost module that contains `model` and whose method is running, such as
     training_step() or a directly called forward()."""
     owner = model
-    frame: FrameType | None = sys._getframe(1)
-    while frame:
+    for frame in frames_from(sys._getframe(1)):
         caller = frame.f_locals.get("self") if frame.f_code.co_varnames[:1] == ("self",) else None
         if isinstance(caller, torch.nn.Module) and any(each is model for each in torch.nn.Module.modules(caller)):
             owner = caller
-        frame = frame.f_back
     return _class_name(owner)
 
 

@@ -69,7 +69,7 @@ class OtherReplica:
 
     def _become(self, rank: int) -> None:
         settings, self.is_this_process = self._settings, True
-        # With a folder of its own, a failure of the copy does not end the capture.
+        # The copy uses a separate folder, so that its failure does not end the capture.
         settings.rank, settings.main_folder, settings.folder = rank, settings.folder, str(self._folder)
         local_rank = rank % settings.gpus_per_node
         replace(launchers, local_rank=lambda settings: local_rank)
