@@ -17,7 +17,8 @@ constexpr std::size_t kShownUnknownKeys = 20;
 constexpr std::size_t kMaxCollectedProblems = 1000;
 constexpr std::string_view kAlwaysAllowed[] = {"$schema", "comment"};
 
-constexpr Dtype kDtypes[] = {Dtype::kFp32, Dtype::kTf32, Dtype::kFp16, Dtype::kBf16, Dtype::kFp8};
+constexpr Dtype kFieldDtypes[] = {Dtype::kFp32, Dtype::kTf32, Dtype::kFp16, Dtype::kBf16,
+                                  Dtype::kFp8};
 constexpr Grade kGrades[] = {Grade::kMeasured, Grade::kFitted, Grade::kTransferred,
                              Grade::kAssumed};
 
@@ -273,9 +274,11 @@ Q Fields::quantity(std::string_view key, Q otherwise, bool allow_zero) {
   return read_quantity<Q>(key, false, allow_zero).value_or(otherwise);
 }
 
-Dtype Fields::dtype(std::string_view key) { return kDtypes[choice(key, names_of(kDtypes))]; }
+Dtype Fields::dtype(std::string_view key) {
+  return kFieldDtypes[choice(key, names_of(kFieldDtypes))];
+}
 Dtype Fields::dtype(std::string_view key, Dtype otherwise) {
-  return kDtypes[choice(key, names_of(kDtypes), index_of(kDtypes, otherwise))];
+  return kFieldDtypes[choice(key, names_of(kFieldDtypes), index_of(kFieldDtypes, otherwise))];
 }
 Grade Fields::grade(std::string_view key, Grade otherwise) {
   return kGrades[choice(key, names_of(kGrades), index_of(kGrades, otherwise))];

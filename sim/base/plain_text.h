@@ -22,6 +22,13 @@ inline std::string counted(std::int64_t count, std::string_view what) {
   return text + (what.ends_with("ch") || what.ends_with("s") ? "es" : "s");
 }
 
+/// Returns the text before the first `separator`, and removes both from `rest`.
+inline std::string_view take_until(char separator, std::string_view& rest) {
+  const std::string_view piece = rest.substr(0, rest.find(separator));
+  rest.remove_prefix(std::min(piece.size() + 1, rest.size()));
+  return piece;
+}
+
 /// Splits `text` at any of the `separators`, and omits empty pieces.
 inline std::vector<std::string> split_at(std::string_view text, std::string_view separators) {
   std::vector<std::string> pieces;

@@ -87,17 +87,17 @@ struct Worker {
   std::optional<std::size_t> piece;  ///< what it is busy with
 };
 
-class Pool {
+class WorkerProcesses {
  public:
-  Pool(std::size_t count, const std::function<std::string(std::size_t)>& work,
-       const WorkerPoolOptions& options)
+  WorkerProcesses(std::size_t count, const std::function<std::string(std::size_t)>& work,
+                  const WorkerPoolOptions& options)
       : work_(work), options_(options), results_(count) {
     // Writing to a worker that has just died must be an error, not the end of this process.
     old_handler_ = std::signal(SIGPIPE, SIG_IGN);
   }
-  Pool(const Pool&) = delete;
-  Pool& operator=(const Pool&) = delete;
-  ~Pool() {
+  WorkerProcesses(const WorkerProcesses&) = delete;
+  WorkerProcesses& operator=(const WorkerProcesses&) = delete;
+  ~WorkerProcesses() {
     for (Worker& worker : workers_) retire(worker);
     std::signal(SIGPIPE, old_handler_);
   }
@@ -216,7 +216,7 @@ class Pool {
 std::vector<WorkResult> map_in_workers(std::size_t count,
                                        const std::function<std::string(std::size_t)>& work,
                                        const WorkerPoolOptions& options) {
-  return Pool(count, work, options).run();
+  return WorkerProcesses(count, work, options).run();
 }
 
 }  // namespace stepcast

@@ -9,44 +9,44 @@
 namespace stepcast {
 namespace {
 
-using enum TrafficRule::Reads;
+using Reads = TrafficRule::Reads;
 
 /// The memory traffic rule of each operator. The first row that matches bare_operator_name()
 /// applies. The number of passes that an operator makes over its data is taken from the kernels in
 /// aten/src/ATen/native/cuda and cuDNN.
 constexpr TrafficRule kTrafficRules[] = {
-    {"empty empty_* new_empty* resize set detach", "other", kNoKernel},
+    {"empty empty_* new_empty* resize set detach", "other", Reads::kNoKernel},
     {"inductor.*", "compiled"},
     {"stand_in.*optimizer_update", "optimizer"},
-    {"triton.* stand_in.*", "other", kAll, 1, false},
+    {"triton.* stand_in.*", "other", Reads::kAll, 1, false},
     {"_fused_adam* _fused_sgd _fused_adagrad _amp_*", "optimizer"},
-    {"_foreach_copy", "copy", kGathered},
-    {"fsdp.all_gather_copy_in", "copy", kIntoLast},
-    {"fsdp.split_with_sizes_copy", "copy", kAllButFirst},
+    {"_foreach_copy", "copy", Reads::kGathered},
+    {"fsdp.all_gather_copy_in", "copy", Reads::kIntoLast},
+    {"fsdp.split_with_sizes_copy", "copy", Reads::kAllButFirst},
     {"host_to_device device_to_host", "copy"},
     {"_foreach_*", "optimizer"},
     {"copy fill zero *_like new_* normal uniform bernoulli random exponential", "copy",
-     kAllButFirst},
+     Reads::kAllButFirst},
     {"_to_copy clone zeros ones full constant_pad_nd repeat *_copy", "copy"},
-    {"cat stack _chunk_cat roll flip slice_backward select_backward fsdp.*", "copy", kAll, 1,
+    {"cat stack _chunk_cat roll flip slice_backward select_backward fsdp.*", "copy", Reads::kAll, 1,
      false},
-    {"embedding", "embedding", kGathered, 1, false},
-    {"embedding_* _embedding_*", "embedding", kAll, 2, false},
-    {"nll_loss_forward nll_loss2d_forward", "loss", kGathered, 1, false},
-    {"nll_loss_backward nll_loss2d_backward", "loss", kNothing},
-    {"*_loss *_loss_backward binary_cross_entropy*", "loss", kAll, 1, false},
-    {"index index_select gather take", "copy", kGathered, 1, false},
-    {"index_put _index_put_impl index_add index_copy scatter scatter_*", "copy", kScattered, 1,
-     false},
+    {"embedding", "embedding", Reads::kGathered, 1, false},
+    {"embedding_* _embedding_*", "embedding", Reads::kAll, 2, false},
+    {"nll_loss_forward nll_loss2d_forward", "loss", Reads::kGathered, 1, false},
+    {"nll_loss_backward nll_loss2d_backward", "loss", Reads::kNothing},
+    {"*_loss *_loss_backward binary_cross_entropy*", "loss", Reads::kAll, 1, false},
+    {"index index_select gather take", "copy", Reads::kGathered, 1, false},
+    {"index_put _index_put_impl index_add index_copy scatter scatter_*", "copy", Reads::kScattered,
+     1, false},
     {"linalg_vector_norm", "elementwise"},
-    {"native_layer_norm _fused_rms_norm", "norm", kAll, 1, false},
-    {"*_norm *_norm_backward _native_batch_norm* _batch_norm* batch_norm_*", "norm", kAll, 2,
+    {"native_layer_norm _fused_rms_norm", "norm", Reads::kAll, 1, false},
+    {"*_norm *_norm_backward _native_batch_norm* _batch_norm* batch_norm_*", "norm", Reads::kAll, 2,
      false},
-    {"*_softmax *_softmax_backward_data", "softmax", kAll, 1, false},
+    {"*_softmax *_softmax_backward_data", "softmax", Reads::kAll, 1, false},
     {"gelu* silu* relu* threshold* sigmoid* tanh* hard* leaky_relu* elu* mish* softplus* glu*",
      "activation"},
-    {"max_pool* avg_pool* _adaptive_* adaptive_* upsample_*", "pooling", kAll, 1, false},
-    {"topk sort argsort histc bincount cumsum", "routing", kAll, 2, false},
+    {"max_pool* avg_pool* _adaptive_* adaptive_* upsample_*", "pooling", Reads::kAll, 1, false},
+    {"topk sort argsort histc bincount cumsum", "routing", Reads::kAll, 2, false},
     {"*", "elementwise"},
 };
 
@@ -74,13 +74,13 @@ bool has_one_layout(const RecordedOperator& op) {
 double bytes_moved(const RecordedOperator& op, const TrafficRule& rule) {
   const std::span<const RecordedTensor> inputs = op.inputs;
   const double read = distinct_bytes(inputs), written = distinct_bytes(op.outputs);
-  if (inputs.empty() || rule.reads == kNothing) return written;
+  if (inputs.empty() || rule.reads == Reads::kNothing) return written;
   const double others = distinct_bytes(inputs.subspan(1));
   const bool is_in_place = !op.outputs.empty() && op.outputs[0].allocation == inputs[0].allocation;
-  if (rule.reads == kAllButFirst) return others + written;
-  if (rule.reads == kIntoLast) return 2 * distinct_bytes(inputs.first(inputs.size() - 1));
-  if (rule.reads == kGathered) return (is_in_place ? 0 : others) + 2 * written;
-  if (rule.reads == kScattered && is_in_place) return 3 * others;
+  if (rule.reads == Reads::kAllButFirst) return others + written;
+  if (rule.reads == Reads::kIntoLast) return 2 * distinct_bytes(inputs.first(inputs.size() - 1));
+  if (rule.reads == Reads::kGathered) return (is_in_place ? 0 : others) + 2 * written;
+  if (rule.reads == Reads::kScattered && is_in_place) return 3 * others;
   return rule.passes * read + written;
 }
 
@@ -104,7 +104,7 @@ const TrafficRule& traffic_rule_of(std::string_view name) {
 }
 
 std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const TrafficRule& rule) {
-  if (rule.reads == kNoKernel) return {};
+  if (rule.reads == Reads::kNoKernel) return {};
   const bool is_compiled = rule.report_class == "compiled";
   const std::int64_t stated = is_compiled ? op.argument("bytes", 0) : 0;
   const double bytes = stated > 0 ? static_cast<double>(stated) : bytes_moved(op, rule);
@@ -112,7 +112,7 @@ std::optional<OperatorWork> traffic_of(const RecordedOperator& op, const Traffic
   // Decide whether the kernel has vectorized memory accesses. Inductor's kernels and the
   // optimizer's multi-tensor kernels always do, regardless of shapes and layouts.
   const bool streams = is_compiled || rule.report_class == "optimizer" || has_one_layout(op) ||
-                       rule.reads == kNothing;
+                       rule.reads == Reads::kNothing;
   return OperatorWork{.report_class = rule.report_class,
                       .bytes = Bytes(checked_work(bytes)),
                       .is_streaming = rule.is_pointwise && streams};

@@ -30,13 +30,6 @@ constexpr std::string_view kTransferWords[] = {"all_reduce", "all_gather", "redu
                                                "broadcast",  "reduce",     "all_to_all",
                                                "send",       "recv"};
 
-/// Returns the text before the first `separator`, and removes both from `rest`.
-std::string_view take_until(char separator, std::string_view& rest) {
-  const std::string_view piece = rest.substr(0, rest.find(separator));
-  rest.remove_prefix(std::min(piece.size() + 1, rest.size()));
-  return piece;
-}
-
 Dtype dtype_of_word(std::string_view word) {
   if (word == "bfloat16") return Dtype::kBf16;
   if (word == "float16") return Dtype::kFp16;

@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-using Terms = std::span<const ErrorTerm>;
+using ErrorTerms = std::span<const ErrorTerm>;
 using Ratio = double Observation::*;
 
 /// The width of the log-normal prior on each error term's sigma: the standard deviation of ln(sigma
@@ -36,7 +36,8 @@ std::vector<const Observation*> without_team(std::span<const Observation> runs,
 ///   log likelihood - sum over terms of (ln(sigma / prior_sigma) / kPriorSpread)^2 / 2.
 /// Uses a coordinate search with shrinking steps, which stops when changing any sigma by 4 % brings
 /// no improvement.
-std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Observation> runs) {
+std::vector<double> fitted_sigmas(ErrorTerms terms, Ratio ratio,
+                                  std::span<const Observation> runs) {
   const std::vector<const Observation*> all = without_team(runs, std::nullopt);
   const auto density = [&](const std::vector<double>& sigmas) {
     double sum = ErrorModel(terms, sigmas, ratio, all).log_likelihood();
@@ -64,7 +65,7 @@ std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Obse
 /// Returns the standardized error of `run`: ln(run.*scored) divided by its predicted standard
 /// deviation. The error model that predicts this deviation is fitted without any runs from the team
 /// that published `run`.
-double standardized(const Observation& run, Ratio scored, Terms terms,
+double standardized(const Observation& run, Ratio scored, ErrorTerms terms,
                     const std::vector<double>& sigmas, Ratio ratio,
                     std::span<const Observation> runs) {
   const ErrorModel model(terms, sigmas, ratio, without_team(runs, team_of(run.name)));
@@ -121,8 +122,8 @@ std::vector<double> memory_errors(const std::vector<double>& sigmas,
   return errors;
 }
 
-void write_scales(JsonWriter& json, const char* key, Terms terms, const std::vector<double>& sigmas,
-                  const Percentiles& percentiles) {
+void write_scales(JsonWriter& json, const char* key, ErrorTerms terms,
+                  const std::vector<double>& sigmas, const Percentiles& percentiles) {
   json.key(key);
   json.begin_object();
   for (std::size_t i = 0; i < terms.size(); ++i) json.member(terms[i].name, sigmas[i]);
@@ -133,8 +134,8 @@ void write_scales(JsonWriter& json, const char* key, Terms terms, const std::vec
   json.end_object();
 }
 
-void read_scales(const JsonValue& root, const char* key, Terms terms, std::vector<double>& sigmas,
-                 Percentiles& percentiles) {
+void read_scales(const JsonValue& root, const char* key, ErrorTerms terms,
+                 std::vector<double>& sigmas, Percentiles& percentiles) {
   Problems problems;
   Fields fields(root.member(key).value_or(root), problems);
   for (const ErrorTerm& term : terms) sigmas.push_back(fields.number(term.name));
@@ -148,7 +149,7 @@ void read_scales(const JsonValue& root, const char* key, Terms terms, std::vecto
 }  // namespace
 
 ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit) {
-  const Terms time = time_error_terms(), memory = memory_error_terms();
+  const ErrorTerms time = time_error_terms(), memory = memory_error_terms();
   ErrorScales scales{};
   scales.time_sigmas = fitted_sigmas(time, &Observation::time_ratio, runs);
   scales.memory_sigmas = fitted_sigmas(memory, &Observation::memory_ratio, runs);

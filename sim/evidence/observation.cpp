@@ -8,6 +8,7 @@
 #include "sim/base/error.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/numerics/portable_math.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {
@@ -76,13 +77,6 @@ void visit_members(Run& run, Text text, Figure figure) {
   figure("input_sigma", regime.input_sigma, kShareRange);
   figure("transient_memory", regime.transient_memory, kShareRange);
   text("source", regime.source);
-}
-
-/// Removes the text up to the next `separator` from `text`, and returns it.
-std::string_view take_until(char separator, std::string_view& text) {
-  const std::string_view taken = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(taken.size() + 1, text.size()));
-  return taken;
 }
 
 /// Parses a number and its tab from the front of `line`, and returns false if there is no number.

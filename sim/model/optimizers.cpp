@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-constexpr Optimizer kTable[] = {
+constexpr Optimizer kOptimizers[] = {
     {"adam", KernelKind::kAdam, 2, 1e-3, "Adam: a first and a second moment [Kingma and Ba 2015]"},
     {"adamw", KernelKind::kAdam, 2, 1e-3,
      "Adam with decoupled weight decay, of the same cost [Loshchilov and Hutter 2019]"},
@@ -22,7 +22,7 @@ constexpr Optimizer kTable[] = {
 
 }  // namespace
 
-std::span<const Optimizer> optimizer_table() { return kTable; }
+std::span<const Optimizer> optimizer_table() { return kOptimizers; }
 
 const Optimizer& find_optimizer(std::string_view name) {
   return find_row(optimizer_table(), name, "optimizer");

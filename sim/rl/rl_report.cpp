@@ -89,7 +89,7 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
 
 /// A measured time that differs from the simulated time by more than this factor probably has the
 /// wrong unit. The value is half of 60, the error from confusing minutes with seconds.
-constexpr double kWrongUnitFactor = 30;
+constexpr double kImplausibleFactor = 30;
 
 /// Returns the report line that compares the measured step time with the prediction interval.
 /// Returns no line if there is no measurement.
@@ -102,7 +102,7 @@ LabeledLines measured_step_line(const RlScenario& scenario, const RlPrediction& 
                                            .predicted = report.expected_step_time.value(),
                                            .low = report.step_time_low.value(),
                                            .high = report.step_time_high.value()});
-  if (std::max(measured / report.step_time, report.step_time / measured) > kWrongUnitFactor)
+  if (std::max(measured / report.step_time, report.step_time / measured) > kImplausibleFactor)
     verdict += "; check its unit";
   return {{"measured", verdict}};
 }

@@ -46,7 +46,7 @@ std::string reference_to(std::string_view kind) {
   return object_of({{"$ref", in_quotes("#/$defs/" + std::string(kind))}});
 }
 
-constexpr const char* kString = R"({"type": "string"})";
+constexpr const char* kStringSchema = R"({"type": "string"})";
 
 Members numbers_in(std::string_view key, const char* type, NumberRange range) {
   Members schema = {
@@ -139,7 +139,7 @@ struct Observed {
     if (request.type == kNumber)
       known.insert(object_of(numbers_in(request.key, "number", request.numbers)));
     if (request.type == kBoolean) known.insert(R"({"type": "boolean"})");
-    if (request.type == kText || request.type == kQuantity) known.insert(kString);
+    if (request.type == kText || request.type == kQuantity) known.insert(kStringSchema);
     if (request.type == kChoice) known.insert(object_of(one_of(request.choices)));
   }
 
@@ -191,12 +191,12 @@ class Observer {
   /// with that schema. The value of a key in `named` may also be a string (a name or path).
   std::string schema(const Members& named = {}, const Members& objects = {}) const {
     std::map<std::string, std::string> known;
-    for (const auto& [key, kind] : named) known[key] = any_of({kString, reference_to(kind)});
+    for (const auto& [key, kind] : named) known[key] = any_of({kStringSchema, reference_to(kind)});
     for (const auto& [key, kind] : objects) known[key] = reference_to(kind);
     // Declare these two device fields as string arrays by hand. The schema is derived by observing
     // the parser, which does not report how it reads their elements.
     for (const char* key : {"aliases", "form_factors"})
-      known[key] = object_of({{"type", R"("array")"}, {"items", kString}});
+      known[key] = object_of({{"type", R"("array")"}, {"items", kStringSchema}});
     return root_.schema(known);
   }
 

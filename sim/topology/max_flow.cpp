@@ -7,11 +7,11 @@
 namespace stepcast {
 namespace {
 
-using Traits = boost::adjacency_list_traits<boost::vecS, boost::vecS, boost::directedS>;
+using GraphTraits = boost::adjacency_list_traits<boost::vecS, boost::vecS, boost::directedS>;
 using EdgeProperty = boost::property<
     boost::edge_capacity_t, std::int64_t,
     boost::property<boost::edge_residual_capacity_t, std::int64_t,
-                    boost::property<boost::edge_reverse_t, Traits::edge_descriptor>>>;
+                    boost::property<boost::edge_reverse_t, GraphTraits::edge_descriptor>>>;
 using FlowGraph = boost::adjacency_list<boost::vecS, boost::vecS, boost::directedS,
                                         boost::no_property, EdgeProperty>;
 

@@ -17,14 +17,14 @@ constexpr std::string_view kGroupMarks[] = {" ",  "\xC2\xA0",    "\xE2\x80\xAF",
 
 /// The parts of a number's text: "-1.024,5e3" has the sign "-", the digits "1.024,5" and the
 /// exponent "e3".
-struct Parts {
+struct NumberParts {
   std::string sign;
   std::string digits;  ///< includes points and commas; other thousands separators become '_'
   std::string exponent;
 };
 
-std::optional<Parts> split(std::string_view cell) {
-  Parts parts;
+std::optional<NumberParts> split(std::string_view cell) {
+  NumberParts parts;
   if (!cell.empty() && (cell[0] == '-' || cell[0] == '+')) {
     if (cell[0] == '-') parts.sign = "-";
     cell.remove_prefix(1);
@@ -61,7 +61,7 @@ bool groups(std::string_view digits, char mark) {
   return true;
 }
 
-DecimalMark mark_of(const Parts& parts) {
+DecimalMark mark_of(const NumberParts& parts) {
   const std::string& digits = parts.digits;
   const auto points = std::ranges::count(digits, '.'), commas = std::ranges::count(digits, ',');
   if (points == 0 && commas == 0) return DecimalMark::kUnknown;
@@ -75,7 +75,7 @@ DecimalMark mark_of(const Parts& parts) {
 }
 
 /// Returns the number in the syntax of from_chars(), or "" if its separators are misplaced.
-std::string plain(const Parts& parts, DecimalMark mark) {
+std::string plain(const NumberParts& parts, DecimalMark mark) {
   const char decimal = mark == DecimalMark::kComma ? ',' : '.';
   const std::size_t end = std::min(parts.digits.find(decimal), parts.digits.size());
   std::string whole = parts.digits.substr(0, end);
@@ -95,7 +95,7 @@ std::string plain(const Parts& parts, DecimalMark mark) {
 DecimalMark decimal_mark_of(std::string_view cell) {
   if (cell.find_first_of(".,") == std::string_view::npos || cell.size() > 40)
     return DecimalMark::kUnknown;
-  const std::optional<Parts> parts = split(cell);
+  const std::optional<NumberParts> parts = split(cell);
   if (!parts) return DecimalMark::kUnknown;
   const DecimalMark mark = mark_of(*parts);
   return mark == DecimalMark::kUnknown || plain(*parts, mark).empty() ? DecimalMark::kUnknown
@@ -103,7 +103,7 @@ DecimalMark decimal_mark_of(std::string_view cell) {
 }
 
 ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark) {
-  const std::optional<Parts> parts = split(cell);
+  const std::optional<NumberParts> parts = split(cell);
   if (!parts) return {.bad = BadNumber::kNoNumber};
   DecimalMark own = mark_of(*parts);
   if (own == DecimalMark::kUnknown && parts->digits.find_first_of(".,") != std::string::npos) {

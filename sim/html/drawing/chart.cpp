@@ -42,7 +42,7 @@ std::string line(double x1, double y1, double x2, double y2) {
 }
 
 /// Maps the values of one axis to pixels.
-struct Axis {
+struct ChartAxis {
   std::vector<double> ticks;
   double from = 0, to = 0;  ///< the pixel coordinates of the first and the last tick
 
@@ -51,8 +51,8 @@ struct Axis {
   }
 };
 
-Axis axis_over(const ChartPanel& panel, double std::pair<double, double>::*part, double from,
-               double to) {
+ChartAxis axis_over(const ChartPanel& panel, double std::pair<double, double>::*part, double from,
+                    double to) {
   double low = std::numeric_limits<double>::infinity(), high = -low;
   for (const Curve& curve : panel.curves)
     for (const auto& point : curve.points) {
@@ -64,7 +64,7 @@ Axis axis_over(const ChartPanel& panel, double std::pair<double, double>::*part,
   return {.ticks = round_ticks(low, high, 6), .from = from, .to = to};
 }
 
-std::string axes(const ChartPanel& panel, const Axis& x, const Axis& y) {
+std::string axes(const ChartPanel& panel, const ChartAxis& x, const ChartAxis& y) {
   std::string out = "<g class=\"grid\">\n";
   for (const double tick : x.ticks) out += line(x.at(tick), y.from, x.at(tick), y.to);
   for (const double tick : y.ticks) out += line(x.from, y.at(tick), x.to, y.at(tick));
@@ -78,9 +78,10 @@ std::string axes(const ChartPanel& panel, const Axis& x, const Axis& y) {
 }
 
 std::string panel_at(const ChartPanel& panel, double left) {
-  const Axis x = axis_over(panel, &std::pair<double, double>::first, left + kLeft,
-                           left + kPanelWidth - kRight);
-  const Axis y = axis_over(panel, &std::pair<double, double>::second, kPanelHeight - kBottom, kTop);
+  const ChartAxis x = axis_over(panel, &std::pair<double, double>::first, left + kLeft,
+                                left + kPanelWidth - kRight);
+  const ChartAxis y =
+      axis_over(panel, &std::pair<double, double>::second, kPanelHeight - kBottom, kTop);
   std::string out = axes(panel, x, y);
   for (std::size_t c = 0; c < panel.curves.size(); ++c) {
     out += printed("<polyline fill=\"none\" stroke=\"%s\" stroke-width=\"1.8\"%s points=\"",

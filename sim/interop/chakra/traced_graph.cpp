@@ -76,10 +76,10 @@ std::optional<TracedOp> traced_kernel(const ChakraNode& node,
 
 /// Builds one rank's dependency graph from its Chakra nodes, sorting them topologically with Kahn's
 /// algorithm.
-class GraphBuilder {
+class TracedGraphBuilder {
  public:
-  GraphBuilder(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,
-               TracedChannels& channels, const std::optional<Roofline>& roofline)
+  TracedGraphBuilder(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,
+                     TracedChannels& channels, const std::optional<Roofline>& roofline)
       : file_(file),
         nodes_(nodes),
         rank_(rank),
@@ -190,7 +190,7 @@ class GraphBuilder {
 
 TracedGraph traced_graph(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,
                          TracedChannels& channels, const std::optional<Roofline>& roofline) {
-  return GraphBuilder(file, nodes, rank, channels, roofline).build();
+  return TracedGraphBuilder(file, nodes, rank, channels, roofline).build();
 }
 
 }  // namespace stepcast

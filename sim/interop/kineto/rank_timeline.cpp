@@ -14,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-constexpr Micros kNever = std::numeric_limits<Micros>::infinity();
+constexpr Micros kEndOfTime = std::numeric_limits<Micros>::infinity();
 /// A launch call is considered blocked by a full launch queue if it lasts at least kBlockedLaunch
 /// and its kernel starts at least kQueueDelay after the call returns.
 constexpr Micros kBlockedLaunch = 30, kQueueDelay = 1000;
@@ -22,7 +22,7 @@ constexpr Micros kBlockedLaunch = 30, kQueueDelay = 1000;
 /// Computes the total length of a union of time intervals. Intervals must be added in order of
 /// start time.
 struct Coverage {
-  Micros until = -kNever, total = 0;
+  Micros until = -kEndOfTime, total = 0;
 
   /// Adds the interval of `op`, and returns the time that was not covered before.
   Micros add(const DeviceOp& op) {
@@ -36,7 +36,7 @@ struct Coverage {
 /// Returns the breakdown of device time. `ops` must be sorted by start time and include at least
 /// one kernel.
 TimeSplit split_of(const std::deque<DeviceOp>& ops) {
-  TimeSplit split{.begin = kNever};
+  TimeSplit split{.begin = kEndOfTime};
   Coverage compute, kernels, anything;
   for (const DeviceOp& op : ops) {
     if (op.kernel_class == KernelClass::kMemoryCopy) continue;
@@ -77,7 +77,7 @@ class TimelineBuilder {
                                "activities, and record_shapes=True"}});
     timeline_.optimizer_steps = calls_.optimizer_steps;
     calls_.launches = {};
-    operators_.finish(timeline_, calls_.steps.size() > 1 ? calls_.steps.front().end : -kNever);
+    operators_.finish(timeline_, calls_.steps.size() > 1 ? calls_.steps.front().end : -kEndOfTime);
     trace_.host = {};
     timeline_.split = split_of(ops_);
     order_by_launch();
@@ -129,7 +129,7 @@ class TimelineBuilder {
   }
 
   DeviceOp& add_op(const TraceEvent& event, KernelClass kernel_class) {
-    return ops_.emplace_back(DeviceOp{.launch = -kNever,
+    return ops_.emplace_back(DeviceOp{.launch = -kEndOfTime,
                                       .begin = event.begin,
                                       .end = event.end,
                                       .after = {event.track, kNoIndex, kNoIndex},
@@ -176,11 +176,11 @@ class TimelineBuilder {
   /// (DeviceOp::only_queued).
   void order_by_launch() {
     std::map<std::uint32_t, const DeviceOp*> last_of_stream;
-    Micros last = -kNever;
+    Micros last = -kEndOfTime;
     std::uint32_t position = 0;
     for (DeviceOp& op : ops_) {
       const DeviceOp* const earlier = std::exchange(last_of_stream[op.after[0]], &op);
-      if (op.launch == -kNever) {
+      if (op.launch == -kEndOfTime) {
         op.only_queued = !timeline_.has_launches && op.communicates() && earlier != nullptr &&
                          op.begin - earlier->end < kLaunchDelay;
         op.launch = timeline_.has_launches || op.only_queued ? last : op.begin;

@@ -12,8 +12,8 @@ namespace stepcast {
 namespace {
 
 using Measure = MeasuredUnit::Measure;
-using Scope = MeasuredUnit::Scope;
-using Span = MeasuredUnit::Span;
+using UnitScope = MeasuredUnit::Scope;
+using UnitSpan = MeasuredUnit::Span;
 
 struct UnitWord {
   std::string_view spellings;  ///< The first is for options, and a time's second for sentences.
@@ -30,10 +30,10 @@ constexpr UnitWord kUnitWords[] = {
     {"day day days d", {Measure::kTime, 86400}},
     {"steps its iters iterations batches updates", {Measure::kStepRate}, true},
     {"step it iter itr iteration batch update",
-     {.measure = Measure::kStepRate, .span = Span::kStep},
+     {.measure = Measure::kStepRate, .span = UnitSpan::kStep},
      true},
     {"microbatch microbatches micro",
-     {.measure = Measure::kStepRate, .span = Span::kMicrobatch},
+     {.measure = Measure::kStepRate, .span = UnitSpan::kMicrobatch},
      true},
     {"tokens token tok toks words", {Measure::kTokenRate}, true},
     {"samples sample images image img imgs im examples ex sequences seq seqs sentences sents utts "
@@ -42,7 +42,7 @@ constexpr UnitWord kUnitWords[] = {
      true},
     {"ups bps", {Measure::kStepRate, 1}},
     {"tps wps", {Measure::kTokenRate, 1}},
-    {"tgs", {Measure::kTokenRate, 1, Scope::kGpu}},
+    {"tgs", {Measure::kTokenRate, 1, UnitScope::kGpu}},
     {"throughput speed ips sps fps", {Measure::kAnyRate, 1}},
     {"tflop tflops", {Measure::kFlopRate, 1e12}},
     {"pflop pflops", {Measure::kFlopRate, 1e15}},
@@ -55,12 +55,12 @@ constexpr UnitWord kUnitWords[] = {
     {"allocated alloc", {.memory_kind = "allocated"}},
     {"reserved cached", {.memory_kind = "reserved"}},
     {"smi", {.memory_kind = "device"}},
-    {"gpu device rank chip card", {.scope = Scope::kGpu}},
-    {"node", {.scope = Scope::kNode}},
-    {"total global aggregate", {.scope = Scope::kTotal}},
-    {"interval", {.span = Span::kInterval}},
-    {"cumulative", {.span = Span::kRun}},
-    {"remaining", {.span = Span::kRemaining}},
+    {"gpu device rank chip card", {.scope = UnitScope::kGpu}},
+    {"node", {.scope = UnitScope::kNode}},
+    {"total global aggregate", {.scope = UnitScope::kTotal}},
+    {"interval", {.span = UnitSpan::kInterval}},
+    {"cumulative", {.span = UnitSpan::kRun}},
+    {"remaining", {.span = UnitSpan::kRemaining}},
     {"per in nvidia percent fraction", {}},
 };
 
@@ -85,31 +85,32 @@ std::string time_spelling(double seconds, std::size_t index) {
 
 /// Adds the scope, span and memory kind of `other` where `unit` has none.
 void add_qualifiers(MeasuredUnit& unit, const MeasuredUnit& other) {
-  if (unit.scope == Scope::kUnstated) unit.scope = other.scope;
-  if (unit.span == Span::kUnstated) unit.span = other.span;
+  if (unit.scope == UnitScope::kUnstated) unit.scope = other.scope;
+  if (unit.span == UnitSpan::kUnstated) unit.span = other.span;
   if (unit.memory_kind.empty()) unit.memory_kind = other.memory_kind;
 }
 
 std::string spelled_unit(const MeasuredUnit& unit, bool in_words) {
   const std::string per = in_words ? " per " : "/";
-  const std::string scope = unit.scope == Scope::kTotal
+  const std::string scope = unit.scope == UnitScope::kTotal
                                 ? (in_words ? " in total" : "-total")
-                                : per + (unit.scope == Scope::kGpu ? "GPU" : "node");
+                                : per + (unit.scope == UnitScope::kGpu ? "GPU" : "node");
   if (unit.measure == Measure::kMfu) return unit.scale == 1 ? "MFU-fraction" : "%MFU";
   if (unit.measure == Measure::kTime) {
     const std::string time = time_spelling(unit.scale, in_words ? 2 : 0);
-    if (unit.span == Span::kRun) return time + (in_words ? " since the start" : "-cumulative");
-    if (unit.span == Span::kRemaining) return time + (in_words ? " until the end" : "-remaining");
-    if (unit.span == Span::kSample) return time + per + "sample" + scope;
+    if (unit.span == UnitSpan::kRun) return time + (in_words ? " since the start" : "-cumulative");
+    if (unit.span == UnitSpan::kRemaining)
+      return time + (in_words ? " until the end" : "-remaining");
+    if (unit.span == UnitSpan::kSample) return time + per + "sample" + scope;
     return time + per +
-           (unit.span == Span::kInterval     ? "interval"
-            : unit.span == Span::kMicrobatch ? "microbatch"
-                                             : "step");
+           (unit.span == UnitSpan::kInterval     ? "interval"
+            : unit.span == UnitSpan::kMicrobatch ? "microbatch"
+                                                 : "step");
   }
   const bool is_flops = unit.measure == Measure::kFlopRate;
   const std::string time = per + time_spelling(is_flops ? 1 : 1 / unit.scale, in_words ? 1 : 0);
   if (unit.measure == Measure::kStepRate)
-    return (unit.span == Span::kMicrobatch ? "microbatches" : "steps") + time;
+    return (unit.span == UnitSpan::kMicrobatch ? "microbatches" : "steps") + time;
   const std::string rate =
       is_flops ? (unit.scale == 1e15 ? "PFLOP" : "TFLOP") + time
                : (unit.measure == Measure::kTokenRate ? "tokens" : "samples") + time;
@@ -160,12 +161,12 @@ MeasuredUnit unit_named(std::string_view text) {
       continue;
     }
     add_qualifiers(unit, word->unit);
-    if (word->unit.scope == Scope::kGpu) unit.scope = Scope::kGpu;
+    if (word->unit.scope == UnitScope::kGpu) unit.scope = UnitScope::kGpu;
     if (word->is_amount) {
       if (amount <= Measure::kStepRate) amount = word->unit.measure;
       if (word->unit.measure == Measure::kSampleRate && i > 0 && words[i - 1] == "per" &&
           (i == 1 || seconds > 0 || words[i - 2] == "time") && !words[i].ends_with('s'))
-        unit.span = Span::kSample;
+        unit.span = UnitSpan::kSample;
     } else if (word->unit.measure == Measure::kTime) {
       if (seconds > 0) continue;
       seconds = word->unit.scale;
@@ -184,11 +185,12 @@ MeasuredUnit unit_named(std::string_view text) {
                  : has_listed_word(words, "fraction") ? 1
                                                       : 0;
   if (unit.measure != Measure::kNone && unit.measure != Measure::kAnyRate) return unit;
-  if (divides && unit.span != Span::kSample) {
+  if (divides && unit.span != UnitSpan::kSample) {
     unit.measure = amount == Measure::kNone ? Measure::kAnyRate : amount;
     unit.scale = 1 / seconds;
   } else if (seconds > 0) {
-    if (amount > Measure::kStepRate && unit.span != Span::kSample) return {.has_other_words = true};
+    if (amount > Measure::kStepRate && unit.span != UnitSpan::kSample)
+      return {.has_other_words = true};
     unit.measure = Measure::kTime;
     unit.scale = seconds;
   }
@@ -225,9 +227,9 @@ std::vector<MeasuredUnit> possible_units(const MeasuredUnit& unit, const TimedJo
     try_each(&MeasuredUnit::scale, {1.0});
     if (unit.measure == Measure::kTime) try_each(&MeasuredUnit::scale, {1e-3});
     if (unit.measure == Measure::kMfu) try_each(&MeasuredUnit::scale, {0.01});
-  } else if (needs_scope && unit.scope == Scope::kUnstated) {
-    try_each(&MeasuredUnit::scope, {Scope::kTotal});
-    if (job.gpus > 1) try_each(&MeasuredUnit::scope, {Scope::kGpu});
+  } else if (needs_scope && unit.scope == UnitScope::kUnstated) {
+    try_each(&MeasuredUnit::scope, {UnitScope::kTotal});
+    if (job.gpus > 1) try_each(&MeasuredUnit::scope, {UnitScope::kGpu});
   } else if (seconds_per_step(1, unit, job) > 0) {
     units.push_back(unit);
   }
@@ -236,14 +238,14 @@ std::vector<MeasuredUnit> possible_units(const MeasuredUnit& unit, const TimedJo
 
 double seconds_per_step(double value, const MeasuredUnit& unit, const TimedJob& job) {
   value *= unit.scale;
-  const double repeats = unit.span == Span::kMicrobatch ? job.microbatches : 1;
-  const double copies = unit.scope == Scope::kGpu    ? job.gpus
-                        : unit.scope == Scope::kNode ? job.nodes
-                                                     : 1;
+  const double repeats = unit.span == UnitSpan::kMicrobatch ? job.microbatches : 1;
+  const double copies = unit.scope == UnitScope::kGpu    ? job.gpus
+                        : unit.scope == UnitScope::kNode ? job.nodes
+                                                         : 1;
   const double total = value * copies;
   switch (unit.measure) {
     case Measure::kTime:
-      return value * (unit.span == Span::kSample ? job.samples / copies : repeats);
+      return value * (unit.span == UnitSpan::kSample ? job.samples / copies : repeats);
     case Measure::kStepRate:
       return repeats / value;
     case Measure::kTokenRate:

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-using Kind = StepInterval::Kind;
-using Span = MeasuredUnit::Span;
+using RecordKind = StepInterval::Kind;
+using UnitSpan = MeasuredUnit::Span;
 
 constexpr double kWarmUpSteps = 10, kSecondsOfDay = 86400;
 /// A time by a clock covers this many of its smallest increments, if possible and at least.
@@ -47,14 +47,15 @@ SeriesTimeline::SeriesTimeline(const RecordSeries& series, const TimedJob& job,
     const auto ramps_up = [&](const SeriesRow& at) {
       return batch && at.value(*batch) < rows.back().value(*batch);
     };
-    const bool warms_up = (row.begins_epoch && row.reports == 1 && counts < series.total &&
-                           row.count < series.total && row.count < rows[i - 1].count) ||
-                          (skipped && row.value(*skipped) > 0 && row.pause == Kind::kTraining);
+    const bool warms_up =
+        (row.begins_epoch && row.reports == 1 && counts < series.total &&
+         row.count < series.total && row.count < rows[i - 1].count) ||
+        (skipped && row.value(*skipped) > 0 && row.pause == RecordKind::kTraining);
     // A bar's timer starts with its epoch, after any pause.
-    const Kind pause = series.is_bar && row.begins_epoch ? Kind::kTraining : row.pause;
+    const RecordKind pause = series.is_bar && row.begins_epoch ? RecordKind::kTraining : row.pause;
     kinds_.push_back(ramps_up(row) || (counts > 1 && ramps_up(rows[i - 1])) ||
-                             (warms_up && pause == Kind::kTraining)
-                         ? Kind::kWarmUp
+                             (warms_up && pause == RecordKind::kTraining)
+                         ? RecordKind::kWarmUp
                          : pause);
   }
   stride_ = rows.size() == 1 ? rows[0].position : median_or_zero(strides);
@@ -75,16 +76,16 @@ void SeriesTimeline::mark_warm_up(std::size_t begin, std::size_t end, const LogH
   // A bar that was copied from a terminal has only the drawings that other output interrupted.
   const bool is_short = rows.size() == 1 ? !hints.has_step_timer && !hints.has_run_mean
                                          : series_.is_bar && rows.size() <= 3;
-  kinds_[begin] = is_short && rows[0].position > kWarmUpSteps ? Kind::kTraining
-                  : begin > 0                                 ? Kind::kRestart
-                                                              : Kind::kWarmUp;
+  kinds_[begin] = is_short && rows[0].position > kWarmUpSteps ? RecordKind::kTraining
+                  : begin > 0                                 ? RecordKind::kRestart
+                                                              : RecordKind::kWarmUp;
   for (std::size_t i = begin + 1; i < end; ++i) {
     const bool is_early =
         i - begin < (end - begin) / 2 &&
         (rows[i].position - rows[begin].position) * steps_per_count_ < kWarmUpSteps;
     if (!is_early && !(hints.repeats_first_step && series_.counter && rows[i - 1].position == 1))
       return;
-    kinds_[i] = Kind::kWarmUp;
+    kinds_[i] = RecordKind::kWarmUp;
   }
 }
 
@@ -171,7 +172,7 @@ RowValues SeriesTimeline::clock_times(LogClock clock) const {
   RowValues times = raw_clock_times(clock);
   const double usual = median_or_zero(times), tick = tick_of(clock);
   const auto is_regular = [&](std::size_t i) {
-    return kinds_[i] == Kind::kTraining && times[i] <= 1.5 * usual + 2 * tick / steps_[i];
+    return kinds_[i] == RecordKind::kTraining && times[i] <= 1.5 * usual + 2 * tick / steps_[i];
   };
   double all_seconds = 0, all_steps = 0;
   std::vector<std::size_t> unresolved;
@@ -214,14 +215,14 @@ RowValues SeriesTimeline::step_times(std::size_t column, const MeasuredUnit& uni
                                      bool as_means) const {
   if (series_.is_bar && column == kBarSpeed) return bar_times();
   const bool is_time = unit.measure == MeasuredUnit::Measure::kTime;
-  if (is_time && unit.span == Span::kRun) return clock_times({column, unit.scale});
+  if (is_time && unit.span == UnitSpan::kRun) return clock_times({column, unit.scale});
   RowValues times(series_.rows.size(), NAN);
   for (std::size_t i = 0; i < times.size(); ++i) {
     const SeriesRow& row = series_.rows[i];
     if (!(row.value(column) > 0)) continue;
     times[i] = seconds_per_step(as_means ? row.cells[column].mean : row.value(column), unit, job_);
-    if (is_time && unit.span == Span::kInterval) times[i] *= row.reports / steps_[i];
-    if (is_time && unit.span == Span::kRemaining)
+    if (is_time && unit.span == UnitSpan::kInterval) times[i] *= row.reports / steps_[i];
+    if (is_time && unit.span == UnitSpan::kRemaining)
       times[i] /= (series_.total - row.count) * steps_per_count_;
   }
   return times;
@@ -237,8 +238,10 @@ std::optional<StepStatistics> SeriesTimeline::statistics(const RowValues& values
     RowValues samples;
     double steps = 0, weight = 0;
     for (std::size_t i = first_; i < values.size(); ++i) {
-      const bool is_pause = kinds_[i] == Kind::kEvaluation || kinds_[i] == Kind::kCheckpoint;
-      if (!is_step_time(values[i]) || !(with_pauses ? is_pause : kinds_[i] == Kind::kTraining))
+      const bool is_pause =
+          kinds_[i] == RecordKind::kEvaluation || kinds_[i] == RecordKind::kCheckpoint;
+      if (!is_step_time(values[i]) ||
+          !(with_pauses ? is_pause : kinds_[i] == RecordKind::kTraining))
         continue;
       steps += steps_[i];
       weight += series_.rows[i].reports / reports_per_sample;
@@ -260,8 +263,8 @@ std::vector<StepInterval> SeriesTimeline::intervals(std::size_t column, const Me
   const RowValues times = step_times(column, unit, /*as_means=*/true);
   const RowValues by_clock = clock ? raw_clock_times(*clock) : RowValues(times.size(), NAN);
   const double noise = clock ? 1.5 * tick_of(*clock) : 0;
-  const Seconds window(unit.span == Span::kRun ? (kUsualTicks - 0.5) * tick_of({column, unit.scale})
-                                               : 0);
+  const Seconds window(
+      unit.span == UnitSpan::kRun ? (kUsualTicks - 0.5) * tick_of({column, unit.scale}) : 0);
   std::vector<StepInterval> intervals;
   for (std::size_t i = 0; i < times.size(); ++i) {
     const double time = is_step_time(times[i]) ? times[i] : by_clock[i];

@@ -11,7 +11,7 @@ namespace {
 
 using Clarity = FieldMeaning::Clarity;
 using Measure = MeasuredUnit::Measure;
-using Span = MeasuredUnit::Span;
+using UnitSpan = MeasuredUnit::Span;
 
 /// Two witnesses agree within the first factor. A timer that omits a little of each step is within
 /// the second, and estimates and FLOP counts are within the third. All three are assumptions.
@@ -45,7 +45,7 @@ void apply_stated(const StatedReading& reading, Witness& witness) {
 void mark_as_clock(const SeriesTimeline& timeline, Witness& witness) {
   MeasuredUnit& unit = witness.meaning.unit;
   unit.measure = Measure::kTime;
-  unit.span = Span::kRun;
+  unit.span = UnitSpan::kRun;
   const double value = timeline.median_value(witness.column);
   if (unit.scale == 0 && value > 1e9) witness.meaning.role = FieldRole::kTimeStamp;
   if (unit.scale == 0 &&
@@ -59,32 +59,33 @@ bool has_line_per_epoch(const SeriesTimeline& timeline) {
          std::abs(timeline.median_increase(*epoch) * timeline.steps_per_report() - 1) < 0.01;
 }
 
-std::vector<Span> possible_spans(const SeriesTimeline& timeline, const Witness& witness,
-                                 bool logs_microbatches) {
+std::vector<UnitSpan> possible_spans(const SeriesTimeline& timeline, const Witness& witness,
+                                     bool logs_microbatches) {
   const MeasuredUnit& unit = witness.meaning.unit;
   const bool is_time = unit.measure == Measure::kTime || unit.measure == Measure::kNone;
-  const bool is_stated = unit.span > Span::kStep ||
-                         (witness.is_selected && unit.span == Span::kStep &&
+  const bool is_stated = unit.span > UnitSpan::kStep ||
+                         (witness.is_selected && unit.span == UnitSpan::kStep &&
                           (!logs_microbatches || witness.meaning.clarity != Clarity::kPerStep));
-  if (is_stated && (is_time || unit.span == Span::kMicrobatch)) return {unit.span};
+  if (is_stated && (is_time || unit.span == UnitSpan::kMicrobatch)) return {unit.span};
   const RecordSeries& series = timeline.series();
-  std::vector<Span> spans = {logs_microbatches ? Span::kMicrobatch : Span::kStep};
+  std::vector<UnitSpan> spans = {logs_microbatches ? UnitSpan::kMicrobatch : UnitSpan::kStep};
   // Beside a counter of microbatches and one of steps, only its name says which a time belongs to.
   if (logs_microbatches && series.counter && timeline.median_increase(*series.counter) == 1) {
     if (has_listed_word(name_words(witness.meaning.name), "step steps")) spans.clear();
-    if (spans.empty() || witness.meaning.clarity != Clarity::kPerStep) spans.push_back(Span::kStep);
+    if (spans.empty() || witness.meaning.clarity != Clarity::kPerStep)
+      spans.push_back(UnitSpan::kStep);
   }
-  if (is_time && unit.span == Span::kUnstated) {
+  if (is_time && unit.span == UnitSpan::kUnstated) {
     // Without a counter, "time" may as well be that of an epoch.
     if (!timeline.counts_steps() && !witness.is_selected) return {};
     if (has_line_per_epoch(timeline)) spans.clear();
-    spans.push_back(Span::kInterval);
+    spans.push_back(UnitSpan::kInterval);
   }
   return spans;
 }
 
 void add_readings(const SeriesTimeline& timeline, bool logs_microbatches, Witness& witness) {
-  for (const Span span : possible_spans(timeline, witness, logs_microbatches))
+  for (const UnitSpan span : possible_spans(timeline, witness, logs_microbatches))
     for (MeasuredUnit unit : possible_units(witness.meaning.unit, timeline.job())) {
       unit.span = span;
       const auto steps = timeline.statistics(timeline.step_times(witness.column, unit));
@@ -112,8 +113,8 @@ bool is_regular_field(const RecordSeries& series, const Witness& witness) {
 /// Returns a key that is largest for the witness that gives the step time most directly.
 auto directness(const Witness& witness) {
   const FieldMeaning& meaning = witness.meaning;
-  return std::tuple(witness.is_selected, meaning.unit.span != Span::kRemaining, !witness.is_clock(),
-                    meaning.clarity != Clarity::kDoubtful,
+  return std::tuple(witness.is_selected, meaning.unit.span != UnitSpan::kRemaining,
+                    !witness.is_clock(), meaning.clarity != Clarity::kDoubtful,
                     meaning.unit.measure < Measure::kFlopRate, !meaning.is_average,
                     witness.rounding < 0.05, meaning.unit.times_steps(), meaning.clarity,
                     meaning.has_plain_name, meaning.unit.measure == Measure::kTime,
@@ -130,7 +131,7 @@ bool is_running_mean(const SeriesTimeline& timeline, const Witness& witness,
                      const PossibleReading& reading, const Witness& clock) {
   const RecordSeries& series = timeline.series();
   MeasuredUnit unit = reading.unit;
-  unit.span = Span::kStep;
+  unit.span = UnitSpan::kStep;
   const auto matches = std::ranges::count_if(series.rows, [&](const SeriesRow& row) {
     const double elapsed = row.value(clock.column) * clock.readings.front().unit.scale;
     return std::abs(seconds_per_step(row.value(witness.column), unit, timeline.job()) * row.count -
@@ -145,7 +146,7 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
   const Witness* dissenter = nullptr;
   for (const Witness& witness : witnesses) {
     if (witness.is_clock() || !witness.meaning.unit.times_steps() || witness.rounding > 0.05 ||
-        witness.meaning.unit.span == Span::kRemaining)
+        witness.meaning.unit.span == UnitSpan::kRemaining)
       continue;
     const bool is_mean = !hints.has_step_timer &&
                          is_running_mean(timeline, witness, witness.readings.front(), clock);
@@ -159,8 +160,8 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
     }
     if (const PossibleReading* reading =
             witness.reading_near(clock.seconds(), kAgreement + clock.rounding))
-      return is_mean || reading->unit.span == Span::kInterval ? clock
-                                                              : with_reading(witness, *reading);
+      return is_mean || reading->unit.span == UnitSpan::kInterval ? clock
+                                                                  : with_reading(witness, *reading);
     // A short time with unknown words in its name, such as "fetch_batch", is of a part of the step.
     if (!witness.meaning.has_plain_name && !hints.has_step_timer &&
         10 * witness.seconds() < clock.seconds())
@@ -177,7 +178,7 @@ Witness decide_with_clock(const SeriesTimeline& timeline, std::span<const Witnes
                     (hints.has_step_timer ||
                      (ratio < 1 ? ratio * kNearby > 1
                                 : ratio * kAgreement > 2 && dissenter->readings.size() == 1 &&
-                                      reading.unit.span == Span::kStep));
+                                      reading.unit.span == UnitSpan::kStep));
   if (!hints.has_step_timer || clock.seconds() > kNearby * reading.seconds)
     notes.push_back(warning_note(
         "timer_and_clock_differ",
@@ -249,10 +250,10 @@ std::vector<Witness> witnesses_of(const SeriesTimeline& timeline,
     if (meaning.role == FieldRole::kTimeStamp || (series.is_bar && c == kBarElapsed) ||
         (is_cumulative && meaning.unit.measure == Measure::kTime && meaning.unit.times_steps() &&
          meaning.clarity != Clarity::kPerStep))
-      meaning.unit.span = Span::kRun;
+      meaning.unit.span = UnitSpan::kRun;
     if (meaning.role >= FieldRole::kRemainingTime && meaning.unit.scale > 0 &&
         meaning.clarity != Clarity::kPerStep && timeline.is_countdown(c)) {
-      meaning.unit.span = Span::kRemaining;
+      meaning.unit.span = UnitSpan::kRemaining;
       meaning.role = FieldRole::kSpeed;
       meaning.clarity = Clarity::kPlain;
       meaning.is_average = true;
@@ -267,7 +268,7 @@ std::vector<Witness> witnesses_of(const SeriesTimeline& timeline,
     if (witness.is_clock()) mark_as_clock(timeline, witness);
     // A field that rises by exactly one in each step is a counter, whatever its name, and so is a
     // rising "time/sample".
-    if (is_cumulative && meaning.unit.span == Span::kSample) continue;
+    if (is_cumulative && meaning.unit.span == UnitSpan::kSample) continue;
     const bool is_speed =
         meaning.role == FieldRole::kSpeed &&
         (witness.is_clock() || timeline.median_increase(c) != 1 || !is_cumulative);

@@ -15,7 +15,7 @@
 namespace stepcast {
 namespace {
 
-constexpr const char* kHead =
+constexpr const char* kXmlHead =
     "<?xml version=\"1.0\"?>\n"
     "<!DOCTYPE platform SYSTEM \"https://simgrid.org/simgrid.dtd\">\n"
     "<platform version=\"4.1\">\n"
@@ -168,7 +168,7 @@ class PlatformWriter {
   }
 
   void begin(const std::string& routing) {
-    xml_ = kHead;
+    xml_ = kXmlHead;
     xml_ += "<zone id=\"" + xml_escaped(topology_.name) + "\" routing=\"" + routing + "\">\n";
   }
   void add_host(std::int64_t gpu) {
