@@ -20,7 +20,6 @@ if(STEPCAST_HAS_MOLD)
   string(REPLACE "<OBJECTS> -o <TARGET> <LINK_LIBRARIES>" "<LINK_LIBRARIES> <OBJECTS> -o <TARGET>"
          CMAKE_CXX_LINK_EXECUTABLE "${CMAKE_CXX_LINK_EXECUTABLE}")
 endif()
-list(TRANSFORM hot_simulator_modules PREPEND stepcast_ OUTPUT_VARIABLE hot_libraries)
 
 # Every test has a time limit, in seconds. It ends a hang, and is far above any test's time on a busy machine.
 set(time_limit 900)
@@ -94,7 +93,7 @@ stepcast_support_library(solver network support/maxmin_solver.cpp)
 
 # Tests that run the command line as a user does.
 function(stepcast_program_tests folder)
-  stepcast_tests(${folder} ${hot_libraries} stepcast_calibration stepcast_test_support)
+  stepcast_tests(${folder} stepcast_search stepcast_generation stepcast_calibration stepcast_test_support)
   target_compile_definitions(test_${folder} PRIVATE STEPCAST_BINARY="$<TARGET_FILE:stepcast>")
   add_dependencies(test_${folder} stepcast)
 endfunction()

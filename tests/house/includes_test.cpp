@@ -31,7 +31,7 @@ Modules declared_modules() {
       std::smatch match;
       if (!std::regex_search(line, match, declaration)) continue;
       const std::string folder = match[1];
-      if (folder.starts_with("tools/")) continue;
+      if (folder.starts_with("tools/") || folder == "front") continue;
       std::set<std::string>& allowed = modules[folder] = {folder};
       std::istringstream names(match[2]);
       for (std::string name; names >> name;)

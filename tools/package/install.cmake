@@ -5,15 +5,16 @@ include(CMakePackageConfigHelpers)
 
 # The modules behind sim/stepcast.h and sim/question/question.h, as one archive.
 set(modules base compute collective topology model plan program lowering memory cost trace network engine run evidence
-          scenario frameworks workload capture predict report front simgrid
+          scenario frameworks workload capture predict report front
           settings shell importers exporters probe validation calibration advice search offers generation rl verl
           timings kineto diagnosis stragglers verdict question)
+set(objects stepcast_simgrid)
 foreach(module ${modules})
-  if(TARGET stepcast_${module}_cold)
-    list(APPEND modules ${module}_cold)
-  endif()
+  get_property(targets GLOBAL PROPERTY stepcast_targets_of_${module})
+  list(APPEND objects ${targets})
 endforeach()
-list(TRANSFORM modules REPLACE "(.+)" "$<TARGET_OBJECTS:stepcast_\\1>" OUTPUT_VARIABLE objects)
+list(REMOVE_DUPLICATES objects)
+list(TRANSFORM objects REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>")
 add_library(stepcast_library STATIC ${objects})
 add_library(stepcast::stepcast ALIAS stepcast_library)
 set_target_properties(stepcast_library PROPERTIES OUTPUT_NAME stepcast LINKER_LANGUAGE CXX)
