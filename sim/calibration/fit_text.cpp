@@ -11,9 +11,9 @@ namespace stepcast {
 namespace {
 
 std::string error_line(const char* what, std::size_t rows, const ErrorSummary& error) {
-  return printed("%-10s %5zu rows: median %5.1f %%, mean %5.1f %%, 90th %5.1f %%, bias %+5.1f %%\n",
-                 what, rows, 100 * error.median_abs, 100 * error.mean_abs, 100 * error.p90_abs,
-                 100 * error.bias);
+  return printed("%-10s %5zu %-5s median %5.1f %%, mean %5.1f %%, 90th %5.1f %%, bias %+5.1f %%\n",
+                 what, rows, rows == 1 ? "row:" : "rows:", 100 * error.median_abs,
+                 100 * error.mean_abs, 100 * error.p90_abs, 100 * error.bias);
 }
 
 std::string parameter_lines(const StackFit& fit) {

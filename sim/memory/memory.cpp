@@ -131,8 +131,18 @@ class MemoryWalk {
       }
       live = sum_.add(live, change.net);
     }
-    if (peak.total > peak.resident_total) peak.cause = cause_of(peak);
+    if (peak.total == peak.resident_total) return peak;
+    peak.cause = cause_of(peak);
+    peak.moment = moment_of(program_.blocks[program_.calls[peak.call].block].ops[peak.op].origin);
     return peak;
+  }
+
+  static std::string moment_of(const Origin& origin) {
+    constexpr const char* kPhases[] = {"the forward pass", "the backward pass", "the recomputation",
+                                       "the gradient reduction", "the optimizer step"};
+    if (origin.phase == Phase::kOther) return "";
+    const std::string phase = kPhases[static_cast<std::size_t>(origin.phase)];
+    return origin.layer < 0 ? phase : phase + " of layer " + std::to_string(origin.layer);
   }
 
   std::string cause_of(const PeakMemory& peak) const {

@@ -24,6 +24,8 @@ struct PeakMemory {
   std::uint32_t call = 0;  ///< where the peak is first reached
   std::uint32_t op = 0;
   std::string cause;  ///< "backward.chunk0, microbatch 3: alloc logits", or "resident buffers"
+  /// The same moment in words, "the backward pass of layer 31", or "" if the program does not say.
+  std::string moment;
   /// Buffers alive at the peak, summed over microbatches and over layers ("layer*.attention.qkv"):
   /// the kLargest largest, largest first, then by name.
   std::vector<std::pair<std::string, Bytes>> largest;

@@ -155,7 +155,7 @@ RowNote worth_a_quote(const OfferComparison& comparison) {
 
 std::string ranking_title(const OfferComparison& comparison) {
   if (!comparison.limits.ranks_by_time()) return "score";
-  return "USD x " + unit_of_run(comparison.first()->bill.run.time).name;
+  return "cost x time";
 }
 
 std::string ranking_text(const OfferComparison& comparison) {
@@ -170,8 +170,9 @@ std::string ranking_text(const OfferComparison& comparison) {
   });
   const std::string rule =
       "\"" + ranking_title(comparison) + "\" ranks the rows: that " +
-      (comparison.limits.ranks_by_time() ? "times the duration"
-                                         : "plus " + value_of_time_text(comparison)) +
+      (comparison.limits.ranks_by_time()
+           ? "times the duration in " + unit_of_run(comparison.first()->bill.run.time).name
+           : "plus " + value_of_time_text(comparison)) +
       ".";
   return std::string("3 in 4 runs cost less than \"budget for\"") +
          (has_few ? " (9 in 10 with \"few runs\")" : "") + ". " + rule;
@@ -217,7 +218,7 @@ std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan
   } else if (!plan.meets_limits()) {
     add(true, plan.bill.spent > *limits.budget ? "over budget" : "may overspend");
     add(offer.ownership.has_value(),
-        "pays " + count_text(capital_of(comparison, plan).value()) + " to buy");
+        "costs " + count_text(capital_of(comparison, plan).value()) + " to buy");
   } else {
     add(runs_rocm(comparison, plan), "ROCm");
     add(lacks_bf16(comparison, plan), "fp16");
@@ -228,9 +229,10 @@ std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan
         plan.lacks_utilization ? "owned; needs share_in_use" : "owned");
   }
   add(is_estimated(comparison.answers[plan.answer]), "estimated");
-  add(plan.bill.pays_idle_hours(), "pays " + duration_text(Seconds(3600 * plan.bill.paid_hours)));
+  add(plan.bill.pays_idle_hours(),
+      "billed for " + duration_text(Seconds(3600 * plan.bill.paid_hours)));
   add(plan.bill.gpus > static_cast<double>(comparison.answers[plan.answer].num_gpus),
-      "pays " + with_thousands(plan.bill.gpus) + " GPUs");
+      "billed for " + with_thousands(plan.bill.gpus) + " GPUs");
   return text;
 }
 

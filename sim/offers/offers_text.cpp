@@ -65,7 +65,7 @@ Table choice_table(const OfferComparison& comparison) {
   Table table{.columns = {text_column("row"), text_column("offer"), "GPUs", "time", "cost in USD",
                           "USD/GPU h"},
               .notes_title = "verdict and plan"};
-  if (!comparison.limits.ranks_by_time()) table.columns.emplace_back("even at");
+  if (!comparison.limits.ranks_by_time()) table.columns.emplace_back("wins below");
   const OfferComparison unlimited = without_limits(comparison);
   for (const PricedPlan& plan : comparison.plans)
     if (plan.refused.empty())
@@ -78,7 +78,7 @@ std::string marks_text(const OfferComparison& comparison) {
   std::string text =
       "Ranges hold 90 % of such runs, with failures. * No other choice is both faster and cheaper.";
   if (!comparison.limits.ranks_by_time())
-    text += " A price below \"even at\" beats the other offers.";
+    text += " \"wins below\" is the hourly price under which an offer beats the others.";
   return text;
 }
 

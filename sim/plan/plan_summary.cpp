@@ -12,6 +12,22 @@ void append_setting(std::string& text, bool applies, std::string_view setting) {
   if (applies) text += (text.empty() ? "" : ", ") + std::string(setting);
 }
 
+std::string recompute_words(const Plan& plan) {
+  const std::int64_t layers = plan.recompute_detail.layers;
+  switch (plan.recompute) {
+    case Recompute::kBlock:
+      return counted(layers, "layer") + (plan.pp * plan.virtual_stages > 1 ? " per stage" : "");
+    case Recompute::kEvery:
+      return "1 in " + counted(layers, "layer");
+    case Recompute::kUniform:
+      return "groups of " + counted(layers, "layer");
+    case Recompute::kByOperator:
+      return "by operator";
+    default:
+      return recompute_text(plan.recompute, plan.recompute_detail);
+  }
+}
+
 }  // namespace
 
 std::string plan_settings_text(const Plan& plan, bool under_deepspeed) {
@@ -28,13 +44,14 @@ std::string plan_settings_text(const Plan& plan, bool under_deepspeed) {
   add(plan.pp > 1 && !schedule.empty(), schedule);
   add(plan.stages && plan.stages->places_layers(), "uneven stages");
   add(plan.tp_overlap > TensorOverlap::kNone, "TP overlap");
-  add(plan.cp > 1, std::string(name_of(plan.cp_exchange)) + " CP");
-  add(plan.experts.ranks > 1, name_of(plan.experts.dispatcher));
+  constexpr const char* kExchanges[] = {"all-gather CP", "ring CP", "Ulysses CP", "two-level CP"};
+  add(plan.cp > 1, kExchanges[static_cast<std::size_t>(plan.cp_exchange)]);
+  constexpr const char* kDispatchers[] = {"all-to-all EP", "all-gather EP", "DeepEP"};
+  add(plan.experts.ranks > 1, kDispatchers[static_cast<std::size_t>(plan.experts.dispatcher)]);
   add(plan.experts.overlap, "EP overlap");
   add(plan.replicas.offload != Offload::kNone, "offload");
   add(plan.replicas.offload_activations, "activation offload");
-  add(plan.recompute != Recompute::kNone,
-      "recompute " + recompute_text(plan.recompute, plan.recompute_detail));
+  add(plan.recompute != Recompute::kNone, "recompute " + recompute_words(plan));
   add(plan.sites > 1, counted(plan.sites, "site"));
   add(plan.servers.are_used(), "parameter servers");
   add(plan.gradient_compression.is_used(), plan.gradient_compression.method + " compression");

@@ -61,6 +61,10 @@ std::string job_summary(const Scenario& scenario, const WorkloadFacts& facts) {
   return scenario.software.name.empty() ? text : text + ", " + scenario.stack.name;
 }
 
+std::string stage_label(const Report& report, const StageMemory& stage) {
+  return report.memory.size() == 1 ? "each GPU" : stage.name;
+}
+
 std::string memory_summary(const Report& report) {
   const StageMemory& stage = report.memory[report.fullest_stage];
   const ShownUnit unit = unit_of_size(stage.reserved), whole = unit_of_size(stage.capacity);
@@ -97,11 +101,11 @@ std::string rental_remarks(const Scenario& scenario, const WholeRun& run) {
     least = std::max(least, Seconds(3600 * terms->min_hours));
     if (terms->term == Term::kSpot) text += "; spot";
     if (terms->has_fixed_size)
-      text += "; pays " + counted(terms->max_gpus, "GPU");
+      text += "; billed for " + counted(terms->max_gpus, "GPU");
     else if (scenario.num_gpus % terms->rented_in != 0)
-      text += "; pays multiples of " + counted(terms->rented_in, "GPU");
+      text += "; billed in multiples of " + counted(terms->rented_in, "GPU");
   }
-  if (least > run.time) text += "; pays " + duration_text(least);
+  if (least > run.time) text += "; billed for " + duration_text(least);
   return text;
 }
 

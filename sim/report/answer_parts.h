@@ -28,6 +28,9 @@ std::string chance_text(double chance);
 /// megatron-core". `facts.remark` is prepended if it is not empty.
 std::string job_summary(const Scenario& scenario, const WorkloadFacts& facts);
 
+/// Returns the stage's name, or "each GPU" for a job without a pipeline.
+std::string stage_label(const Report& report, const StageMemory& stage);
+
 /// Formats the memory use of the most loaded stage, such as "70.8 of 79.6 GiB per GPU (90 %: 64.4
 /// to 87.3 GiB)".
 std::string memory_summary(const Report& report);

@@ -60,7 +60,7 @@ void add_stages(Document& document, const Report& report) {
       return stage.peak.at_peak[static_cast<std::size_t>(category)];
     };
     using enum BufferCategory;
-    table.add({stage.name, cell(at_peak(kParameters)), cell(at_peak(kGradients)),
+    table.add({stage_label(report, stage), cell(at_peak(kParameters)), cell(at_peak(kGradients)),
                cell(at_peak(kOptimizerState)), cell(at_peak(kActivations)),
                cell(at_peak(kWorkspace) + at_peak(kCommunication)), cell(stage.peak.total),
                cell(stage.reserved), std::string(name_of(stage.fit))});
@@ -68,8 +68,8 @@ void add_stages(Document& document, const Report& report) {
   document.table(std::move(table));
   for (const StageMemory& stage : report.memory)
     if (stage.on_host > Bytes(0))
-      document.paragraph(stage.name + ", in host memory: " + cell(stage.on_host) + " of " +
-                         cell(stage.host_capacity) + " " + unit +
+      document.paragraph(stage_label(report, stage) + ", in host memory: " + cell(stage.on_host) +
+                         " of " + cell(stage.host_capacity) + " " + unit +
                          " per rank (90 %: " + cell(stage.on_host_low) + " to " +
                          cell(stage.on_host_high) + "): " + host_parts_text(stage));
 }
@@ -331,7 +331,7 @@ void add_memory_details(Document& document, const Scenario& scenario, const Repo
 void add_peak(Document& document, const Report& report) {
   constexpr std::size_t kTensorsOnScreen = 5;
   const StageMemory& fullest = report.memory[report.fullest_stage];
-  document.sentence("peak of " + fullest.name + ": " + fullest.peak.cause);
+  document.sentence("peak of " + stage_label(report, fullest) + ": " + fullest.peak.cause);
   Table table{.columns = {text_column("tensors", 40), number_column("size", 9)},
               .indent = 4,
               .has_header = false};

@@ -40,8 +40,8 @@ std::span<const FailurePreset> failure_presets() { return kPresets; }
 
 std::string run_length_text(const RunSettings& run, const std::string& unit) {
   if (!run.counts_epochs()) return count_text(run.tokens) + " " + unit;
-  return (run.epochs == 1 ? "" : number_text(run.epochs, 3) + " x ") + count_text(run.samples) +
-         " samples";
+  return (run.epochs == 1 ? "" : number_text(run.epochs, 3) + " epochs of ") +
+         count_text(run.samples) + " samples";
 }
 
 RunSettings default_run_settings() {

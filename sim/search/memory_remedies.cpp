@@ -1,6 +1,7 @@
 #include "sim/search/memory_remedies.h"
 
 #include <algorithm>
+#include <cmath>
 #include <optional>
 #include <utility>
 
@@ -311,9 +312,11 @@ MemoryRemedies find_memory_remedies(const Scenario& scenario,
 std::vector<ProblemRemedy> remedy_lines(const MemoryRemedies& remedies) {
   std::vector<ProblemRemedy> lines;
   for (const MemoryRemedy& remedy : remedies.found) {
-    const std::string figures = printed(
-        "  %+4.0f %% step time (%s), %s:", 100 * (remedy.step_time / remedies.step_time - 1),
-        to_text(remedy.step_time).c_str(), to_text(remedy.reserved).c_str());
+    const auto percent =
+        static_cast<int>(std::lround(100 * (remedy.step_time / remedies.step_time - 1)));
+    const std::string figures =
+        printed("  %+4d %% step time (%s), %s:", percent, to_text(remedy.step_time).c_str(),
+                to_text(remedy.reserved).c_str());
     lines.push_back({figures + set_options(remedy.settings), remedy.settings});
   }
   return lines;

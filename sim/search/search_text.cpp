@@ -304,8 +304,9 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
 
 std::string why_text(const SearchResult& result, const SearchResult& why) {
   const SearchCounts& counts = why.counts;
-  std::string text =
-      counted(counts.plans, "plan") + (counts.plans == 1 ? " is" : " are") + " like that. ";
+  std::string text = counts.plans == 1 ? "1 plan has these settings. "
+                                       : with_thousands(static_cast<double>(counts.plans)) +
+                                             " plans have these settings. ";
   if (why.plans.empty())
     return text + (counts.failed > 0 ? why.failure : "None of them fits in memory.");
   const FoundPlan& best = why.plans.front();
@@ -313,7 +314,7 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
   if (!result.plans.empty()) {
     const double behind = best.figure / result.plans.front().figure - 1;
     text += behind <= 0 ? ", and no other plan is " + noun(result.goal)
-                        : ", " + percent(behind) + " worse than the overall best";
+                        : ", " + printed("%.1f %%", 100 * behind) + " worse than the overall best";
   }
   return text + ": " + best.report->facts->plan_summary + ".";
 }

@@ -69,15 +69,16 @@ std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
 
 std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers) {
   const bool of_run = has_runs(answers);
-  Table table{{text_column("question"), text_column("step"), of_run ? "run" : "days/1e12",
-               std::string(has_owned_clusters(answers) ? "cost" : "rent") + (of_run ? "" : "/1e12"),
-               text_column("plan")}};
+  Table table{
+      {text_column("variant"), text_column("step"), of_run ? "run" : "days/1 T tokens",
+       std::string(has_owned_clusters(answers) ? "cost" : "rent") + (of_run ? "" : "/1 T tokens"),
+       text_column("plan")}};
   for (const StudyAnswer& answer : answers) {
     std::vector<std::string>& cells = table.add(outcome(answer, of_run)).cells;
     cells.insert(cells.begin(), joined(study.changes(answer.number)));
   }
-  return study.name + "\n  " + counted(std::ssize(answers), "question") +
-         "; each row shows the best plan for one question\n\n" + to_text(table);
+  return study.name + "\n  " + counted(std::ssize(answers), "variant") +
+         "; each row shows the best plan for one variant\n\n" + to_text(table);
 }
 
 std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers) {

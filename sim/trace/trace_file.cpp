@@ -39,7 +39,9 @@ class Reader {
   TraceFile read() && {
     std::string line;
     if (!next(line) || !line.starts_with("{\"schemaVersion\""))
-      refuse("is not a trace written by stepcast (predict --trace, live --trace)");
+      refuse(
+          "is not a trace written by stepcast (predict --trace, live --trace); to compare "
+          "clusters, use `stepcast search SCENARIO --topologies A,B`");
     if (line.find("\"complete\":false") != std::string::npos)
       refuse("records an unfinished step; compare complete steps");
     if (line.find("\"sideBySide\":true") != std::string::npos)

@@ -216,7 +216,7 @@ TEST(CompareOffers, EachClusterHasItsOwnBestPlan) {
   const std::string text =
       to_text(offers_document(comparison, *parse_date("2026-12-01"), Detail::kVerbose));
   EXPECT_EQ(text.find("USD per day"), std::string::npos) << text;
-  EXPECT_NE(text.find("even at"), std::string::npos) << text;
+  EXPECT_NE(text.find("wins below"), std::string::npos) << text;
 }
 
 TEST(CompareOffers, WhatIsOfOneClusterIsNotTakenToOthers) {

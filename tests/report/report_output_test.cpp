@@ -17,10 +17,10 @@ void expect_parts(const std::string& text, const std::vector<std::string>& parts
 TEST(ReportTable, BeginsWithWhatWasAskedAndEndsWithMemory) {
   const SmallReport small = small_report();
   const std::string text = report_table(small.scenario, small.report());
-  expect_parts(
-      text, {"small\n", "tiny on 16 x toy (pair), plain", "global batch 100 x 1000 tokens",
-             "step time       10.0 s", "fitted", "tokens/s        10,000", "MFU 5.3 %",
-             "gemm                            40.0 %", "pipeline bubble", "stage 0 of 1", "fits"});
+  expect_parts(text,
+               {"small\n", "tiny on 16 x toy (pair), plain", "global batch 100 x 1000 tokens",
+                "step time       10.0 s", "fitted", "tokens/s        10,000", "MFU 5.3 %",
+                "gemm                            40.0 %", "pipeline bubble", "each GPU", "fits"});
   EXPECT_EQ(text.find("published"), std::string::npos) << "nothing was published";
 }
 
@@ -83,7 +83,7 @@ TEST(ReportTable, NoLineEndsInBlanks) {
 TEST(MemoryTable, NamesThePeakAndItsBuffers) {
   const SmallReport small = small_report();
   expect_parts(memory_table(small.scenario, small.report()),
-               {"capacity 9.31 GiB", "peak of stage 0 of 1: forward, microbatch 1: alloc layer0.x",
+               {"capacity 9.31 GiB", "peak of each GPU: forward, microbatch 1: alloc layer0.x",
                 "layer*.x", "layer*.weight"});
 }
 

@@ -138,7 +138,7 @@ class Buying(unittest.TestCase):
             self.assertAlmostEqual(run["time_s"] / row["run_time_s"], 1, places=5, msg=terms)
             if number == 0:
                 self.assertAlmostEqual(row["cost_usd"], 16 * (730 * 2 + 100))
-        self.assertIn("pays 30.4 days", " ".join(self.stepcast("predict 0.json").stdout.split()))
+        self.assertIn("billed for 30.4 days", " ".join(self.stepcast("predict 0.json").stdout.split()))
         moved = self.stepcast("predict 0.json --topology h200")
         self.assertIn("left out: the scenario's rent", moved.stderr)
         self.assertNotRegex(moved.stdout, "2.00 USD|pays")

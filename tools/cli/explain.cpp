@@ -53,7 +53,7 @@ Explanation explain_with_progress(const Scenario& scenario, bool checks, const L
   // With --check, the script is captured again. That prints its own progress, so no progress
   // indicator is created here.
   if (checks) return explain(scenario, {.patcher = script_patcher(scenario, library)});
-  Activity activity("simulating with scaled rates");
+  Activity activity("simulating faster and slower hardware");
   return explain(scenario, {.on_trial = [&](std::string_view rule) {
                    activity.now("trying the edit " + std::string(rule));
                  }});

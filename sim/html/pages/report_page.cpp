@@ -13,6 +13,7 @@
 #include "sim/html/pages/plot.h"
 #include "sim/html/pages/run_chart.h"
 #include "sim/html/pages/timeline.h"
+#include "sim/report/answer_parts.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/report_document.h"
 #include "sim/report/training_cost.h"
@@ -25,11 +26,6 @@ constexpr Bytes kGibibyte(std::int64_t{1} << 30);
 
 std::string percent(double share) { return printed("%.1f %%", 100 * share); }
 std::string text_of(Fit fit) { return std::string(name_of(fit)); }
-
-/// Returns the stage's name, or "each GPU" for a job without a pipeline.
-std::string stage_label(const Report& report, const StageMemory& stage) {
-  return report.memory.size() == 1 ? "each GPU" : stage.name;
-}
 
 void add_step(Page& page, const Report& report) {
   constexpr double kLeastNamedShare = 0.02;
@@ -152,7 +148,8 @@ void add_memory_over_time(Page& page, const Prediction& prediction) {
   plot.add_to(page, "live tensor memory between passes, and the GPU's memory capacity");
   page.paragraph("The curve shows the tensors that are live between passes. " +
                  to_text(stage.peak.resident_total) + " are always resident; the peak is " +
-                 to_text(stage.peak.total) + " (" + stage.peak.cause + ").");
+                 to_text(stage.peak.total) +
+                 (stage.peak.moment.empty() ? "" : ", in " + stage.peak.moment) + ".");
 }
 
 void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {

@@ -59,7 +59,7 @@ void add_prices(Page& page, const Topology& topology, const Switchgear& gear) {
                      : "Network: " + to_text(gear.purchase) + " to buy" +
                            (gear.is_purchase_assumed ? " at public or assumed prices" : "") +
                            (topology.price_per_gpu_hour > DollarsPerHour{}
-                                ? ". The rent includes the network."
+                                ? ". The price per GPU hour includes it."
                                 : "."));
 }
 

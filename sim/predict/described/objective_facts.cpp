@@ -39,12 +39,16 @@ std::optional<FeatureFacts> dpo_facts(const Scenario& scenario) {
   const std::optional<DpoReference> reference = dpo_reference(scenario.training);
   if (!reference) return std::nullopt;
   const std::string name(kDpoReferences[static_cast<std::size_t>(*reference)]);
+  constexpr const char* kReferences[] = {"a frozen copy as the reference",
+                                         "the model without adapters as the reference",
+                                         "precomputed reference log-probabilities"};
   const std::int64_t pairs = scenario.training.global_batch_size;
   return FeatureFacts{
       .key = "dpo",
       .values = {{"pairs_per_step", pairs}, {"reference", name}},
-      .lines = {{"objective", "DPO, " + std::to_string(pairs) + " pairs per step, reference " +
-                                  name + "; tokens count both sequences of a pair"}}};
+      .lines = {{"objective", "DPO, " + std::to_string(pairs) + " pairs per step, " +
+                                  kReferences[static_cast<std::size_t>(*reference)] +
+                                  "; tokens count both sequences of a pair"}}};
 }
 
 }  // namespace stepcast

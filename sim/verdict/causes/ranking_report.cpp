@@ -37,12 +37,13 @@ std::string exclusion_text(const CauseRanking::Excluded& cause) {
 void add_abridged_line(Document& document, const std::string& label,
                        const std::vector<std::string>& items) {
   if (items.empty()) return;
-  const std::size_t width = kTextWidth - document.margin() - std::string_view(", 10 more").size();
+  const std::size_t width =
+      kTextWidth - document.margin() - std::string_view(" and 10 more").size();
   std::string text = items.front();
   std::size_t shown = 1;
   while (shown < items.size() && text.size() + 2 + items[shown].size() <= width)
     text += ", " + items[shown++];
-  if (shown < items.size()) text += printed(", %zu more", items.size() - shown);
+  if (shown < items.size()) text += printed(" and %zu more", items.size() - shown);
   document.optional(Need::kHigh).line(label, text);
 }
 

@@ -26,6 +26,11 @@ constexpr WrongOption kWrongOptions[] = {
     {"--*-parallel --*-parallel-size", "--tp", "use --tp, --pp, --cp, --ep or --dp"},
     {"--fp8 --bf16 --fp16 --dtype", "--precision", "use --precision"},
     {"--framework", "--stack", "use --stack"},
+    {"--schedule --pipeline-schedule --pp-schedule", "--tp",
+     "write --set plan.schedule=NAME; `stepcast list schedules` has the names"},
+    {"--deepspeed --deepspeed-config", "--stack",
+     "write --set stack.sharding=deepspeed --zero-stage 3, or read your configuration with "
+     "`stepcast import auto`"},
     {"--html", "--report", "use --report"},
     {"--days --weeks --months", "--deadline", "write --deadline 60d"},
     {"--deadline --budget --topologies --offers --networks --vendor", "--tp",

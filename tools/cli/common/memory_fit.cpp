@@ -104,6 +104,17 @@ std::string shared_host_text(const Scenario& scenario) {
                                              : "raise topology.node.host_memory in proportion");
 }
 
+/// Returns the chance of running out of memory and the place of the peak, in parentheses, or "". A
+/// captured script has the line that allocates at the peak.
+std::string peak_remarks(const Scenario& scenario, const Report& report) {
+  const PeakMemory& peak = report.memory[report.fullest_stage].peak;
+  const std::string chance = chance_text(report);
+  std::string place = peak.moment.empty() ? "" : "peak in " + peak.moment;
+  if (scenario.recorded) place = "peak at " + peak.cause;
+  const std::string text = chance + (chance.empty() || place.empty() ? "" : "; ") + place;
+  return text.empty() ? "" : " (" + text + ")";
+}
+
 MessageFields memory_fields(Bytes needed, Bytes capacity) {
   return {{"needed_bytes", std::to_string(needed.value())},
           {"capacity_bytes", std::to_string(capacity.value())}};
@@ -130,11 +141,12 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
           ErrorKind::kInfeasible,
           {{.file = scenario.file,
             .path = "plan.offload",
-            .message = "does not fit on the host: a rank of " + stage.name + " stores " +
-                       to_text(stage.on_host) + " there (90 %: " + to_text(stage.on_host_low) +
-                       " to " + to_text(stage.on_host_high) + "; " + host_parts_text(stage) +
-                       "), and has " + to_text(stage.host_capacity) +
-                       " of the node's host_memory; " +
+            .message = "does not fit on the host: " +
+                       (report.memory.size() == 1 ? "each rank" : "a rank of " + stage.name) +
+                       " stores " + to_text(stage.on_host) +
+                       " there (90 %: " + to_text(stage.on_host_low) + " to " +
+                       to_text(stage.on_host_high) + "; " + host_parts_text(stage) + "), and has " +
+                       to_text(stage.host_capacity) + " of the node's host_memory; " +
                        (stage.host_parts.pinned_rounding > stage.on_host - stage.host_capacity
                             ? "it may fit without pin_memory, or try "
                             : "try ") +
@@ -145,15 +157,14 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
   const MemoryRemedies remedies =
       scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity);
   const StageMemory& fullest = report.memory[report.fullest_stage];
-  const std::string chance = chance_text(report);
   throw Error(
       ErrorKind::kInfeasible,
       {{.file = scenario.file,
         .path = scenario.recorded ? "capture" : "plan",
-        .message = "does not fit in memory" + old_software_text(scenario) + ": " + fullest.name +
-                   " needs " + to_text(fullest.reserved) + " of " +
-                   to_text(report.memory_capacity) + " (" + (chance.empty() ? "" : chance + "; ") +
-                   "peak at " + fullest.peak.cause + "); `stepcast memory` shows the breakdown, " +
+        .message = "does not fit in memory" + old_software_text(scenario) + ": " +
+                   stage_label(report, fullest) + " needs " + to_text(fullest.reserved) + " of " +
+                   to_text(report.memory_capacity) + peak_remarks(scenario, report) +
+                   "; `stepcast memory` shows the breakdown, " +
                    (scenario.recorded ? "" : "`stepcast search` looks for a plan, ") +
                    "--ignore-memory predicts anyway. " +
                    (fullest.peaks_without_activations() ? "" : assumed_lengths_text(scenario)) +

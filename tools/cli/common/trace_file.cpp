@@ -3,6 +3,8 @@
 #include <cstdio>
 
 #include "sim/base/file_io.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/trace/chrome_trace.h"
 #include "sim/trace/compare_traces.h"
@@ -28,13 +30,13 @@ void write_trace_file(const Job& job, const Trace& trace,
   const std::set<Rank> outlined =
       all_ops ? std::set<Rank>{} : ranks_to_outline(trace, kMostTracedOps);
   write(chrome_trace(job, trace, memory_by_program, outlined), file);
-  std::fprintf(stderr, "trace of %zu ops: %s (open it at https://ui.perfetto.dev)\n",
-               trace.spans.size(), file.c_str());
+  std::fprintf(stderr, "trace of %s ops: %s (open it at https://ui.perfetto.dev)\n",
+               with_thousands(static_cast<double>(trace.spans.size())).c_str(), file.c_str());
   if (!outlined.empty())
     std::fprintf(stderr,
-                 "To keep the file small, %zu ranks show only their passes, layers and memory. "
+                 "To keep the file small, it has only the passes, layers and memory of %s.\n"
                  "--trace-all writes the ops of every rank.\n",
-                 outlined.size());
+                 counted(std::ssize(outlined), "rank").c_str());
 }
 
 void write_both_traces(const Job& job, const Trace& a, const Trace& b, const std::string& name_a,

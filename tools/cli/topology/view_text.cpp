@@ -67,10 +67,9 @@ std::string bisection_text(const TopologyView& view) {
   const FabricReport& fabric = view.survey.report;
   const std::string skipped =
       "not computed, since the graph is too large; --gpus selects a part of it\n";
-  const std::string bisection = printed(
-      "%s, %s per GPU of the smaller half (max-flow; symmetric parts merged to %lld vertices)\n",
-      to_text(fabric.bisection).c_str(), to_text(view.bisection_per_gpu()).c_str(),
-      static_cast<long long>(fabric.merged_vertices));
+  const std::string bisection =
+      printed("%s, %s per GPU of the smaller half\n", to_text(fabric.bisection).c_str(),
+              to_text(view.bisection_per_gpu()).c_str());
   const std::string diameter =
       std::to_string(fabric.diameter_hops) + " hops\n" +
       (fabric.connected ? "" : "  NOT CONNECTED: some GPUs can't reach others\n");
@@ -89,7 +88,7 @@ std::string gear_text(const TopologyView& view) {
     return text + "               " + to_text(gear.purchase) + " to buy" +
            (gear.is_purchase_assumed ? " at public or assumed prices" : "") +
            (view.survey.topology.price_per_gpu_hour > DollarsPerHour{}
-                ? "; the rent includes the network\n"
+                ? "; the price per GPU hour includes it\n"
                 : "\n");
   return text + printed("               %.2f USD/h, %s\n", gear.price.value(),
                         to_text(gear.power).c_str());

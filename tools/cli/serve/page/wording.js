@@ -24,10 +24,8 @@ function settingWords(path, value) {
 const PAGE_WORDING = [
   [/^(best\.json|plan\.json|scenario): /gm, ""],
   [/^plan does not/g, "The plan does not"],
-  [/ \(peak at .*--ignore-memory predicts anyway/g, ""],
-  [/(the peak is [^(]*) \(([a-z]+)[^()]*\)/g, "$1, during $2"],
+  [/; `stepcast memory` shows .*--ignore-memory predicts anyway/g, ""],
   [/^padding_free;/g, "padding-free;"],
-  [/\bstage 0 of 1\b/g, "each GPU"],
   // In a suggested fix, drop the percent change in step time, because its baseline is a plan that cannot run.
   [/^ +[+-]\d+ % step time \((.*?)\), (.*?): (--set .*)/g, "With $3: $1 per step, in $2."],
   [/^(Q?LoRA) fits \((.*)\): --q?lora(.*)/g, (_, name, figures, settings) => `${name} fits (${figures}): choose it under “Job”${settings && `, with${settings}`}.`],
