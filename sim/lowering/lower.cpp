@@ -112,7 +112,8 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
 }
 
 Program lower_stage(const Model& model, const Plan& plan, const Training& training,
-                    const Traits& stack_traits, std::int64_t stage, std::int64_t context) {
+                    const Traits& stack_traits, std::int64_t stage, std::int64_t context,
+                    GraphCache* cache) {
   const Schedule& schedule = find_schedule(plan);
   const Traits traits =
       traits_under(schedule, model, plan, training, traits_for(training, stack_traits));
@@ -122,7 +123,7 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
   const StagePosition at =
       position_of(plan, traits, schedule, static_cast<std::uint32_t>(stage), step.microbatches);
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
-  const ModelGraphs graphs(step, model_parts, {}, parts);
+  const ModelGraphs graphs(step, model_parts, {}, parts, cache);
   const std::vector<GroupRow> groups = groups_of(model, plan, {});
   return PipelineStage(step, graphs, parts, groups, at).lower(actions_of(step, at));
 }

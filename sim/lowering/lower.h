@@ -44,8 +44,9 @@ Job lower(const Model& model, const Plan& plan, const Training& training, const 
           const LoweringRows& rows);
 
 /// Returns the program of one pipeline stage, as lower() writes it for the context-parallel rank
-/// `context` with LoweringRows::without_operands.
+/// `context` with LoweringRows::without_operands. `cache` is optional, and must belong to `model`.
 Program lower_stage(const Model& model, const Plan& plan, const Training& training,
-                    const Traits& traits, std::int64_t stage, std::int64_t context = 0);
+                    const Traits& traits, std::int64_t stage, std::int64_t context = 0,
+                    GraphCache* cache = nullptr);
 
 }  // namespace stepcast

@@ -16,10 +16,23 @@
 
 namespace stepcast {
 
+GraphSteps ordered_steps(const Step& step, const OperatorGraph& graph,
+                         const std::vector<StepEdit>& edits, RecomputeGroup group) {
+  GraphSteps steps = plain_steps(graph);
+  for (const Technique& technique : technique_table())
+    if (technique.applies(step, graph)) technique.edit(graph, steps);
+  for (const StepEdit& edit : edits) edit(graph, steps);
+  if (!has_backward_pass(graph))
+    for (const Pass pass : {Pass::kBackward, Pass::kWeights}) steps.of(pass).clear();
+  place_memory(graph, steps, group);
+  return steps;
+}
+
 ModelGraphs::ModelGraphs(const Step& step, const ModelParts& parts,
-                         const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
+                         const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks,
+                         GraphCache* cache) {
   const std::span<const Task> tasks = tasks_of(step.model);
-  if (tasks.empty()) build(step, parts, edits, chunks);
+  if (tasks.empty()) build(step, parts, edits, chunks, cache);
   for (const Task& task : step.own_task ? tasks.subspan(*step.own_task, 1) : tasks)
     add_task(task, step, parts, edits, chunks);
   if (step.teacher || step.shape.preference.runs_reference)
@@ -45,12 +58,18 @@ void ModelGraphs::add_task(const Task& task, Step step, ModelParts parts,
 }
 
 void ModelGraphs::build(const Step& step, const ModelParts& parts,
-                        const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
+                        const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks,
+                        GraphCache* cache) {
   orders_ = {parts.in_order()};
   STEPCAST_CHECK(order().size() == static_cast<std::size_t>(step.model.num_layers) + 2,
                  "the parts are not as many layers as the model has");
-  for (const PartGraph& kind : parts.kinds) {
-    OperatorGraph graph = kind(step.shape);
+  const bool is_cached = cache && GraphCache::serves(step);
+  for (std::size_t kind = 0; kind < parts.kinds.size(); ++kind) {
+    if (is_cached) {
+      add(step, cache->find(step, parts, kind));
+      continue;
+    }
+    OperatorGraph graph = parts.kinds[kind](step.shape);
     apply_sparsity_and_qat(step, graph);
     apply_adapters(step, graph);
     add(step, std::move(graph), edits);
@@ -169,19 +188,14 @@ void ModelGraphs::add_full_precision(const Step& step, const ModelParts& parts,
 void ModelGraphs::add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
                       RecomputeGroup group) {
   save_unread_results(step, graph);
-  GraphSteps steps = plain_steps(graph);
-  for (const Technique& technique : technique_table())
-    if (technique.applies(step, graph)) technique.edit(graph, steps);
-  for (const StepEdit& edit : edits) edit(graph, steps);
-  if (!has_backward_pass(graph))
-    for (const Pass pass : {Pass::kBackward, Pass::kWeights}) steps.of(pass).clear();
   if (!graph.recomputes) group = {};
-  place_memory(graph, steps, group);
-  std::vector<WeightPlacement> weights = place_weights(graph, step);
-  kinds_.push_back({.graph = std::move(graph),
-                    .steps = std::move(steps),
-                    .weights = std::move(weights),
-                    .group = group});
+  auto steps = std::make_shared<const GraphSteps>(ordered_steps(step, graph, edits, group));
+  add(step, {std::make_shared<const OperatorGraph>(std::move(graph)), std::move(steps)}, group);
+}
+
+void ModelGraphs::add(const Step& step, OrderedGraph ordered, RecomputeGroup group) {
+  std::vector<WeightPlacement> weights = place_weights(*ordered.graph, step);
+  kinds_.push_back({.owner = std::move(ordered), .weights = std::move(weights), .group = group});
 }
 
 std::size_t ModelGraphs::first_with_words() const {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "sim/lowering/graph_cache.h"
 #include "sim/lowering/graph_memory.h"
 #include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/lowering/step.h"
@@ -21,6 +22,11 @@ struct TeacherGraphs;
 /// graph. The caller of lower() may supply such callbacks.
 using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
 
+/// Returns the steps of the passes of `graph`, after the techniques that apply and then `edits`,
+/// with their allocations.
+GraphSteps ordered_steps(const Step& step, const OperatorGraph& graph,
+                         const std::vector<StepEdit>& edits, RecomputeGroup group);
+
 /// The operator graphs of a model's embedding, layers and head, each with the ordered steps of its
 /// passes. All pipeline stages share them.
 class ModelGraphs {
@@ -28,12 +34,13 @@ class ModelGraphs {
   /// Builds the model's operator graphs and the order of their kernels and collectives. `edits` are
   /// applied to that order after the built-in optimizations (techniques.h). `chunks` is the split
   /// of the layers into virtual pipeline stages, which is needed if recomputation depends on a
-  /// layer's position in its stage.
+  /// layer's position in its stage. `cache` is optional, and requires that there are no `edits`.
   ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
-              const std::vector<Chunk>& chunks);
+              const std::vector<Chunk>& chunks, GraphCache* cache = nullptr);
   struct Entry {
-    OperatorGraph graph;
-    GraphSteps steps;
+    OrderedGraph owner;  ///< owns `graph` and `steps`, possibly together with a GraphCache
+    const OperatorGraph& graph = *owner.graph;
+    const GraphSteps& steps = *owner.steps;
     std::vector<WeightPlacement> weights;  ///< the weights' buffer layout, per parameter group
     RecomputeGroup group;
 
@@ -70,11 +77,12 @@ class ModelGraphs {
  private:
   ModelGraphs() = default;
   void build(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
-             const std::vector<Chunk>& chunks);
+             const std::vector<Chunk>& chunks, GraphCache* cache = nullptr);
   void add_task(const Task& task, Step step, ModelParts parts, const std::vector<StepEdit>& edits,
                 const std::vector<Chunk>& chunks);
   void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
            RecomputeGroup group = {});
+  void add(const Step& step, OrderedGraph ordered, RecomputeGroup group = {});
   /// Adds an unquantized variant of every graph, and selects it for the first and last layers whose
   /// GEMMs stay in 16 bits during FP8 or FP4 training.
   void add_full_precision(const Step& step, const ModelParts& parts,

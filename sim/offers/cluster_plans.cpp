@@ -1,5 +1,6 @@
 #include "sim/offers/cluster_plans.h"
 
+#include <algorithm>
 #include <functional>
 
 #include "sim/base/plain_text.h"
@@ -9,6 +10,13 @@
 #include "sim/search/step_floors.h"
 
 namespace stepcast {
+namespace {
+
+/// The effort of a search that only has to improve on a plan from another GPU count. Such a plan is
+/// usually the best one already.
+constexpr double kEffortAfterScreening = 0.4;
+
+}  // namespace
 
 ClusterAnswer ClusterPlans::loaded(const std::string& scenario, const std::string& topology,
                                    std::int64_t gpus) const {
@@ -60,14 +68,19 @@ Seconds ClusterPlans::floor(const std::string& topology, std::optional<std::int6
   }
 }
 
-bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
+bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short) {
   if (!answer.scenario) return false;
   if (question_.now) question_.now(answer.topology + ", " + counted(answer.num_gpus, "GPU"));
   SearchOptions options = options_for(*answer.scenario);
   options.goal = Goal::kTime;
   const double asked_effort = options.effort;
-  if (depth_ != Depth::kFull) options.effort *= least_effort(*answer.scenario);
+  if (depth_ != Depth::kFull) {
+    options.effort *=
+        std::min(least_effort(*answer.scenario), is_short ? kEffortAfterScreening : 1);
+    options.aim = SearchAim::kNearBest;
+  }
   options.verifies = depth_ == Depth::kFull;
+  if (depth_ == Depth::kRough) options.mix_detail = MixDetail::kCoarse;
   options.top = 1;
   options.within = 0;
   options.shortlist = std::move(shortlist);
@@ -113,11 +126,11 @@ void ClusterPlans::add_winner(const Plan& plan) {
     winners_.push_back(plan);
 }
 
-std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus) {
+std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus, bool is_unlikely) {
   Visit& done = visit(topology, gpus);
   ClusterAnswer& answer = answers_[done.answer];
   if (!std::exchange(done.is_searched, true))
-    done.lacks_memory = improve(answer, {}) && !answer.best;
+    done.lacks_memory = improve(answer, {}, is_unlikely || answer.best) && !answer.best;
   return done.answer;
 }
 
@@ -141,7 +154,7 @@ ClusterAnswer ClusterPlans::changed(const ClusterAnswer& known, std::int64_t gpu
   ClusterAnswer answer =
       loaded(changed_scenario_text(question_.scenario, library_, changes), known.topology, gpus);
   improve(answer, {known.best->plan});
-  if (!answer.best) improve(answer, {});
+  if (!answer.best) improve(answer, {}, true);
   answer.economies.insert(answer.economies.begin(), known.economies.begin(), known.economies.end());
   return answer;
 }

@@ -26,8 +26,10 @@ class ClusterPlans {
   using Visits = std::map<std::int64_t, Visit>;  ///< keyed by GPU count
 
   /// How thoroughly plans are searched. kQuick uses a reduced work budget (least_effort.h) and does
-  /// not verify the per-rank programs of the best plan, so the caller must verify them.
-  enum class Depth : std::uint8_t { kFull, kQuick };
+  /// not verify the per-rank programs of the best plan, so the caller must verify them. kRough also
+  /// times samples of unequal length with MixDetail::kCoarse, so the caller must predict every plan
+  /// that it reports.
+  enum class Depth : std::uint8_t { kFull, kQuick, kRough };
 
   /// Keeps references to its arguments, and appends search results to `answers`. `shared` is an
   /// optional cache of generated programs. It must be null if changed() will be called, because the
@@ -45,7 +47,12 @@ class ClusterPlans {
   /// Runs the full plan search for `gpus` GPUs of `topology`, or reuses an earlier one, and returns
   /// the index of its ClusterAnswer. If `gpus` is 0, uses the scenario's GPU count. Errors in the
   /// user's input are thrown; errors specific to this cluster are stored in ClusterAnswer::refused.
-  std::size_t search(const std::string& topology, std::int64_t gpus);
+  ///
+  /// Unless the depth is kFull, the search is shorter if screening has found a plan for this count,
+  /// or if the count `is_unlikely` to win.
+  std::size_t search(const std::string& topology, std::int64_t gpus, bool is_unlikely = false);
+  /// Makes screen() try `plan` too, which has won at another GPU count.
+  void add_winner(const Plan& plan);
   /// Like search(), but much faster, because it simulates only the best plans of earlier searches.
   /// The ClusterAnswer retains the best plan found by any call.
   std::size_t screen(const std::string& topology, std::int64_t gpus);
@@ -74,9 +81,8 @@ class ClusterPlans {
                        std::int64_t gpus) const;
   /// Searches the plans in `shortlist`, or all plans if it is empty. Updates `answer` if a plan
   /// beats its current best. Returns whether any plan is valid, even if it does not fit in memory.
-  bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist);
+  bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist, bool is_short = false);
   SearchOptions options_for(const Scenario& scenario) const;
-  void add_winner(const Plan& plan);
 
   const OfferQuestion& question_;
   const Library& library_;

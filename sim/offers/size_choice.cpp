@@ -33,7 +33,7 @@ std::string search_cluster(const OfferQuestion& question, const Library& library
                            const RunSettings& run, const std::string& topology,
                            SharedPasses& shared) {
   OfferComparison comparison = empty_comparison(question, run);
-  ClusterPlans clusters(question, library, comparison.answers, Depth::kQuick, &shared);
+  ClusterPlans clusters(question, library, comparison.answers, Depth::kRough, &shared);
   // Finish all searches before writing any JSON. Offers share the entries of `comparison.answers`,
   // so the search for a later offer can improve the result of an earlier offer.
   std::map<std::size_t, SizeFindings> findings;
@@ -141,13 +141,15 @@ void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& c
   const Offer& offer = comparison.offers[best.offer];
   const OfferQuestion asked = question_about({offer}, question);
   const ClusterAnswer known = comparison.answers[best.answer];
-  ClusterPlans clusters(asked, library_, comparison.answers, Depth::kQuick, &shared_);
+  ClusterPlans clusters(asked, library_, comparison.answers, Depth::kRough, &shared_);
+  clusters.add_winner(known.best->plan);
   for (const std::int64_t gpus : neighboring_counts(comparison, offer, known)) {
     if (std::ranges::any_of(comparison.plans, [&](const PricedPlan& row) {
           return row.offer == best.offer && comparison.answers[row.answer].num_gpus == gpus;
         }))
       continue;
     const auto found = searched_.find({offer.topology, gpus});
+    if (found == searched_.end()) clusters.screen(offer.topology, gpus);
     const std::size_t index = found == searched_.end() ? clusters.search(offer.topology, gpus)
                                                        : clusters.load(offer.topology, gpus);
     ClusterAnswer& answer = comparison.answers[index];

@@ -174,7 +174,7 @@ class SizeSearch {
   /// plans of other counts, and the second call runs a full plan search.
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
-      clusters_.search(terms_.topology, gpus);
+      clusters_.search(terms_.topology, gpus, !is_usual(gpus));
       screen_again();
     } else {
       clusters_.screen(terms_.topology, gpus);

@@ -238,6 +238,25 @@ std::vector<SequenceMeans> representatives(const std::vector<SequenceMeans>& sor
   return chosen;
 }
 
+/// Returns the average of the microbatches in `sorted` that have at most the mean work, and that of
+/// the others, if there are any.
+std::vector<SequenceMeans> means_of_both_sides(const std::vector<SequenceMeans>& sorted,
+                                               const SequenceWork& work) {
+  double mean = 0;
+  for (const SequenceMeans& microbatch : sorted)
+    mean += work(microbatch) / static_cast<double>(sorted.size());
+  const auto middle = std::ranges::upper_bound(sorted, mean, {}, work);
+  std::vector<SequenceMeans> chosen;
+  for (const std::span side :
+       {std::span(sorted.begin(), middle), std::span(middle, sorted.end())}) {
+    if (side.empty()) continue;
+    SequenceMeans& average = chosen.emplace_back();
+    for (const SequenceMeans& microbatch : side)
+      average.add(microbatch, 1 / static_cast<double>(side.size()));
+  }
+  return chosen;
+}
+
 }  // namespace
 
 bool has_lengths(const Training& training) {
@@ -331,7 +350,8 @@ Training with_lower_bound_shapes(Training training) {
   return training;
 }
 
-MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training) {
+MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training,
+                             MixDetail detail) {
   const SequenceWork work(model, training);
   std::vector<SequenceMeans> sorted = drawn_microbatches(training, plan.micro_batch_size).each;
   const auto count = static_cast<double>(sorted.size());
@@ -343,7 +363,10 @@ MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Trainin
   mix.mean_seq_len /= count;
   std::ranges::stable_sort(sorted, {}, work);
   std::vector<double> works;
-  for (SequenceMeans& chosen : representatives(sorted, work)) {
+  std::vector<SequenceMeans> shapes = representatives(sorted, work);
+  const bool extrapolates = detail == MixDetail::kCoarse && shapes.size() > 2;
+  if (extrapolates) shapes = means_of_both_sides(sorted, work);
+  for (SequenceMeans& chosen : shapes) {
     const std::int64_t seq_len = padded_for(plan, training, chosen.seq_len);
     chosen.seq_len = static_cast<double>(seq_len);
     if (!works.empty() && work(chosen) <= works.back()) continue;
@@ -354,12 +377,12 @@ MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Trainin
   std::size_t below = 0;
   for (const SequenceMeans& microbatch : sorted) {
     const double own = work(microbatch);
-    while (below + 1 < works.size() && works[below + 1] <= own) ++below;
+    while (!extrapolates && below + 1 < works.size() && works[below + 1] <= own) ++below;
     const double upper =
         below + 1 < works.size() ? (own - works[below]) / (works[below + 1] - works[below]) : 0;
     mix.drawn.push_back({.below = below, .upper = upper});
     mix.shares[below] += (1 - upper) / count;
-    if (upper > 0) mix.shares[below + 1] += upper / count;
+    if (upper != 0) mix.shares[below + 1] += upper / count;
   }
   return mix;
 }

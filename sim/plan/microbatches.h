@@ -47,11 +47,19 @@ Training with_shape(Training training, const MicrobatchShape& shape);
 /// because a microbatch's time is approximately convex in its work.
 Training with_lower_bound_shapes(Training training);
 
+enum class MixDetail : std::uint8_t {
+  kFull,  ///< up to eight shapes, from the smallest microbatch to the largest
+  /// Two shapes: the averages of the microbatches with less and with more work than the mean. They
+  /// are enough to compare plans, but a reported time must come from kFull.
+  kCoarse,
+};
+
 /// A few representative microbatch shapes. The time of any microbatch of the run is interpolated
 /// between their times.
 struct MicrobatchMix {
   /// A sampled microbatch. Its time is interpolated between shapes[below], with the weight 1 -
-  /// `upper`, and the next shape, with the weight `upper`.
+  /// `upper`, and the next shape, with the weight `upper`. With MixDetail::kCoarse, `upper` can be
+  /// outside [0, 1], which extrapolates.
   struct Drawn {
     std::size_t below = 0;
     double upper = 0;
@@ -66,6 +74,7 @@ struct MicrobatchMix {
 /// Samples microbatches from the length distribution `training.lengths`, which must be set and
 /// supplies the random seed. Returns a few representative shapes, and the weights that interpolate
 /// each sampled microbatch between those shapes.
-MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training);
+MicrobatchMix microbatch_mix(const Model& model, const Plan& plan, const Training& training,
+                             MixDetail detail = MixDetail::kFull);
 
 }  // namespace stepcast

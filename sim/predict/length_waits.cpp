@@ -77,7 +77,7 @@ LengthWaits length_waits(const Scenario& scenario, const Job& job, const Microba
   std::vector<double> drawn;
   for (const auto& [below, upper] : mix.drawn)
     drawn.push_back(step_times[below].value() * (1 - upper) +
-                    (upper > 0 ? step_times[below + 1].value() * upper : 0));
+                    (upper != 0 ? step_times[below + 1].value() * upper : 0));
   const auto replicas = static_cast<std::size_t>(plan.dp);
   const auto count =
       static_cast<std::size_t>(training.global_batch_size / plan.micro_batch_size) / replicas;

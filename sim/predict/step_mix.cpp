@@ -108,7 +108,7 @@ Seconds StepMix::step_time() const {
 }
 
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
-                     SimulateJob simulate_job) {
+                     SimulateJob simulate_job, MixDetail detail) {
   // Keep the Alloc and Free ops in the programs of the most common microbatch shape, because the
   // prediction's trace shows the memory use of that shape. Omit them if the caller passes
   // `simulate_job`, since such a caller needs only times.
@@ -117,7 +117,7 @@ StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOpt
   if (!simulate_job) simulate_job = std::bind_front(simulate_kinds, std::cref(scenario));
   if (!microbatches_differ(scenario.training)) return mix_of(simulate_job(job, options));
   const MicrobatchMix microbatches =
-      microbatch_mix(scenario.model, scenario.plan, scenario.training);
+      microbatch_mix(scenario.model, scenario.plan, scenario.training, detail);
   const std::vector<double>& shares = microbatches.shares;
   const auto usual = static_cast<std::size_t>(std::ranges::max_element(shares) - shares.begin());
   Scenario shaped = scenario;

@@ -59,7 +59,7 @@ using SimulateJob = std::function<std::vector<SimulatedStep>(const Job&, const S
 /// `simulate_job` replaces the default simulation, for callers that reuse a network across plans.
 /// If it is given, the jobs of the shapes are built for timing only, without Alloc and Free ops.
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
-                     SimulateJob simulate_job = {});
+                     SimulateJob simulate_job = {}, MixDetail detail = MixDetail::kFull);
 
 /// Simulates `job`, which was built from `scenario`, and returns its step time without the wait for
 /// the data loader (Report::busy_time). Builds no report.

@@ -50,9 +50,10 @@ class CandidateQueue {
   std::optional<double> prune(double limit);
   /// Returns whether two plans have the same communication pattern, and differ only in details such
   /// as their virtual stages or recomputed modules.
-  static bool are_variants(const Plan& a, Plan b) {
-    b.virtual_stages = a.virtual_stages;
-    return features_of(a) == features_of(b) &&
+  static bool are_variants(const Plan& a, const Plan& b) {
+    Plan other = b;
+    other.virtual_stages = a.virtual_stages;
+    return features_of(a) == features_of(other) &&
            (a.recompute == Recompute::kFull) == (b.recompute == Recompute::kFull);
   }
   std::size_t size() const { return heap_.size(); }

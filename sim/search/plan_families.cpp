@@ -4,6 +4,7 @@
 #include <numeric>
 #include <optional>
 
+#include "sim/frameworks/framework_rules.h"
 #include "sim/model/parts.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
@@ -62,7 +63,7 @@ std::int64_t usual_seq_len(const Training& training) {
 
 PlanSpace::PlanSpace(const Scenario& scenario, const PlanPattern& pattern,
                      const OptionalSearchAxes& axes)
-    : scenario_(scenario), pattern_(pattern), axes_(axes) {
+    : scenario_(scenario), pattern_(pattern), axes_(axes), layers_(layer_types(scenario.model)) {
   if (axes.refinements && is_layer_stack(scenario.model))
     head_in_layers_ = head_in_layers(scenario.model);
   choose_degrees();
@@ -90,6 +91,7 @@ void PlanSpace::choose_degrees() {
   values_[kMicrobatchAxis] =
       sizes_up_to(training.global_batch_size,
                   limited(kMaxTokensPerMicrobatch / usual_seq_len(training)), own.micro_batch_size);
+  if (is_data_parallel_only(axes_.framework)) values_[kTpAxis] = values_[kEpAxis] = {1};
   if (pins("tp")) values_[kTpAxis] = {pinned.tp};
   if (pins("cp")) values_[kCpAxis] = {pinned.cp};
   if (pins("ep")) values_[kEpAxis] = {pinned.experts.ranks};

@@ -37,10 +37,6 @@ std::vector<std::int64_t> chunk_counts(std::int64_t slots, std::int64_t uneven_s
   return counts;
 }
 
-bool is_feasible(const Scenario& scenario, const Plan& plan) {
-  return plan_problems(scenario, plan).empty();
-}
-
 /// Returns whether the framework can run `plan`, regardless of whether stepcast can export the
 /// model to that framework.
 bool framework_runs(Framework framework, const Scenario& scenario, const Plan& plan) {
@@ -196,16 +192,28 @@ std::vector<Plan> PlanSpace::switch_settings(const Plan& plan) const {
   return settings;
 }
 
+bool PlanSpace::is_feasible(const Plan& plan) const {
+  return check_plan(scenario_.model, layers_, plan, scenario_.training, scenario_.topology,
+                    scenario_.num_gpus, scenario_.traits)
+      .empty();
+}
+
+/// Returns whether `plan` represents its equivalent plans, and matches the partial plan.
+bool PlanSpace::is_listed(const Plan& plan) const {
+  return same_plan(canonical(plan, scenario_), plan) && matches(pattern_, plan, scenario_);
+}
+
 bool PlanSpace::is_member(const Plan& plan) const {
   Plan checked = plan;
   if (plan.recompute == Recompute::kToFit) checked.recompute = Recompute::kBlock;
   // Check the framework's rules first: they are much cheaper than check_plan(), which these
   // parallel degrees have already passed.
-  return framework_runs(axes_.framework, scenario_, checked) && is_feasible(scenario_, checked) &&
-         same_plan(canonical(plan, scenario_), plan) && matches(pattern_, plan, scenario_);
+  return framework_runs(axes_.framework, scenario_, checked) && is_feasible(checked) &&
+         is_listed(plan);
 }
 
-void PlanSpace::visit_grid(const Plan& plan, const Visit& visit) const {
+void PlanSpace::visit_grid(const Plan& plan, const Visit& visit,
+                           const PlanTest& is_too_large) const {
   // Each combination of options is first checked with the simplest pipeline, so that parallel
   // degrees that cannot run are rejected cheaply.
   const auto [known, is_new] =
@@ -220,8 +228,8 @@ void PlanSpace::visit_grid(const Plan& plan, const Visit& visit) const {
     Plan probe = setting;
     probe.experts.overlap = false;
     if (probe.recompute == Recompute::kToFit) probe.recompute = Recompute::kBlock;
-    if (!same_plan(canonical(probe, scenario_), probe) || !is_feasible(scenario_, probe) ||
-        !framework_runs(axes_.framework, scenario_, probe))
+    if (!same_plan(canonical(probe, scenario_), probe) ||
+        !framework_runs(axes_.framework, scenario_, probe) || !is_feasible(probe))
       continue;
     for (const bool overlaps : {false, true}) {
       if (!tries_ep_overlap && overlaps != plan.experts.overlap) continue;
@@ -229,14 +237,16 @@ void PlanSpace::visit_grid(const Plan& plan, const Visit& visit) const {
         if (overlaps && plan.pp > 1 && !pairs_passes(pipeline.schedule)) continue;
         Plan member = with_pipeline(setting, pipeline);
         member.experts.overlap = overlaps;
-        if (is_member(member)) visit(member);
+        if (is_too_large && is_too_large(member) ? is_listed(member) : is_member(member))
+          visit(member);
       }
     }
     if (!tries_all) return;
   }
 }
 
-void PlanSpace::for_each_plan(const PlanFamily& family, const Visit& visit) const {
+void PlanSpace::for_each_plan(const PlanFamily& family, const Visit& visit,
+                              const PlanTest& is_too_large) const {
   std::optional<Plan> shared = layer_plan(family);
   if (!shared) return;
   Plan& plan = *shared;
@@ -244,7 +254,6 @@ void PlanSpace::for_each_plan(const PlanFamily& family, const Visit& visit) cons
   if (gpus % (plan.tp * plan.cp) != 0) return;
   // The framework's rules would reject each of these plans, but there are many.
   const bool has_only_replicas = is_data_parallel_only(axes_.framework);
-  if (has_only_replicas && (plan.tp > 1 || plan.experts.ranks > 1)) return;
   for (const std::int64_t pp : divisors(has_only_replicas ? 1 : gpus / plan.tp / plan.cp)) {
     plan.pp = pp;
     plan.dp = gpus / plan.tp / plan.cp / pp;
@@ -257,7 +266,7 @@ void PlanSpace::for_each_plan(const PlanFamily& family, const Visit& visit) cons
       continue;
     if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
       plan.experts.node_gpus = gpus_per_node(scenario_, plan);
-    visit_grid(plan, visit);
+    visit_grid(plan, visit, is_too_large);
   }
 }
 
@@ -285,7 +294,7 @@ std::optional<Plan> PlanSpace::resized(Plan plan) const {
   if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
     plan.experts.node_gpus = gpus_per_node(scenario_, plan);
   plan = canonical(std::move(plan), scenario_);
-  if (!is_feasible(scenario_, plan) || !is_member(plan)) return std::nullopt;
+  if (!is_feasible(plan) || !is_member(plan)) return std::nullopt;
   return plan;
 }
 

@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "sim/model/parts.h"
 #include "sim/plan/rules/schedule_rules.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/plan_pattern.h"
@@ -52,6 +53,9 @@ using PlanFamily = std::array<std::uint8_t, kNumLayerAxes>;
 
 class PlanSpace {
  public:
+  using Visit = std::function<void(const Plan&)>;
+  using PlanTest = std::function<bool(const Plan&)>;
+
   /// Creates the space of parallelism plans for `scenario` that match the partial plan `pattern`.
   /// `axes` selects the optional optimizations to search. Keeps references to all arguments.
   PlanSpace(const Scenario& scenario, const PlanPattern& pattern, const OptionalSearchAxes& axes);
@@ -61,7 +65,12 @@ class PlanSpace {
   /// plan with Recompute::kToFit, the caller must choose the number of recomputed layers. With pp =
   /// 1, GPipe and schedules that split backward passes are skipped, because they would only use
   /// more memory.
-  void for_each_plan(const PlanFamily& family, const std::function<void(const Plan&)>& visit) const;
+  ///
+  /// Most plans of a large model cannot hold its weights, and checking their rules takes longer
+  /// than finding that out. A plan for which `is_too_large` returns true is therefore visited if
+  /// its parallel degrees and its schedule are valid, without a check of their combination.
+  void for_each_plan(const PlanFamily& family, const Visit& visit,
+                     const PlanTest& is_too_large = {}) const;
 
   /// Advances `family`, one combination of layer settings (tp, cp, ep, ...), to the next
   /// combination. Start with all zeros. Returns false after the last combination.
@@ -88,8 +97,6 @@ class PlanSpace {
   std::optional<Plan> resized(Plan plan) const;
 
  private:
-  using Visit = std::function<void(const Plan&)>;
-
   void choose_degrees();
   void choose_techniques();
   void choose_offload();
@@ -107,12 +114,15 @@ class PlanSpace {
   /// Returns the variants of `plan` for the combinations of sequence parallelism, ZeRO-1 and
   /// overlap of data-parallel communication. The preferred variant comes first.
   std::vector<Plan> switch_settings(const Plan& plan) const;
+  bool is_feasible(const Plan& plan) const;
+  bool is_listed(const Plan& plan) const;
   bool is_member(const Plan& plan) const;
-  void visit_grid(const Plan& plan, const Visit& visit) const;
+  void visit_grid(const Plan& plan, const Visit& visit, const PlanTest& is_too_large) const;
 
   const Scenario& scenario_;
   const PlanPattern& pattern_;
   const OptionalSearchAxes& axes_;
+  const std::vector<LayerType> layers_;
   std::array<std::vector<std::int64_t>, kNumLayerAxes> values_;
   /// Candidate recomputation modes, indexed by the values of kRecomputeAxis.
   std::vector<RecomputeChoice> recomputes_;

@@ -5,7 +5,8 @@
 
 namespace stepcast {
 
-PlanTimer::PlanTimer(const Scenario& question) : models_(cost_models(question)) {
+PlanTimer::PlanTimer(const Scenario& question, MixDetail detail)
+    : models_(cost_models(question)), detail_(detail) {
   if (models_.size() > 1 || question.topology.ranks_per_gpu > 1) return;
   network_.emplace(Fabric(question.topology, question.num_gpus), Bytes(100 << 20));
   ways_ = scheduled_ways(models_.front().network().choices);
@@ -40,7 +41,7 @@ Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report&
     steps.front().simulation = run(of_shape);
     return steps;
   };
-  return make_report(scenario, job, simulate_mix(scenario, job, {}, simulate_job), memory);
+  return make_report(scenario, job, simulate_mix(scenario, job, {}, simulate_job, detail_), memory);
 }
 
 }  // namespace stepcast

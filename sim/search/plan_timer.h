@@ -21,7 +21,7 @@ namespace stepcast {
 
 class PlanTimer {
  public:
-  explicit PlanTimer(const Scenario& question);
+  explicit PlanTimer(const Scenario& question, MixDetail detail = MixDetail::kFull);
 
   /// Simulates `job` and returns the same report as predict(), except for rounding differences
   /// between network solvers (network/flow_solver.h). `scenario` must be the constructor's scenario
@@ -49,6 +49,7 @@ class PlanTimer {
   Simulation run(const Job& job);
 
   std::vector<CostModel> models_;
+  MixDetail detail_;
   /// The network model, cached across plans. It is unset if the cluster has several device types,
   /// or if ranks share a GPU.
   std::optional<KnownChannels> network_;

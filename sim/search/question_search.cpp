@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <tuple>
 #include <utility>
 
+#include "sim/frameworks/framework_rules.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
@@ -30,10 +32,18 @@ constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
 /// in their pipelines), even after the kThoroughBounding budget is spent. Large MoE layers can
 /// spend that budget on only a few families.
 constexpr double kThoroughFamilies = 300;
+/// With SearchAim::kNearBest, the bounds end after kThoroughBounding and kEnoughFamilies, which
+/// scale with the effort, but not before kLeastBounding. In 73 searches for five MoE models, a plan
+/// within 1.5 % of the best had always been bounded after kThoroughBounding.
+constexpr std::int64_t kLeastBounding = 160'000;
+constexpr double kEnoughFamilies = 150;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
 /// The search tries at least this many plans before it dismisses the remaining plans on the basis
 /// of their estimated costs.
 constexpr std::size_t kThoroughTrials = 6;
+/// A shortened search for a framework that has only data parallelism needs fewer. Its plans differ
+/// in few ways, so their estimates rank them well.
+constexpr std::size_t kThoroughReplicaTrials = 3;
 constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
@@ -49,6 +59,8 @@ constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
 /// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
 /// simulated plans is skipped unless it might beat the best plan by this fraction.
 constexpr double kLeastGainOfVariant = 0.005;
+/// The gain that a plan must promise over simulated plans of its kind, with SearchAim::kNearBest.
+constexpr double kLeastGainNearBest = 0.01;
 /// A plan's lower bound on memory is usually below its simulated peak by about this fraction of the
 /// GPU's capacity.
 constexpr double kMemoryBoundGap = 0.02;
@@ -98,6 +110,28 @@ std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
          kExecutedOpsPerWork;
 }
 
+/// Returns whether two plans exceed their lower bounds by about the same factor. That factor is set
+/// by the pipeline's depth, the sharding, the expert-parallel traffic and the length of the
+/// kernels.
+bool have_same_bottlenecks(const Plan& a, const Plan& b) {
+  const auto key = [](const Plan& plan) {
+    return std::tuple(plan.tp, plan.pp, plan.cp, plan.experts.ranks, plan.micro_batch_size,
+                      plan.zero_stage, plan.replicas.shard_group, plan.replicas.offload,
+                      plan.replicas.offload_activations);
+  };
+  return key(a) == key(b);
+}
+
+PlanMemory memory_of_plan(const Job& job, const Report& report) {
+  const bool just_misses = report.fit == Fit::kMayFit && report.memory_savings.empty();
+  PlanMemory memory{.fullest = report.memory[report.fullest_stage],
+                    .never_fits = report.fit == Fit::kDoesNotFit || just_misses};
+  for (const StageMemory& stage : report.memory)
+    memory.occupied_share = std::max(memory.occupied_share, stage.occupied_share());
+  for (const Program& program : job.programs) memory.work += count_block_ops(program);
+  return memory;
+}
+
 }  // namespace
 
 QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
@@ -110,9 +144,7 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
       space_(question, options_.pattern, options_.techniques),
       queue_(memory_limit_),
       least_memory_(kInfinity),
-      least_correction_(kInfinity) {
-  result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
-}
+      least_correction_(kInfinity) {}
 
 /// Returns the simulator and the lower-bound calculator for the rank placement of `plan`. They are
 /// cached by the number of GPUs per node that the plan uses.
@@ -123,7 +155,7 @@ QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
     scenario.plan = plan;
     place_ranks(scenario);
     scenario.plan = question_.plan;
-    known = std::make_unique<Placed>(std::move(scenario), options_.shared_passes);
+    known = std::make_unique<Placed>(std::move(scenario), options_);
   }
   return *known;
 }
@@ -186,14 +218,18 @@ double QuestionSearch::bound_plan(const Plan& plan) {
 /// nullopt if the family has no plans.
 std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
   std::optional<double> score;
-  work_ += kWorkOfFamily;
-  space_.for_each_plan(family, [&](const Plan& member) {
+  const auto add = [&](const Plan& member) {
+    if (options_.admits && !options_.admits(member)) return;
     work_ += kWorkOfPlan;
     const std::optional<Plan> plan =
         member.recompute == Recompute::kToFit
             ? placed(member).bounds.with_layers_recomputed(member, memory_limit_ - kMemoryBoundGap)
             : member;
     if (plan) score = std::min(score.value_or(kInfinity), bound_plan(*plan));
+  };
+  work_ += kWorkOfFamily;
+  space_.for_each_plan(family, add, [&](const Plan& member) {
+    return placed(member).bounds.weights_exceed_memory(member);
   });
   return score;
 }
@@ -236,6 +272,9 @@ void QuestionSearch::bound_families() {
       result_.complete = false;
       break;
     }
+    if (options_.aim != SearchAim::kBest && queue_.size() > 0 && work() > kLeastBounding &&
+        has_spent(kThoroughBounding) && families >= kEnoughFamilies * options_.effort)
+      break;
     std::optional<PlanFamily> family = walk.next_promising(kFamilySlack);
     const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0 ||
                              families < kThoroughFamilies * options_.effort;
@@ -252,23 +291,25 @@ void QuestionSearch::bound_families() {
 }
 
 QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_limit) {
+  const std::string key = to_text(plan);
+  if (const auto known = known_memory_.find(key);
+      known != known_memory_.end() && !known->second.fits(memory_limit)) {
+    work_ += known->second.work;
+    return {known->second};
+  }
   Placed& on = placed(plan);
   Scenario& scenario = on.scenario;
   scenario.plan = plan;
   const std::int64_t work_before = work_, simulations_before = on.timer.simulations();
   const Job job = write_programs(scenario);
-  for (const Program& program : job.programs) work_ += count_block_ops(program);
   const Report memory = predict_memory(scenario, job);
-  Trial trial{.fullest = memory.memory[memory.fullest_stage], .found = {}};
-  for (const StageMemory& stage : memory.memory)
-    trial.occupied_share = std::max(trial.occupied_share, stage.occupied_share());
-  const bool is_over = trial.occupied_share > memory_limit && memory_limit < kDoesNotFitFrom;
-  const bool just_misses = memory.fit == Fit::kMayFit && memory.memory_savings.empty();
-  if (memory.fit == Fit::kDoesNotFit || just_misses || is_over) return trial;
+  Trial trial{known_memory_[key] = memory_of_plan(job, memory)};
+  work_ += trial.memory.work;
+  if (!trial.memory.fits(memory_limit)) return trial;
   FoundPlan& found = trial.found.emplace();
   found.question = index_;
   found.plan = plan;
-  found.memory_share = trial.fullest.share();
+  found.memory_share = trial.memory.fullest.share();
   const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
@@ -288,19 +329,23 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
 void QuestionSearch::simulate(const Candidate& candidate) {
   tried_.insert(to_text(candidate.plan));
   try {
+    const std::int64_t work_before = work_;
     Trial trial = run_trial(candidate.plan, memory_limit_);
-    least_memory_ = std::min(least_memory_, trial.fullest.share());
+    least_memory_ = std::min(least_memory_, trial.memory.fullest.share());
     if (!options_.exhaustive)
       queue_.learn(candidate,
                    trial.found ? std::optional(simulated_figure(*trial.found)) : std::nullopt,
-                   trial.occupied_share);
+                   trial.memory.occupied_share);
     if (!trial.found) {
       ++result_.counts.too_large;
       return retry_with_more_recomputed(candidate);
     }
     ++result_.counts.simulated;
     trial.found->bound = candidate.bound;
-    if (!best_ || trial.found->figure < result_.plans[*best_].figure) best_ = result_.plans.size();
+    if (!best_ || trial.found->figure < result_.plans[*best_].figure) {
+      best_ = result_.plans.size();
+      work_of_best_ = work_ - work_before;
+    }
     trial.found->order = candidate.order;
     result_.plans.push_back(std::move(*trial.found));
   } catch (const Error& error) {
@@ -324,14 +369,15 @@ void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
                            static_cast<std::size_t>(result_.counts.plans++)));
 }
 
-/// Returns whether `candidate` need not be simulated because it cannot clearly beat the best plan.
-/// Its cost is extrapolated from each nearly identical plan that was already simulated, and the
-/// spread of these extrapolations serves as the error margin.
-bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
+/// Returns whether `candidate` cannot beat the best plan by the fraction `gain`. Its cost is
+/// extrapolated from each simulated plan that `is_similar` to it, and the spread of these
+/// extrapolations serves as the error margin.
+bool QuestionSearch::cannot_gain(const Candidate& candidate, double gain,
+                                 bool (*is_similar)(const Plan&, const Plan&)) {
   std::vector<double> estimates;
-  bool has_room = false;
+  bool has_room = options_.aim == SearchAim::kNearBest;
   for (const FoundPlan& found : result_.plans) {
-    if (!CandidateQueue::are_variants(found.plan, candidate.plan)) continue;
+    if (!is_similar(found.plan, candidate.plan)) continue;
     if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
       estimates.push_back(found.figure * candidate.likely / likely);
     // Keep the candidate if all of its simulated variants nearly fill the GPU's memory and the
@@ -341,7 +387,7 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   }
   if (!best_ || estimates.size() < 2 || !has_room) return false;
   const auto [least, most] = std::ranges::minmax(estimates);
-  return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
+  return least - (most - least) > result_.plans[*best_].figure * (1 - gain);
 }
 
 /// Returns the highest estimated cost at which a plan is still worth simulating: the best result so
@@ -357,8 +403,10 @@ double QuestionSearch::highest_promising_estimate() {
 /// Returns whether the search can stop simulating. `estimate` is the next plan's estimated cost,
 /// `trials` the number of plans tried, and `begin` the work counter before the first of them.
 bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
-  return best_ && trials >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
-         estimate > highest_promising_estimate();
+  const bool ranks_well =
+      options_.effort < 1 && is_data_parallel_only(options_.techniques.framework);
+  return best_ && trials >= (ranks_well ? kThoroughReplicaTrials : kThoroughTrials) &&
+         has_spent(kThoroughSimulation, begin) && estimate > highest_promising_estimate();
 }
 
 /// Replaces the candidate's quick lower bounds with tighter, more expensive ones. Returns whether
@@ -382,6 +430,7 @@ void QuestionSearch::simulate_candidates() {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMaxSimulationWork, begin);
     result_.complete &= !is_late;
+    if (best_ && options_.aim == SearchAim::kFirstFit) break;
     if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
     Candidate candidate = queue_.pop();
     if (!candidate.is_sharp) {
@@ -391,7 +440,16 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
-    if (has_spent(kThoroughSimulation / 2, begin) && is_needless_variant(candidate)) {
+    if (has_spent(kThoroughSimulation / 2, begin) &&
+        cannot_gain(candidate, kLeastGainOfVariant, CandidateQueue::are_variants)) {
+      skipped.push_back(std::move(candidate));
+      continue;
+    }
+    if (options_.aim == SearchAim::kNearBest && !is_over &&
+        cannot_gain(candidate, kLeastGainNearBest, have_same_bottlenecks)) {
+      // The skipped plan is charged like a simulation. Otherwise the search would spend the saved
+      // time on ever less promising plans.
+      work_ += work_of_best_;
       skipped.push_back(std::move(candidate));
       continue;
     }
@@ -420,7 +478,7 @@ void QuestionSearch::try_switches() {
   for (std::optional<std::size_t> from; best_ != from;) {
     from = best_;
     for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
-      if (tried_.contains(to_text(plan))) continue;
+      if (tried_.contains(to_text(plan)) || (options_.admits && !options_.admits(plan))) continue;
       result_.complete &= !deadline_.has_passed();
       if (!result_.complete || has_spent(kMaxSwitchWork, begin)) return;
       try_variant(plan);
@@ -485,12 +543,14 @@ void QuestionSearch::try_even_stages() {
   }
 }
 
-SearchResult QuestionSearch::run() {
+SearchResult QuestionSearch::run(KnownMemory known) {
+  known_memory_ = std::move(known);
   const bool is_open = options_.shortlist.empty();
   is_open ? bound_families() : bound_shortlist();
   simulate_candidates();
-  if (is_open) try_offload();
-  if (is_open && best_) {
+  const bool improves = is_open && !(best_ && options_.aim == SearchAim::kFirstFit);
+  if (improves) try_offload();
+  if (improves && best_) {
     // Save the best plan's estimate before try_switches() tunes minor options such as
     // reshard_after_forward. It is compared with queued plans, which still have the defaults for
     // those options.
@@ -501,6 +561,8 @@ SearchResult QuestionSearch::run() {
   }
   if (is_open && options_.finds_supported) try_even_stages();
   result_.work += work();
+  for (const auto& [gpus, on] : placed_)
+    result_.uses_one_route_draw |= on->timer.uses_one_route_draw();
   const std::optional<double> least_left = queue_.prune(limit());
   result_.counts.bounded = queue_.num_discarded();
   (result_.complete ? result_.counts.estimated : result_.counts.left) =
@@ -520,7 +582,7 @@ OwnPlan QuestionSearch::try_own_plan() {
   if (!own.refused.empty()) return own;
   Trial trial = run_trial(question_.plan, kDoesNotFitFrom);
   own.found = std::move(trial.found);
-  if (!own.found) own.too_large = std::move(trial.fullest);
+  if (!own.found) own.too_large = std::move(trial.memory.fullest);
   return own;
 }
 

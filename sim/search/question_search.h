@@ -31,6 +31,21 @@ class Deadline {
   std::optional<double> seconds_;
 };
 
+/// The peak memory of a plan that was lowered.
+struct PlanMemory {
+  StageMemory fullest;  ///< the pipeline stage with the highest peak
+  /// The highest fraction of GPU memory that any stage uses, including cached blocks.
+  double occupied_share = 0;
+  bool never_fits = false;  ///< It does not fit even without a safety margin.
+  std::int64_t work = 0;    ///< the ops of its programs
+
+  bool fits(double memory_limit) const {
+    return !never_fits && (occupied_share <= memory_limit || memory_limit >= kDoesNotFitFrom);
+  }
+};
+/// The memory of the plans that searches of one scenario have lowered, keyed by to_text(Plan).
+using KnownMemory = std::map<std::string, PlanMemory>;
+
 class QuestionSearch {
  public:
   /// Prepares the search for the best parallelism plan of the scenario `question`. `index` is
@@ -42,7 +57,11 @@ class QuestionSearch {
   /// Runs the plan search; call it only once. The result has all simulated plans, unsorted, and the
   /// plan counts. It also records whether the search finished within its time limit (`complete`),
   /// and whether every plan was simulated or pruned by a lower bound (`is_exact`).
-  SearchResult run();
+  ///
+  /// `known` spares the search from lowering a plan again that did not fit in an earlier search of
+  /// this scenario. It changes no result.
+  SearchResult run(KnownMemory known = {});
+  const KnownMemory& known_memory() const { return known_memory_; }
   /// Returns the smallest memory requirement of any plan that run() examined, as a fraction of GPU
   /// memory.
   double least_memory_share() const { return least_memory_; }
@@ -56,19 +75,19 @@ class QuestionSearch {
   /// A copy of the scenario that uses a specific number of GPUs on each node, with its own
   /// simulator and lower bounds.
   struct Placed {
-    Placed(Scenario placed, SharedPasses* shared)
-        : scenario(std::move(placed)), timer(scenario), bounds(scenario, shared) {}
+    Placed(Scenario placed, const SearchOptions& options)
+        : scenario(std::move(placed)),
+          timer(scenario, options.mix_detail),
+          bounds(scenario, options.shared_passes) {}
     Scenario scenario;
     PlanTimer timer;
     PlanBounds bounds;
   };
-  /// The outcome of trying one plan. `fullest` is the memory use of the pipeline stage with the
-  /// highest peak. `found` is the simulation result, and is set only if the plan fits in memory.
+  /// The outcome of trying one plan. `found` is the simulation result, and is set only if the plan
+  /// fits in memory.
   struct Trial {
-    StageMemory fullest;
-    std::optional<FoundPlan> found;
-    /// The highest fraction of GPU memory that any stage uses, including cached blocks.
-    double occupied_share = 0;
+    PlanMemory memory;
+    std::optional<FoundPlan> found = {};
   };
 
   Placed& placed(const Plan& plan);
@@ -82,7 +101,8 @@ class QuestionSearch {
   bool is_deferred(const PlanFamily& family) const;
   void try_offload();
   void bound_families();
-  bool is_needless_variant(const Candidate& candidate);
+  bool cannot_gain(const Candidate& candidate, double gain,
+                   bool (*is_similar)(const Plan&, const Plan&));
   double highest_promising_estimate();
   bool has_enough(double estimate, std::size_t trials, std::int64_t begin);
   bool sharpen(Candidate& candidate);
@@ -106,6 +126,7 @@ class QuestionSearch {
   CandidateQueue queue_;
   SearchResult result_;
   std::set<std::string> tried_;
+  KnownMemory known_memory_;
   std::optional<std::size_t> best_;  // index of the best plan so far in result_.plans
   double least_memory_;
   // The lowest ratio seen so far of the expected step time (corrected with measured runs) to the
@@ -114,6 +135,7 @@ class QuestionSearch {
   // The search effort so far, measured as the number of ops generated. It excludes the effort for
   // lower bounds (PlanBounds::work()).
   std::int64_t work_ = 0;
+  std::int64_t work_of_best_ = 0;  // of lowering and simulating the best plan
 };
 
 }  // namespace stepcast

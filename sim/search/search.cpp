@@ -123,10 +123,11 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
 /// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
 /// resort is context parallelism and activation offloading instead.
 Answer answer_question(const Scenario& question, std::size_t index, SearchOptions options,
-                       const Deadline& deadline) {
+                       const Deadline& deadline, KnownMemory known = {}) {
   while (true) {
     Answer answer{std::make_unique<QuestionSearch>(question, index, options, deadline), {}};
-    answer.result = answer.search->run();
+    answer.result = answer.search->run(std::move(known));
+    known = answer.search->known_memory();
     answer.result.headroom = options.headroom;
     answer.result.techniques = options.techniques;
     if (options.techniques.varies_offload && options.pattern.fields.empty() &&
@@ -144,13 +145,13 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
     if (options.techniques.framework == Framework::kAccelerate &&
         !options.techniques.context_parallel) {
       options.techniques.context_parallel = true;
-      Answer split = answer_question(question, index, options, deadline);
+      Answer split = answer_question(question, index, options, deadline, std::move(known));
       return split.result.plans.empty() ? std::move(answer) : std::move(split);
     }
     if (!can_offload_optimizer(question, options.techniques) || options.techniques.offload)
       return answer;
     options.techniques.offload = true;
-    Answer offloaded = answer_question(question, index, options, deadline);
+    Answer offloaded = answer_question(question, index, options, deadline, std::move(known));
     return offloaded.result.plans.empty() ? std::move(answer) : std::move(offloaded);
   }
 }
@@ -175,11 +176,13 @@ void add_part(SearchResult& all, SearchResult part) {
 /// The most costly memory-saving technique that a search's fastest plan uses.
 enum class Burden : std::uint8_t { kNone, kSharding, kOffload, kDoesNotFit };
 
-Burden burden_of(const Answer& answer) {
-  if (answer.result.plans.empty()) return Burden::kDoesNotFit;
-  const Plan& plan = fastest_of(answer).plan;
+Burden burden_of(const Plan& plan) {
   if (plan.replicas.offload != Offload::kNone) return Burden::kOffload;
   return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
+}
+
+Burden burden_of(const Answer& answer) {
+  return answer.result.plans.empty() ? Burden::kDoesNotFit : burden_of(fastest_of(answer).plan);
 }
 
 /// Returns whether the modified scenario `changed` violates more rules than the original,
@@ -251,6 +254,21 @@ class EconomySearch {
     return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);
   }
 
+  Answer answer_for(const Scenario& changed, const SearchOptions& options) {
+    Answer answer = answer_question(changed, index_, options, deadline_);
+    best_.result.work += answer.result.work;
+    answer.result.work = best_.result.work;
+    return answer;
+  }
+
+  /// Returns whether `answer` takes at most `factor` times as long as the initial search's plan, if
+  /// there was one, without giving up memory headroom.
+  bool is_within(double factor, const Answer& answer) const {
+    return !answer.result.plans.empty() &&
+           (!first_ || (fastest_of(answer).figure <= factor * first_->figure &&
+                        answer.result.headroom >= best_.result.headroom));
+  }
+
   /// Searches with the memory-saving settings in `chosen`. Stores the result in best_ and returns
   /// true if all of these hold:
   /// - It needs less sharding or offload (Burden) than best_, as judged by `compares`.
@@ -261,14 +279,24 @@ class EconomySearch {
   bool adopts(const std::vector<const Economy*>& chosen, Compare compares) {
     if (deadline_.has_passed()) return false;
     auto changed = std::make_unique<Scenario>(with(chosen));
-    Answer answer = answer_question(*changed, index_, options_, deadline_);
-    best_.result.work += answer.result.work;
-    answer.result.work = best_.result.work;
-    if (answer.result.plans.empty() || !compares(burden_of(answer), burden_of(best_))) return false;
-    if (first_ && (fastest_of(answer).figure * (1 + kSearchMargin) > first_->figure ||
-                   answer.result.headroom < best_.result.headroom))
+    const auto is_lighter = [&](const Plan& plan) {
+      return compares(burden_of(plan), burden_of(best_));
+    };
+    // Usually no lighter plan fits, or it is slow, which the most promising one of them shows.
+    SearchOptions lighter = options_;
+    lighter.admits = is_lighter;
+    lighter.aim = SearchAim::kFirstFit;
+    if (first_ && plan_problems(*changed, fastest_of(best_).plan).empty()) {
+      // The best plan so far still fits, so the search below would not resort to more than it did.
+      lighter.relaxes = false;
+      lighter.headroom = best_.result.headroom;
+      lighter.techniques = best_.result.techniques;
+    }
+    if (first_ && !is_within(1 + kSearchMargin, answer_for(*changed, lighter))) return false;
+    Answer answer = answer_for(*changed, options_);
+    if (!is_within(1 / (1 + kSearchMargin), answer) || !is_lighter(fastest_of(answer).plan) ||
+        !needs_last(answer, chosen))
       return false;
-    if (!needs_last(answer, chosen)) return false;
     answer.changed = std::move(changed);
     best_ = std::move(answer);
     return true;

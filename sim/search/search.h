@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/plan/microbatches.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/bounds/plan_bounds.h"
@@ -36,6 +37,15 @@ constexpr std::string_view name_of(Goal goal) {
 /// the search's result by less than this fraction. README.md has the measurement.
 inline constexpr double kSearchMargin = 0.05;
 
+/// How closely a search has to find the best plan.
+enum class SearchAim : std::uint8_t {
+  kBest,
+  /// A plan within about 1 % of the best is as good, as in a comparison of clusters. Fewer plans
+  /// are bounded, and a plan is not simulated if similar ones show that it gains less than that.
+  kNearBest,
+  kFirstFit,  ///< The search ends with the most promising plan that fits in memory.
+};
+
 struct SearchOptions {
   Goal goal = Goal::kTime;
   /// When minimizing rental cost (Goal::kRent): what the user would pay to finish one day earlier.
@@ -46,6 +56,8 @@ struct SearchOptions {
   std::size_t top = 10;  ///< number of plans that are reported in full
   PlanPattern pattern = {};
   OptionalSearchAxes techniques = {};
+  /// If set, only the plans for which it returns true are tried.
+  std::function<bool(const Plan&)> admits = {};
   /// If not empty, only these plans are tried, after adapting each to the scenario's GPU count and
   /// batch size.
   std::vector<Plan> shortlist = {};
@@ -60,9 +72,13 @@ struct SearchOptions {
   /// estimates instead of guaranteed lower bounds. Work is measured in generated or simulated ops,
   /// not in seconds, so the result does not depend on the machine.
   double effort = 1;
+  SearchAim aim = SearchAim::kBest;
   /// Whether to verify the programs of the best plan. A caller that predicts that plan afterwards
   /// can turn this off, because the prediction verifies them too.
   bool verifies = true;
+  /// How samples of unequal length are timed. With kCoarse, the caller must predict the best plan
+  /// again before it reports a time.
+  MixDetail mix_detail = MixDetail::kFull;
   /// If no plan fits in memory: whether to search again without the safety margin (`headroom`), and
   /// then with offloading.
   bool relaxes = true;
@@ -111,10 +127,11 @@ struct OwnPlan {
 };
 
 struct SearchCounts {
-  /// The number of valid plans, whether or not they fit in memory. It is the sum of the counts
+  /// The number of plans examined, whether or not they fit in memory. It is the sum of the counts
   /// below.
   std::int64_t plans = 0;
-  /// Plans that do not fit in GPU memory with the safety margin (SearchOptions::headroom).
+  /// Plans that do not fit in GPU memory with the safety margin (SearchOptions::headroom). If a
+  /// plan's weights alone do not fit, the framework's rules for its pipeline were not checked.
   std::int64_t too_large = 0;
   std::int64_t bounded = 0;  ///< plans pruned by their lower bound
   /// Plans skipped because a heuristic estimated them to be too poor to win.

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "sim/frameworks/framework_rules.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
@@ -70,10 +71,13 @@ bool needs_offload(const Scenario& question) {
 }
 
 /// Returns the plan that a search with `options` recommends. Returns nullopt if no valid plan fits
-/// in memory, or if the search does not support the scenario.
-std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options) {
+/// in memory, or if the search does not support the scenario. Sets `*is_final` if more effort
+/// cannot change that, because the search has examined every plan.
+std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options,
+                                         bool* is_final = nullptr) {
   try {
     const SearchResult result = search({{.scenario = question, .has_plan = false}}, options);
+    if (is_final) *is_final = result.is_exact;
     if (result.plans.empty()) return std::nullopt;
     const FoundPlan& best = result.plans.front();
     return Recommendation{best.plan, best.report->facts->plan_summary, result.economies.front(),
@@ -105,7 +109,7 @@ SearchOptions hasty_options(const Scenario& question) {
   return options;
 }
 
-/// Searches for a plan that fits in memory. If none is found, retries with ten times the search
+/// Searches for a plan that fits in memory. If none is found, retries with a larger search
 /// budget (SearchOptions::effort), up to an effort of 1.
 std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& question,
                                                              SearchOptions options) {
@@ -115,8 +119,14 @@ std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& que
     options.techniques.offload = true;
     options.headroom = 0;
   }
-  for (;; options.effort = std::min(10 * options.effort, 1.0))
-    if (auto plan = first_plan(question, options); plan || options.effort == 1) return plan;
+  // A framework with only data parallelism has so few plans that the second search tries them all.
+  const double growth = is_data_parallel_only(options.techniques.framework) ? 100 : 10;
+  SharedPasses shared;
+  options.shared_passes = &shared;
+  for (bool is_final = false;; options.effort = std::min(growth * options.effort, 1.0)) {
+    std::optional<Recommendation> plan = first_plan(question, options, &is_final);
+    if (plan || is_final || options.effort == 1) return plan;
+  }
 }
 
 }  // namespace

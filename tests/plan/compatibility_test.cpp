@@ -7,7 +7,8 @@ namespace stepcast {
 namespace {
 
 std::vector<Problem> problems_of(const Plan& plan, const Training& training = {}) {
-  return check_compatibility({.name = "m", .num_layers = 2}, plan, training, {});
+  const Model model{.name = "m", .num_layers = 2};
+  return check_compatibility(model, layer_types(model), plan, training, {});
 }
 
 TEST(Compatibility, AnUnsupportedPairNamesBothFieldsTheReasonAndAFix) {

@@ -53,6 +53,31 @@ TEST(FineTuningSearch, RejectsQuantizedWeightsForMegatron) {
   }
 }
 
+TEST(FineTuningSearch, TwoShapesTimeEveryPlanNearlyLikeAll) {
+  for (const char* const batching : {"padded", "padding_free", "packed"}) {
+    const OpenScenario question = fine_tuning_question(
+        "transformers",
+        kLoraFields + std::string(R"(, "lengths": {"mean": 600, "sd": 400}, "batching": ")") +
+            batching + "\"",
+        2);
+    SearchOptions options{.within = 100,
+                          .top = 100,
+                          .techniques = OptionalSearchAxes::of(question.scenario),
+                          .keeps_variants = true,
+                          .exhaustive = true};
+    const SearchResult full = search({question}, options);
+    options.mix_detail = MixDetail::kCoarse;
+    const SearchResult coarse = search({question}, options);
+    ASSERT_GT(full.plans.size(), 5u);
+    for (const FoundPlan& found : full.plans)
+      for (const FoundPlan& other : coarse.plans)
+        if (to_text(other.plan) == to_text(found.plan)) {
+          EXPECT_NEAR(other.step_time / found.step_time, 1, 0.04)
+              << batching << ": " << to_text(found.plan);
+        }
+  }
+}
+
 void expect_valid_bounds(const std::string& stack, const std::string& training, int gpus) {
   SCOPED_TRACE(stack + ": " + training);
   const OpenScenario question = fine_tuning_question(stack, training, gpus);

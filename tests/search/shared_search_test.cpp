@@ -1,7 +1,9 @@
 // Tests the shortcuts with which a comparison searches many clusters.
 #include <gtest/gtest.h>
 
+#include "sim/lowering/lower.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/program/text.h"
 #include "sim/search/search.h"
 #include "sim/search/search_text.h"
 
@@ -35,7 +37,44 @@ TEST(SharedPasses, ServeAnotherGpu) {
     const Scenario scenario = gpt_22b_on(topology, 8).scenario;
     PlanBounds(scenario, &shared).of(scenario.plan);
   }
-  EXPECT_EQ(shared.of(gpt_22b_on("dgx-h200", 8).scenario, false).size(), 1u);
+  EXPECT_EQ(shared.of(gpt_22b_on("dgx-h200", 8).scenario, false).passes.size(), 1u);
+}
+
+OpenScenario small_moe_on(const std::string& topology, std::int64_t gpus) {
+  return load_open_scenario(R"({"topology": ")" + topology + R"(", "stack": "megatron-core",
+      "model": {"model_type": "mixtral", "num_hidden_layers": 4, "hidden_size": 1024,
+      "intermediate_size": 2048, "vocab_size": 32000, "num_attention_heads": 8,
+      "num_local_experts": 8, "num_experts_per_tok": 2},
+      "training": {"global_batch_size": 64, "seq_len": 4096}})",
+                            Library{STEPCAST_SOURCE_DIR}, gpus);
+}
+
+TEST(GraphCache, ChangesNoProgram) {
+  const Scenario scenario = small_moe_on("dgx-h100", 16).scenario;
+  GraphCache cache;
+  std::size_t plans = 0, compared = 0;
+  for_each_plan(scenario, {}, OptionalSearchAxes::of(scenario), [&](const Plan& plan) {
+    constexpr std::size_t kStride = 97;  // A prime, so that the sample follows no axis.
+    if (plans++ % kStride != 0 || plan.recompute == Recompute::kToFit) return;
+    const auto text = [&](GraphCache* used) {
+      return to_text(
+          lower_stage(scenario.model, plan, scenario.training, scenario.traits, 0, 0, used));
+    };
+    ASSERT_EQ(text(&cache), text(nullptr)) << to_text(plan);
+    ++compared;
+  });
+  EXPECT_GT(compared, 100u);
+}
+
+TEST(NearBest, ExaminesFewerPlansAndFindsOneAsGood) {
+  const OpenScenario open = small_moe_on("dgx-h100", 16);
+  SearchOptions options{.within = 0, .techniques = OptionalSearchAxes::of(open.scenario)};
+  const SearchResult best = search({open}, options);
+  options.aim = SearchAim::kNearBest;
+  const SearchResult near = search({open}, options);
+  EXPECT_LT(near.counts.plans, best.counts.plans);
+  EXPECT_LT(near.counts.simulated, best.counts.simulated);
+  EXPECT_LE(near.plans.front().figure, best.plans.front().figure * 1.02);
 }
 
 TEST(Screening, SimulatesNoPlanThatCannotBeatTheKnownOne) {

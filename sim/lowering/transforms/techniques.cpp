@@ -72,6 +72,18 @@ constexpr Technique by_operator(std::string_view name) {
           }};
 }
 
+/// PyTorch's PipelineStage holds its output until the backward pass, which on the last stage is the
+/// logits. A fused loss saves them anyway.
+bool stage_holds_logits(const Step& step) {
+  return pipelines_fsdp2(step.plan, step.traits) && !step.shape.traits.fused_loss;
+}
+
+/// Only eager PyTorch saves GEMM outputs that the backward pass never reads; torch.compile removes
+/// them. The trait fused_norm indicates that torch.compile is used.
+bool saves_unread_gemms(const Step& step) {
+  return step.plan.recompute == Recompute::kByOperator && !step.traits.fused_norm;
+}
+
 constexpr Technique kTechniques[] = {
     // This entry must come first: it reorders the forward steps, and the recomputation entries
     // below copy that order.
@@ -144,17 +156,17 @@ constexpr Technique kTechniques[] = {
 
 std::span<const Technique> technique_table() { return kTechniques; }
 
+bool may_save_unread_results(const Step& step) {
+  return stage_holds_logits(step) || saves_unread_gemms(step);
+}
+
 void save_unread_results(const Step& step, OperatorGraph& graph) {
-  // PyTorch's PipelineStage holds its output until the backward pass, which on the last stage is
-  // the logits. A fused loss saves them anyway.
-  if (pipelines_fsdp2(step.plan, step.traits) && !step.shape.traits.fused_loss)
+  if (stage_holds_logits(step))
     for (Operator& op : graph.operators)
       if (op.projection.kind == Projection::Kind::kLogits && !op.wgrad.empty() &&
           !step.shape.chunked_loss && graph.left.empty())
         op.saved.push_back(op.outputs.front());
-  // Only eager PyTorch saves GEMM outputs that the backward pass never reads; torch.compile removes
-  // them. The trait fused_norm indicates that torch.compile is used.
-  if (!recomputes(step, graph, Recompute::kByOperator) || step.traits.fused_norm) return;
+  if (!graph.recomputes || !saves_unread_gemms(step)) return;
   save_outputs_of_kept_gemms(graph);
   if (step.traits.flex_attention) save_inputs_of_attention(graph);
 }

@@ -25,5 +25,7 @@ std::span<const Technique> technique_table();
 /// although the backward pass never reads them, so that their memory is counted. Call this function
 /// before applying the optimizations in technique_table().
 void save_unread_results(const Step& step, OperatorGraph& graph);
+/// Returns false if save_unread_results() leaves every graph of `step` unchanged.
+bool may_save_unread_results(const Step& step);
 
 }  // namespace stepcast

@@ -42,10 +42,10 @@ Problem problem_of(const Exclusion& exclusion, const Feature& feature, const Fea
 
 }  // namespace
 
-std::vector<Problem> check_compatibility(const Model& model, const Plan& plan,
-                                         const Training& training, const Traits& traits) {
+std::vector<Problem> check_compatibility(const Model& model, std::span<const LayerType> layers,
+                                         const Plan& plan, const Training& training,
+                                         const Traits& traits) {
   const Traits own = traits_for(training, traits);
-  const std::vector<LayerType> layers = layer_types(model);
   const Usage usage{model, plan, training, own, find_optimizer(training.optimizer), layers};
   std::vector<Problem> problems;
   for (const Exclusion& exclusion : exclusions::all())

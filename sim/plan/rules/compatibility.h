@@ -3,19 +3,23 @@
 // exclusions.cpp.
 #pragma once
 
+#include <span>
 #include <string>
 #include <vector>
 
 #include "sim/model/model.h"
+#include "sim/model/parts.h"
 #include "sim/plan/plan.h"
 
 namespace stepcast {
 
 /// Returns a problem for each pair of enabled features that cannot be combined.
 /// Problem::unsupported is true if the conflict is a limitation of stepcast, and false if no
-/// software can run the pair. The plan's parallel sizes must be positive.
-std::vector<Problem> check_compatibility(const Model& model, const Plan& plan,
-                                         const Training& training, const Traits& traits);
+/// software can run the pair. The plan's parallel sizes must be positive. `layers` are the
+/// layer_types() of `model`.
+std::vector<Problem> check_compatibility(const Model& model, std::span<const LayerType> layers,
+                                         const Plan& plan, const Training& training,
+                                         const Traits& traits);
 
 /// Returns a Markdown matrix that shows which of the main features can be combined.
 std::string support_matrix();

@@ -37,15 +37,16 @@ bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
 /// methods run, so that the user sees every problem at once.
 class PlanCheck {
  public:
-  PlanCheck(const Model& model, const Plan& plan, const Training& training,
-            const Topology& topology, std::int64_t num_gpus, const Traits& traits)
+  PlanCheck(const Model& model, std::span<const LayerType> layers, const Plan& plan,
+            const Training& training, const Topology& topology, std::int64_t num_gpus,
+            const Traits& traits)
       : model_(model),
         plan_(plan),
         training_(training),
         topology_(topology),
         num_gpus_(num_gpus),
         traits_(traits),
-        layers_(layer_types(model)) {}
+        layers_(layers) {}
 
   std::vector<Problem> run() && {
     check_positive();
@@ -54,7 +55,7 @@ class PlanCheck {
     for (const Problem& problem : check_sites(plan_)) add(problem.path, problem.message);
     if (!problems_.empty()) return std::move(problems_);
     check_gpus();
-    add_all(check_compatibility(model_, plan_, training_, traits_));
+    add_all(check_compatibility(model_, layers_, plan_, training_, traits_));
     check_model();
     add_all(check_experts(model_, plan_, training_));
     check_sequence_parallel();
@@ -193,7 +194,8 @@ class PlanCheck {
     if (!training_.teacher || !training_.teacher->runs()) return;
     const Model& model = training_.teacher->model;
     const Training alone{.seq_len = training_.seq_len};
-    PlanCheck teacher(model, plan_, alone, topology_, num_gpus_, traits_);
+    const std::vector<LayerType> layers = layer_types(model);
+    PlanCheck teacher(model, layers, plan_, alone, topology_, num_gpus_, traits_);
     teacher.check_model();
     if (plan_.cp > 1) teacher.check_context_exchange();
     if (plan_.cp > 1 && !composition_of(model).parts.back().splits_context)
@@ -411,7 +413,7 @@ class PlanCheck {
   const Topology& topology_;
   std::int64_t num_gpus_;
   const Traits& traits_;
-  std::vector<LayerType> layers_;
+  std::span<const LayerType> layers_;
   std::vector<Problem> problems_;
 };
 
@@ -420,7 +422,14 @@ class PlanCheck {
 std::vector<Problem> check_plan(const Model& model, const Plan& plan, const Training& training,
                                 const Topology& topology, std::int64_t num_gpus,
                                 const Traits& traits) {
-  return PlanCheck(model, plan, training, topology, num_gpus, traits).run();
+  return check_plan(model, layer_types(model), plan, training, topology, num_gpus, traits);
+}
+
+std::vector<Problem> check_plan(const Model& model, std::span<const LayerType> layers,
+                                const Plan& plan, const Training& training,
+                                const Topology& topology, std::int64_t num_gpus,
+                                const Traits& traits) {
+  return PlanCheck(model, layers, plan, training, topology, num_gpus, traits).run();
 }
 
 bool has_precision(const Topology& topology, std::int64_t num_gpus, const Training& training) {

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "sim/model/model.h"
@@ -11,6 +12,8 @@
 #include "sim/topology/topology.h"
 
 namespace stepcast {
+
+struct LayerType;
 
 /// A program lists every microbatch of a step; more than this many are refused.
 inline constexpr std::int64_t kMaxMicrobatches = 100'000;
@@ -22,6 +25,12 @@ inline constexpr std::int64_t kMaxLayerPasses = 4'000'000;
 /// left to the caller. Whether it fits in memory is the memory walk's answer, and whether the
 /// schedule exists is lowering's; neither is asked here.
 std::vector<Problem> check_plan(const Model& model, const Plan& plan, const Training& training,
+                                const Topology& topology, std::int64_t num_gpus,
+                                const Traits& traits);
+/// Checks a plan like the overload above. `layers` are the layer_types() of `model`, which a caller
+/// with many plans derives only once.
+std::vector<Problem> check_plan(const Model& model, std::span<const LayerType> layers,
+                                const Plan& plan, const Training& training,
                                 const Topology& topology, std::int64_t num_gpus,
                                 const Traits& traits);
 

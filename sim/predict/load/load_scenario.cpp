@@ -63,7 +63,9 @@ std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
     return advice(": the nearest plan that could run does not fit in memory (" + text(*plan) +
                       "); use more GPUs or more recompute",
                   problem_code::kOutOfMemory);
-  if (check_compatibility(scenario.model, Plan{}, scenario.training, scenario.traits).empty())
+  if (check_compatibility(scenario.model, layer_types(scenario.model), Plan{}, scenario.training,
+                          scenario.traits)
+          .empty())
     return std::nullopt;
   return advice(": no other plan helps, since the conflict is outside the plan");
 }

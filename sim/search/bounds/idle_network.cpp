@@ -60,14 +60,21 @@ const std::vector<IdleNetwork::Group*>& IdleNetwork::groups_on(Channel channel, 
   const auto [known, is_new] = grid_->groups.try_emplace({channel, exchanges});
   std::vector<Group*>& groups = known->second;
   if (!is_new) return groups;
+  const RankGrid grid(plan_);
   const std::vector<GroupRow>& rows = grid_->rows;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     if (channel_of_group(row) != channel) continue;
     const std::int64_t stages = channel == Channel::kData ? 1 : plan_.pp;
+    // Finding a group's members visits all ranks of a stage. A group within one stage has the same
+    // coordinates on every stage, so its members are found once and then shifted.
+    const bool spans_stages = std::ranges::count(rows[row].differs_in, Axis::kPipeline) > 0;
+    const std::vector<Rank> first = members_of(rows[row], plan_, {});
     for (std::int64_t stage = 0; stage < stages; ++stage) {
       RankCoordinates at;
       at[Axis::kPipeline] = stage;
-      std::vector<Rank> ranks = members_of(rows[row], plan_, at);
+      std::vector<Rank> ranks = spans_stages ? members_of(rows[row], plan_, at) : first;
+      const auto shift = static_cast<Rank>(spans_stages ? 0 : grid.rank(at));
+      for (Rank& rank : ranks) rank += shift;
       if (ranks.size() < 2) continue;
       Group* const group = &group_of(std::move(ranks), exchanges);
       if (std::ranges::find(groups, group) == groups.end()) groups.push_back(group);

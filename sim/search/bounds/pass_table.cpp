@@ -164,9 +164,9 @@ class Reader {
 };
 
 /// Returns the data-parallel size for the two-layer program: the fewest replicas with which a layer
-/// has the same ops as under `plan`. For ZeRO-2 and ZeRO-3, it returns the most replicas that the
-/// cluster allows. That gives the smallest shards, so one program provides a lower bound for every
-/// pipeline depth.
+/// has the same ops as under `plan`. For ZeRO-2 and ZeRO-3, it returns at least the most replicas
+/// that the cluster allows. That gives the smallest shards, so one program provides a lower bound
+/// for every pipeline depth.
 std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
   // Keep the plan's dp if the dense or expert weights are sharded over just one rank. They then
   // need no collectives, even with ZeRO-3, and a larger dp would add collectives.
@@ -176,7 +176,14 @@ std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
     // Keep the plan's dp. FSDP2's padding grows with dp, so costs computed with a larger dp could
     // exceed the real ones.
     return plan.dp;
-  if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
+  if (plan.zero_stage > 1) {
+    // From kManyGpus on, the kernels on a shard take next to no time. Such clusters are treated as
+    // larger ones, so that the sizes of a comparison share their programs.
+    constexpr std::int64_t kManyGpus = 64, kSharedGpus = 4096;
+    std::int64_t dp = std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
+    while (scenario.num_gpus >= kManyGpus && dp * plan.tp * plan.cp < kSharedGpus) dp *= 2;
+    return dp;
+  }
   if (plan.replicas.shard_group > 0) return plan.dp;
   // One complete set of experts spans `copy` replicas. Use up to two sets, so that the program
   // includes the reduction of expert gradients.
@@ -321,7 +328,8 @@ std::int64_t count_block_ops(const Program& program) {
   return ops;
 }
 
-Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) const {
+Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan,
+                                 GraphCache* graphs) const {
   Training training = scenario_.training;
   training.global_batch_size =
       small.dp * small.micro_batch_size * std::min<std::int64_t>(microbatches(plan, training), 2);
@@ -335,7 +343,7 @@ Program PassTable::small_program(const Model& model, const Plan& small, const Pl
   // Keep the gradients allocated for the whole step, so that they do not count as temporary memory
   // of the forward and backward passes. UpdateTable counts their memory separately.
   traits.set_grads_to_none = false;
-  return lower_stage(model, small, training, traits, 0);
+  return lower_stage(model, small, training, traits, 0, 0, graphs);
 }
 
 const WholeModel& PassTable::whole_model(const Plan& plan) {
@@ -359,14 +367,17 @@ const WholeModel& PassTable::whole_model(const Plan& plan) {
   return whole;
 }
 
-SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) const {
+SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) {
   SmallPasses result;
   result.distinct.blocks.resize(1);
   ModelPasses& entry = result.passes;
   PartPasses embedding, head;
-  for (const LayerKind& kind : layer_kinds(scenario_.model)) {
-    const Model model = small_model(scenario_.model, kind);
-    const Program program = small_program(model, small, plan);
+  const std::vector<LayerKind> kinds = layer_kinds(scenario_.model);
+  std::vector<GraphCache>& graphs = shared_ ? shared_->graphs : own_graphs_;
+  graphs.resize(kinds.size());
+  for (std::size_t kind = 0; kind < kinds.size(); ++kind) {
+    const Model model = small_model(scenario_.model, kinds[kind]);
+    const Program program = small_program(model, small, plan, &graphs[kind]);
     result.lowered_ops += count_block_ops(program);
     Reader reader(program, plan.zero_stage > 1, scenario_.training.adapters != nullptr, result);
     PartPasses layer;
@@ -420,10 +431,11 @@ const ModelPasses& PassTable::of(const Plan& plan) {
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
   if (!shared_) return at->second = timed(small_passes(small, plan));
   std::pair key(std::get<PlanKey>(at->first), plan_setting(small));
-  auto known = shared_->find(key);
-  if (known == shared_->end()) {
-    if (shared_->size() == kMaxShared) shared_->clear();
-    known = shared_->emplace(std::move(key), small_passes(small, plan)).first;
+  auto& shared = shared_->passes;
+  auto known = shared.find(key);
+  if (known == shared.end()) {
+    if (shared.size() == kMaxShared) shared.clear();
+    known = shared.emplace(std::move(key), small_passes(small, plan)).first;
   }
   return at->second = timed(known->second);
 }

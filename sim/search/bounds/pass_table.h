@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "sim/cost/cost_model.h"
+#include "sim/lowering/graph_cache.h"
 #include "sim/model/parts.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
@@ -58,9 +59,12 @@ struct SmallPasses {
   Program distinct;
   std::int64_t lowered_ops = 0;
 };
-/// Caches the GPU-independent data of the programs for a two-layer copy of the model. The key
-/// consists of the original plan's PlanKey and the JSON text of the plan that is used for the copy.
-using UntimedPasses = std::map<std::pair<PlanKey, std::string>, SmallPasses>;
+/// Caches the GPU-independent data of the programs for a two-layer copy of the model.
+struct UntimedPasses {
+  /// The key consists of the original plan's PlanKey and the JSON text of the copy's plan.
+  std::map<std::pair<PlanKey, std::string>, SmallPasses> passes;
+  std::vector<GraphCache> graphs;  ///< one for each of the model's layer_kinds()
+};
 
 /// Kernel times and memory of one microbatch with the entire model on one stage. Used for models
 /// composed of several components, whose costs cannot be extrapolated from a two-layer copy.
@@ -107,13 +111,15 @@ class PassTable {
   Key key_of(const Plan& plan) const;
   /// Builds the single-stage program of `model` under `small`, a reduced copy of `plan` with the
   /// fewest replicas and microbatches that give the same per-pass costs.
-  Program small_program(const Model& model, const Plan& small, const Plan& plan) const;
-  SmallPasses small_passes(const Plan& small, const Plan& plan) const;
+  Program small_program(const Model& model, const Plan& small, const Plan& plan,
+                        GraphCache* graphs = nullptr) const;
+  SmallPasses small_passes(const Plan& small, const Plan& plan);
   ModelPasses timed(const SmallPasses& small);
 
   const Scenario& scenario_;
   const std::vector<CostModel>& models_;
   UntimedPasses* const shared_;
+  std::vector<GraphCache> own_graphs_;  ///< used if `shared_` is null
   std::map<Key, ModelPasses> entries_;
   std::map<Key, WholeModel> whole_models_;
   std::int64_t lowered_ops_ = 0;

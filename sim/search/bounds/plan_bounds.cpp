@@ -74,6 +74,11 @@ std::int64_t PlanBounds::work() const {
 
 PlanBound PlanBounds::of(const Plan& plan) { return bound_of(plan, false); }
 
+bool PlanBounds::weights_exceed_memory(const Plan& plan) {
+  return is_layer_stack(scenario_.model) &&
+         memory_.of_weights(plan, cuts_.of(plan)) > kDoesNotFitFrom;
+}
+
 PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
   if (!is_layer_stack(scenario_.model))
     return uses_text_bounds(plan) && differs_by_layer(plan.recompute)

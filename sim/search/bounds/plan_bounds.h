@@ -38,6 +38,10 @@ class PlanBounds {
   /// runs fastest when consecutive calls have the same parallel degrees.
   PlanBound of(const Plan& plan);
 
+  /// Returns whether the weights, gradients and optimizer state of `plan` alone do not fit in
+  /// memory. Only the plan's parallel degrees and its schedule have to be valid.
+  bool weights_exceed_memory(const Plan& plan);
+
   /// Tightens `bound`, the lower bound that of() returned for `plan`. Adds the optimizer step, and
   /// evaluates the pipeline's passes and messages one by one. This costs about as much as a hundred
   /// calls of of().
