@@ -92,12 +92,14 @@ TEST(Study, AnswersToOtherInputsDoNotCount) {
 TEST(Study, KeepsTheAnswersOfAnEarlierVersion) {
   const SmallStudy small(R"("num_gpus": [4])");
   const std::string inputs = write_out(small.study.scenario, kShipped, small.study.changes(0)).text;
-  Memory store;
-  const unsigned long long hash = fingerprint("\n0.1.0\n" + inputs);
-  store.answers[printed("num_gpus=4; %016llx", hash)] = "stored";
-  const StudyAnswer answer = run_study(small.study, kShipped, {}, &store).front();
-  EXPECT_EQ(answer.answer, "stored");
-  EXPECT_EQ(answer.earlier_version, "0.1.0");
+  for (const std::string version : {"0.1.0", "0.6.0"}) {
+    Memory store;
+    const unsigned long long hash = fingerprint("\n" + version + "\n" + inputs);
+    store.answers[printed("num_gpus=4; %016llx", hash)] = "stored";
+    const StudyAnswer answer = run_study(small.study, kShipped, {}, &store).front();
+    EXPECT_EQ(answer.answer, "stored");
+    EXPECT_EQ(answer.earlier_version, version);
+  }
 }
 
 TEST(Study, MistakesAreSaidBeforeAnythingRuns) {
