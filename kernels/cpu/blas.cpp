@@ -92,7 +92,7 @@ std::string other_core(const std::string& chosen) {
   if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma") && chosen != "Haswell")
     return "Haswell";
   if (__builtin_cpu_supports("avx") && chosen != "Sandybridge") return "Sandybridge";
-  return "Nehalem";
+  return __builtin_cpu_supports("sse4.2") && chosen != "Nehalem" ? "Nehalem" : "Prescott";
 #else
   return "ARMV8";
 #endif

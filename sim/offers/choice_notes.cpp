@@ -148,7 +148,7 @@ RowNote worth_a_quote(const OfferComparison& comparison) {
   }
   if (!best) return {};
   return {cited(comparison, *best) + " wins below " + price_text(*best->even_at) +
-              " USD/h, and one provider lists " +
+              " USD per GPU hour, and one provider lists " +
               price_text(comparison.offers[best->offer].market_low) + ": ask for a quote.",
           best};
 }
@@ -163,13 +163,14 @@ std::string ranking_text(const OfferComparison& comparison) {
   if (const PricedPlan& first = *comparison.first(); !first.meets_limits())
     return "The rows are ranked by how close they come to the limits, with a probability of " +
            confidence + ". " +
-           (first.lateness > 1 ? "Twice the cost must make a late run 15 % faster."
-                               : "Waiting counts as " + value_of_time_text(comparison) + ".");
+           (first.lateness > 1
+                ? "A late choice that costs twice as much must be 15 % faster to rank higher."
+                : "Waiting counts as " + value_of_time_text(comparison) + ".");
   const bool has_few = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
     return plan.meets_limits() && has_few_runs(comparison, plan);
   });
   const std::string rule =
-      "\"" + ranking_title(comparison) + "\" ranks the rows: that " +
+      "\"" + ranking_title(comparison) + "\" ranks the rows: that budget " +
       (comparison.limits.ranks_by_time()
            ? "times the duration in " + unit_of_run(comparison.first()->bill.run.time).name
            : "plus " + value_of_time_text(comparison)) +

@@ -366,7 +366,7 @@ void add_saving_of_machine(const OfferQuestion& question, const ChoiceFinder& fi
   const ClusterAnswer& answer = wider.answers[best.answer];
   const bool needs_fp16 = question.uses_fp16_on(answer.topology);
   comparison.savings.push_back(
-      {.what = "A smaller GPU",
+      {.what = "Another GPU",
        .flags = "--topologies " + answer.topology + " --gpus " + std::to_string(answer.num_gpus),
        .condition = needs_fp16 ? "the model trains in fp16" : "",
        .bill = best.bill,

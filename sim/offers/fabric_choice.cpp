@@ -64,6 +64,7 @@ PricedFabric priced_fabric(FabricCandidate candidate) {
   if (!of.report) return fabric;
   const PartsList parts = list_parts(of.topology, of.num_gpus);
   fabric.gear = totals_of(parts, of.topology.hardware);
+  fabric.notes_on_parts = parts.notes;
   fabric.network_price = of.quoted_price.value_or(network_purchase(fabric.gear));
   if (!of.quoted_price && fabric.network_price == fabric.gear.purchase)
     for (const PartsLine& line : parts.lines)

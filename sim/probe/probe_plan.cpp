@@ -171,8 +171,9 @@ std::vector<std::string> unmeasured_by(const ProbePlan& plan) {
   const Regime& target = plan.before.regime;
   const double nodes = most([](const Report& report) { return report.num_nodes; });
   if (nodes == 1 && plan.before.num_nodes > 1)
-    all.push_back(printed("the network between nodes, whose busiest link works %.0f %% of the step",
-                          100 * target.network_load));
+    all.push_back(
+        printed("the network between nodes, whose busiest link is busy for %.0f %% of the step",
+                100 * target.network_load));
   if (static_cast<double>(plan.before.num_nodes) > std::max(nodes, 2.0))
     all.push_back("ring latency, contention and stragglers among " +
                   counted(plan.before.num_nodes, "node"));

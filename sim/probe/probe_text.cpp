@@ -66,7 +66,7 @@ std::string probe_plan_table(const ProbePlan& plan, const std::string& folder) {
   const Scenario& target = plan.target;
   std::string text = wrap_text(
       "Probes of " + target.model.name + " on " + std::to_string(target.num_gpus) + " x " +
-          target.topology.device.name + ", for " + counted(plan.reach.gpus, "GPU") + " at hand",
+          target.topology.device.name + ", using up to " + counted(plan.reach.gpus, "GPU"),
       0);
   for (const Probe& probe : plan.probes)
     text += probe_line(probe.name,

@@ -58,10 +58,10 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
       source.has_usual_plan = false;
       if (!best) return;
       replace_plan(source, best->plan);
-      return notes.assume(
-          "searched_plan",
-          "assuming the plan that a short search finds; flags such as --tp and --mbs set yours",
-          {{"plan", plan_summary(best->plan)}});
+      return notes.assume("searched_plan",
+                          "assuming the best plan of a short search; set your own with flags such "
+                          "as --tp and --mbs",
+                          {{"plan", plan_summary(best->plan)}});
     }
     const std::string fault = fault_of_plan(usual);
     if (fault.empty()) return;

@@ -62,7 +62,7 @@ std::string run_summary(const Observation& run) {
   return run.name + ": " + regime.model + " on " + with_thousands(regime.gpus) + " x " +
          regime.gpu + " with " + regime.framework + ", " + with_thousands(run.tokens_per_gpu_s) +
          (regime.seq_len > 1 ? " tokens/s" : " samples/s") +
-         printed(" per GPU, simulated step %+.0f %%", 100 * (1 / run.time_ratio - 1));
+         printed(" per GPU, simulated with an error of %+.0f %%", 100 * (1 / run.time_ratio - 1));
 }
 
 /// Summarizes how the user's measured runs changed the prediction, such as "2 timed runs; the step

@@ -231,7 +231,7 @@ void add_parts_list(Document& document, const PartsList& list) {
   }
   if (list.node_lines.empty()) return;
   document.paragraph(
-      "The nodes are no part of the network's total. A server's price includes its NICs.");
+      "The nodes are not included in the network's total. A server's price includes its NICs.");
   document.table(parts_table_for_page(list, list.node_lines));
 }
 

@@ -98,8 +98,8 @@ void add_hot_links(Document& document, const std::vector<HotLink>& links) {
   document.paragraph("busiest links (bandwidth utilization over the whole step)");
   document.figure("links");
   if (document.shows(Detail::kPage)) {
-    Table table{{text_column("level"), "busy", "equivalent links", text_column("link"),
-                 text_column("loaded by")}};
+    Table table{{text_column("level"), "busy", "links with this load", text_column("link"),
+                 text_column("traffic")}};
     for (const HotLink& link : links)
       table.add({link.place, printed("%.1f %%", 100 * link.busy), std::to_string(link.alike),
                  link.name, loads_text(link)});
@@ -161,7 +161,7 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
   document.lines(evidence_lines(report));
   if (const auto& open = report.open_switches;
       !open.empty() && open.front().relative_sigma >= kSmallestShownSigma)
-    document.line("unset switch", printed("stack.%s matters most: +-%.0f %% of the step time",
+    document.line("unset option", printed("stack.%s matters most: +-%.0f %% of the step time",
                                           open.front().key.c_str(),
                                           100 * kSigmasOf90Percent * open.front().relative_sigma));
   document.lines(exchange_lines(report));
@@ -266,7 +266,7 @@ void add_breakdown(Document& document, const Report& report) {
   document.gap();
   document.page_heading("Step time breakdown");
   document.paragraph("time breakdown (mean over ranks) of the simulated step, " +
-                     to_text(report.step_time));
+                     to_text(report.step_time) + " before its correction by measured runs");
   add_shares(document, "kernels", shown_shares(report, false), report.step_time);
   if (!document.shows(Detail::kPage)) document.paragraph("idle");
   add_shares(document, "waiting for", shown_shares(report, true), report.step_time);

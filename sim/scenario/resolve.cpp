@@ -168,7 +168,7 @@ JsonDocument resolve(const std::string& name_or_path, const std::string& folder,
       return *desktop;
   }
   const bool may_name_gpu = shipped == &Library::topology_file || shipped == &Library::device_file;
-  refuse("not shipped" + ways_out(name_or_path, folder, library, shipped) +
+  refuse("unknown name" + ways_out(name_or_path, folder, library, shipped) +
          (may_name_gpu ? device_files_hint(library) : ""));
 }
 

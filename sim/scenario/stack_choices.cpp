@@ -20,11 +20,11 @@ struct Attention {
   std::string_view implementation;  ///< the kernel's name in device profiles
 };
 constexpr std::array<Attention, 6> kAttentions{{
-    {"unfused", "attention unfused", ""},
+    {"unfused", "unfused attention", ""},
     {"flash1", "FlashAttention", "FA1"},
     {"flash2", "FlashAttention-2", "FA2"},
     {"flash3", "FlashAttention-3", "FA3"},
-    {"cudnn", "attention of cuDNN", "cuDNN"},
+    {"cudnn", "cuDNN attention", "cuDNN"},
     {"efficient", "memory-efficient attention", ""},
 }};
 
@@ -35,7 +35,7 @@ std::string attention_text(const Stack& stack) {
   const std::string& used = stack.profile.attention_implementation;
   if (used.empty()) return "fused attention";
   const auto known = std::ranges::find(kAttentions, used, &Attention::implementation);
-  return known == kAttentions.end() ? "attention of " + used : std::string(known->text);
+  return known == kAttentions.end() ? used + " attention" : std::string(known->text);
 }
 
 void set_attention(Stack& stack, std::size_t index) {

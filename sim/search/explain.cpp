@@ -178,7 +178,7 @@ std::string bound_by_text(const Explanation& explanation) {
   const InputEffect* const limit = close_limit_of(explanation);
   const std::string gain = "makes the step " + gain_text(-most.gain) + " shorter.";
   return "Bound by " + rate_label(most.name) + ": a 10 % speedup there " + gain +
-         (limit ? " The step is also sensitive to " + rate_label(limit->name) + "." : "");
+         (limit ? " A slowdown of " + rate_label(limit->name) + " would also matter." : "");
 }
 
 std::string limit_text(const Explanation& explanation) {
@@ -251,7 +251,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
   document.figure("tornado");
   const ShownUnit unit = unit_of_step(explanation.step_time);
   const Seconds widest = explanation.inputs.front().slow - explanation.inputs.front().fast;
-  Table table{{text_column("factor, varied alone", 24), "10 % more",
+  Table table{{text_column("resource, varied alone", 24), "10 % faster",
                text_column("step in its 90 % range")}};
   for (const ExplanationRow& row : explanation_rows(explanation)) {
     const InputEffect& effect = *row.effect;
@@ -267,7 +267,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
     if (&effect == &bottleneck_of(explanation)) added.need = Need::kEssential;
   }
   if (std::abs(explanation.other) >= 0.01)
-    table.add({"none of these", gain_text(gain_of(explanation.other)), ""});
+    table.add({"other", gain_text(gain_of(explanation.other)), ""});
   document.table(std::move(table));
   if (!document.shows(Detail::kVerbose)) return document;
   document.begin_details();

@@ -33,8 +33,8 @@ constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
 /// spend that budget on only a few families.
 constexpr double kThoroughFamilies = 300;
 /// With SearchAim::kNearBest, the bounds end after kThoroughBounding and kEnoughFamilies, which
-/// scale with the effort, but not before kLeastBounding. In 73 searches for five MoE models, a plan
-/// within 1.5 % of the best had always been bounded after kThoroughBounding.
+/// scale with the effort, but not before kLeastBounding. In 79 searches for five MoE models, the
+/// best plan had always been bounded within kThoroughBounding.
 constexpr std::int64_t kLeastBounding = 160'000;
 constexpr double kEnoughFamilies = 150;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
@@ -115,9 +115,9 @@ std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
 /// kernels.
 bool have_same_bottlenecks(const Plan& a, const Plan& b) {
   const auto key = [](const Plan& plan) {
-    return std::tuple(plan.tp, plan.pp, plan.cp, plan.experts.ranks, plan.micro_batch_size,
-                      plan.zero_stage, plan.replicas.shard_group, plan.replicas.offload,
-                      plan.replicas.offload_activations);
+    return std::tuple(plan.tp, plan.pp, plan.cp, plan.cp_exchange, plan.experts.ranks,
+                      plan.micro_batch_size, plan.zero_stage, plan.replicas.shard_group,
+                      plan.replicas.offload, plan.replicas.offload_activations);
   };
   return key(a) == key(b);
 }
@@ -474,6 +474,10 @@ void QuestionSearch::try_variant(const Plan& plan) {
 /// Tries to improve the best plan by changing one minor option at a time, such as
 /// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
 void QuestionSearch::try_switches() {
+  // One simulation of a very deep pipeline can exceed the whole budget of a shortened search.
+  if (options_.effort < 1 && !options_.exhaustive &&
+      static_cast<double>(work_of_best_) > kMaxSimulationWork * options_.effort)
+    return;
   const std::int64_t begin = work();
   for (std::optional<std::size_t> from; best_ != from;) {
     from = best_;

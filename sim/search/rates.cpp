@@ -147,6 +147,8 @@ bool has_fabric(const Scenario& scenario, const Fabric& fabric) {
               : std::ranges::any_of(topology.data_centers, matches, &DataCenter::fabric));
 }
 
+constexpr std::string_view kCpuRate = "CPU that issues kernels";
+
 constexpr Rate kRates[] = {
     {kGemmRate, Unknown::kKernels, scale_kernels<&StackProfile::gemm_efficiency>},
     {"attention", Unknown::kKernels, scale_kernels<&StackProfile::attention_efficiency>},
@@ -178,7 +180,7 @@ constexpr Rate kRates[] = {
     {"latency between nodes", Unknown::kNetwork,
      scale_latency<&NetworkProfile::inter_latency_factor>},
     {"WAN latency", Unknown::kNetwork, scale_wan_latency, has_network_link<LinkKind::kWan>},
-    {"CPU that issues kernels", Unknown::kCpu, scale_cpu},
+    {kCpuRate, Unknown::kCpu, scale_cpu},
     {"host link bandwidth", Unknown::kNode, scale_in_nodes<&Node::host_link>,
      has_node<has_bandwidth<&Node::host_link>>},
     {"host memory bandwidth", Unknown::kNode, scale_in_nodes<&Node::host_memory_bandwidth>,
@@ -198,6 +200,7 @@ std::vector<Rate> rates_of(const Scenario& scenario) {
 }
 
 std::string rate_label(std::string_view name) {
+  if (name == kCpuRate) return "CPU kernel launches";
   return std::string(name == kGemmRate ? "GEMMs" : name);
 }
 

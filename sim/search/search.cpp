@@ -119,6 +119,14 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
          fits_with_headroom(question, plan, answer.result.headroom);
 }
 
+/// Returns `last_resort` if it has a plan. Otherwise returns `answer`, which has none either, and
+/// is exact only if both searches were.
+Answer or_last_resort(Answer answer, Answer last_resort) {
+  if (!last_resort.result.plans.empty()) return last_resort;
+  answer.result.is_exact &= last_resort.result.is_exact;
+  return answer;
+}
+
 /// Searches for the best plans of one scenario. If no plan fits in memory, it searches again
 /// without headroom, and then with optimizer offloading. For the Hugging Face Trainer, the last
 /// resort is context parallelism and activation offloading instead.
@@ -145,14 +153,14 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
     if (options.techniques.framework == Framework::kAccelerate &&
         !options.techniques.context_parallel) {
       options.techniques.context_parallel = true;
-      Answer split = answer_question(question, index, options, deadline, std::move(known));
-      return split.result.plans.empty() ? std::move(answer) : std::move(split);
+      return or_last_resort(std::move(answer),
+                            answer_question(question, index, options, deadline, std::move(known)));
     }
     if (!can_offload_optimizer(question, options.techniques) || options.techniques.offload)
       return answer;
     options.techniques.offload = true;
-    Answer offloaded = answer_question(question, index, options, deadline, std::move(known));
-    return offloaded.result.plans.empty() ? std::move(answer) : std::move(offloaded);
+    return or_last_resort(std::move(answer),
+                          answer_question(question, index, options, deadline, std::move(known)));
   }
 }
 

@@ -213,7 +213,7 @@ std::string certificate(const SearchResult& result) {
                                                      noun(result.goal) + " may remain.");
   }
   if (!result.is_exact)
-    return "Estimates chose the plans to examine. A " + noun(result.goal) +
+    return "Only the plans with the best estimates were simulated. A " + noun(result.goal) +
            " plan is possible, but unlikely to gain more than " + percent(kSearchMargin) +
            "; --effort 10 looks further.";
   return std::string(result.variants > 0 ? "Apart from slower --variants, no" : "No") +
@@ -231,7 +231,7 @@ std::string snippet(const Plan& plan) {
 }  // namespace
 
 std::string economies_text(const std::vector<std::string>& settings) {
-  return " use" + set_options(settings) + "; without that, a plan is slower or does not fit";
+  return " use" + set_options(settings) + "; they are slower or do not fit otherwise";
 }
 
 std::vector<std::string> certificate_paragraphs(const SearchResult& result) {

@@ -27,10 +27,7 @@ struct Question {
 
 OpenScenario open(const Question& question, const Library& library) {
   OpenScenario open =
-      read_open_scenario(parse_json(question.scenario, "the scenario of variant " +
-                                                           std::to_string(question.number + 1))
-                             .root(),
-                         library);
+      read_open_scenario(parse_json(question.scenario, "the study's scenario").root(), library);
   // Ignore the scenario's parallelism plan, because one plan cannot suit all configurations of the
   // sweep.
   open.has_plan = false;

@@ -158,7 +158,7 @@ Table tuning_table(const Tuning& tuning) {
                           goal == Goal::kEnergy ? "energy"
                           : owns_all            ? "owned cost"
                                                 : "rent",
-                          "by " + std::string(name_of(goal))},
+                          std::string(name_of(goal)) + " vs best"},
               .wraps = true};
   if (tuning.compares_clusters) table.columns.emplace_back("owned cost");
   table.columns.push_back(
@@ -195,8 +195,11 @@ void add_tuning_answer(Document& document, const Tuning& tuning) {
   document.gap();
   document.table(tuning_table(tuning));
   document.gap();
-  document.paragraph(row_name(*tuning.chosen) + printed(" is the first within %.3g %% of the best.",
-                                                        100 * tuning.options.within));
+  document.paragraph(
+      row_name(*tuning.chosen) +
+      (chosen.figure == tuning.best
+           ? " is the best."
+           : printed(" is the first within %.3g %% of the best.", 100 * tuning.options.within)));
   for (const std::string& note : tuning.notes) document.optional(Need::kHigh).paragraph(note);
   if (!tuning.fabrics && !tuning.compares_clusters)
     document.paragraph(std::string("Predictions do not cover the effect on the loss") +

@@ -52,8 +52,9 @@ void read_server(Fields& fields, Topology& topology) {
                                  : "public price on " + server->price_valid_on;
   facts.purchase_source =
       to_text(facts.server_purchase) + " for " + server->name + " (" + origin + ")" +
-      (share > Dollars(0) ? " and " + to_text(share) + " for its share of the network (assumed)"
-                          : "");
+      (share > Dollars(0)
+           ? " and " + to_text(share) + " for its share of a large cluster's network (assumed)"
+           : "");
 }
 
 }  // namespace

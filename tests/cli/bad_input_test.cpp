@@ -104,7 +104,7 @@ const std::map<std::string, std::vector<std::string>> kMustSay = {
      {":16:5: plan.schedule", "did you mean \"one_f_one_b\"?", "gpipe"}},
     {"scenario/recompute_unknown", {"did you mean \"selective\"?"}},
     {"scenario/model_not_shipped", {"did you mean \"gpt3-175b\"?", "bloom-176b"}},
-    {"scenario/stack_not_shipped", {"not shipped. Similar: ", "megatron-core"}},
+    {"scenario/stack_not_shipped", {"unknown name. Similar: ", "megatron-core"}},
     // files
     {"scenario/model_file_missing", {"model = \"./nowhere.json\": cannot open: No such file"}},
     {"scenario/model_file_links_in_a_circle", {"symbolic links"}},

@@ -77,7 +77,7 @@ TEST_F(InputLimits, InlineJsonMayBeLongerThanAFileName) {
     const ProgramRun run = stepcast(words);
     EXPECT_EQ(run.exit_code, 0) << words.front() << ": " << run.err;
   }
-  expect_error(stepcast({"predict", std::string(300, 'x')}), "not shipped");
+  expect_error(stepcast({"predict", std::string(300, 'x')}), "unknown name");
 }
 
 TEST_F(InputLimits, NumbersInOptionsAreFinite) {

@@ -188,10 +188,10 @@ TEST(ProfileCommand, AWrongNameIsSaidWithItsOption) {
                            const std::string& anchors) {
     return run({"--transfer-from", from, "--to", to, "--anchors", anchors, "-o", "x.json"}).err;
   };
-  EXPECT_NE(error_of("h201", "L40S", "a.json").find("--transfer-from \"h201\": not shipped"),
+  EXPECT_NE(error_of("h201", "L40S", "a.json").find("--transfer-from \"h201\": unknown name"),
             std::string::npos);
   const std::string no_device = error_of("h200", "L40", "a.json");
-  EXPECT_NE(no_device.find("--to \"L40\": not shipped, did you mean \"A40\"?"), std::string::npos)
+  EXPECT_NE(no_device.find("--to \"L40\": unknown name, did you mean \"A40\"?"), std::string::npos)
       << no_device;
   EXPECT_NE(error_of("h200", "./L40S.json", "a.json").find("--to ./L40S.json: cannot open"),
             std::string::npos);

@@ -113,7 +113,7 @@ TEST(ChangedScenario, IsCheckedLikeAnyOther) {
       << refusal("plan.tq=4");
   EXPECT_NE(refusal("plan.tp=many").find("plan.tp"), std::string::npos);
   EXPECT_NE(refusal("plan.tp").find("must be a field and its value"), std::string::npos);
-  EXPECT_NE(refusal("topology=dgx").find("not shipped"), std::string::npos);
+  EXPECT_NE(refusal("topology=dgx").find("unknown name"), std::string::npos);
 }
 
 }  // namespace

@@ -49,7 +49,7 @@ TEST(Cluster, ATopologyAloneIsRefusedInTheWordsOfItsScenarios) {
           {R"("device": "H200-SXM-141GB", "device_profile": "h1000", "network_profile": "nccl-ib")",
            "did you mean \"h100\"?"},
           {R"("device": "H200-SXM-141GB", "device_profile": "h200", "network_profile": "ethernet")",
-           "network_profile = \"ethernet\": not shipped"},
+           "network_profile = \"ethernet\": unknown name"},
           {R"("device": "CPU-core", "device_profile": "cpu-core", "network_profile": "nccl-ib")",
            "has no intra-node efficiency for generation \"cpu\""}}) {
     folder.write("mine.json", topology_of(parts));

@@ -233,7 +233,7 @@ TEST(LoadParts, ShippedNamesAndPathsAnywhere) {
     FAIL();
   } catch (const Error& error) {
     const std::string message = error.what();
-    EXPECT_TRUE(message.starts_with("\"gpt3-175\": not shipped, did you mean \"gpt3-175b\"?"))
+    EXPECT_TRUE(message.starts_with("\"gpt3-175\": unknown name, did you mean \"gpt3-175b\"?"))
         << message;
   }
 }

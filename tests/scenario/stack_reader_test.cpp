@@ -60,7 +60,7 @@ TEST_F(StackFile, DoubtGrowsWithTheDistanceFromWhatWasFitted) {
   EXPECT_EQ(one.grade, Grade::kTransferred);
   EXPECT_GT(one.relative_sigma, fitted);
   EXPECT_GT(two.relative_sigma, one.relative_sigma);
-  EXPECT_EQ(one.changes, "FlashAttention-2 instead of attention unfused");
+  EXPECT_EQ(one.changes, "FlashAttention-2 instead of unfused attention");
   EXPECT_EQ(one.name, "megatron-lm (changed)");
   const StackProfile own =
       read(R"({"like": "megatron-lm", "costs": {"gemm_efficiency": 0.8}})").profile;
@@ -104,9 +104,8 @@ TEST_F(StackFile, MistakesNameTheirPlace) {
 
 TEST(Stacks, ReportsNameTheSoftwareAndItsYear) {
   EXPECT_EQ(software_text(load_stack("megatron-lm", kShipped)),
-            "Megatron-LM of 2021, attention unfused");
-  EXPECT_EQ(software_text(load_stack("nemo", kShipped, "hopper")),
-            "NeMo of 2025, attention of cuDNN");
+            "Megatron-LM of 2021, unfused attention");
+  EXPECT_EQ(software_text(load_stack("nemo", kShipped, "hopper")), "NeMo of 2025, cuDNN attention");
 }
 
 /// Shipped stacks that record a fit still have the fitted constants, for every GPU generation.

@@ -244,7 +244,7 @@ class Buying(unittest.TestCase):
         line = "--model qwen3-1.7b --lora --samples 200k --mean-length 300 --deadline 1d --topologies h100"
         line += " --set training.batching=padded"
         answer = self.search(line)
-        self.assertLessEqual({"Packing", "A smaller GPU"}, {text.split(" saves")[0] for text in answer["savings"]})
+        self.assertLessEqual({"Packing", "Another GPU"}, {text.split(" saves")[0] for text in answer["savings"]})
         for text in answer["savings"]:
             percent, flags = re.findall(r"saves (\d+) %.* with (--[^,]*?)(?:, if .*)?\.$", text)[0]
             asked = line.replace("--topologies h100", "") if "--topologies" in flags else line

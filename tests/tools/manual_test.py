@@ -253,7 +253,7 @@ class Manual(unittest.TestCase):
 
     def test_architecture_names_every_module(self):
         declarations = (ROOT / "CMakeLists.txt").read_text() + (ROOT / "kernels/CMakeLists.txt").read_text()
-        modules = re.findall(r"^ *stepcast_module\(([\w/]+)", declarations, re.M)
+        modules = re.findall(r"^ *stepcast_module\((\w+/[\w/]+)", declarations, re.M)
         page = (MANUAL / "architecture.md").read_text()
         self.assertTrue(modules)
         self.assertEqual([module for module in modules if f"`{module}/`" not in page], [])

@@ -95,13 +95,14 @@ class Window {
     const double scale = (kDrawingWidth - kStageWidth) / (until_ - from_).value();
     const Seconds begin = std::max(pass.begin, from_), end = std::min(pass.end, until_);
     const auto& [name, colour] = kPhases[static_cast<std::size_t>(pass.phase)];
+    const std::string of_microbatch =
+        pass.phase == Phase::kOptimizer ? "" : ", microbatch " + std::to_string(microbatch);
     shapes_ += printed(
-        "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>%s, "
-        "microbatch %u: "
+        "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>%s%s: "
         "%s</title></rect>\n",
         kStageWidth + (begin - from_).value() * scale, y_ + 2,
-        std::max((end - begin).value() * scale, 0.1), kStageHeight - 5, colour, name, microbatch,
-        to_text(pass.end - pass.begin).c_str());
+        std::max((end - begin).value() * scale, 0.1), kStageHeight - 5, colour, name,
+        of_microbatch.c_str(), to_text(pass.end - pass.begin).c_str());
   }
 
   Seconds from_, until_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/model/parts.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
@@ -30,10 +29,9 @@ const ModelCut& CutTable::of(const Plan& plan) {
   ModelCut& cut = at->second;
   if (!is_new) return cut;
   cut.first_part.assign(stages, count);
-  const std::vector<Chunk> chunks =
-      placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies);
+  cut.chunks = placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies);
   for (std::uint32_t number = 0; number < count; ++number) {
-    const Chunk& chunk = chunks[number];
+    const Chunk& chunk = cut.chunks[number];
     const PartPlace place = schedule.place(number, stages);
     ModelCut::Part part{.stage = place.stage,
                         .chunk = place.chunk,

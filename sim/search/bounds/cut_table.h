@@ -7,6 +7,7 @@
 #include <tuple>
 #include <vector>
 
+#include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -25,6 +26,7 @@ struct ModelCut {
   };
 
   std::vector<Part> parts;
+  std::vector<Chunk> chunks;  ///< the layers of each of `parts`
   /// For each pipeline stage, the index in `parts` of its earliest virtual stage in forward order.
   std::vector<std::uint32_t> first_part;
   double longest = 0;  ///< the largest layer count of any virtual stage

@@ -45,7 +45,8 @@ void TimeBounds::enter_grid(const Plan& plan) {
   update_times_.clear();
 }
 
-TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whole) const {
+TimeBound TimeBounds::of_composed_model(const Plan& plan, const ModelCut& cut,
+                                        const WholeModel& whole) const {
   const Schedule& schedule = find_schedule(plan);
   const auto stages = static_cast<std::uint32_t>(plan.pp);
   const double count =
@@ -58,8 +59,7 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
   /// time is omitted if the schedule splits backward passes.
   double way = 0;
   std::uint32_t number = 0;
-  for (const Chunk& chunk :
-       placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies)) {
+  for (const Chunk& chunk : cut.chunks) {
     const std::uint32_t stage = schedule.place(number++, stages).stage;
     if (idle[stage] < 0) idle[stage] = waits ? way : 0;
     // In whole.kernels, the embedding has index 0, layer i has i + 1, and the head comes last.

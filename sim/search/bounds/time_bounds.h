@@ -80,7 +80,7 @@ class TimeBounds {
   /// Returns a lower bound for a model composed of several components, from kernel times alone. It
   /// uses inequality (1) at the top of this file without the optimizer step, or inequality (2) if
   /// the schedule splits backward passes.
-  TimeBound of_composed_model(const Plan& plan, const WholeModel& whole) const;
+  TimeBound of_composed_model(const Plan& plan, const ModelCut& cut, const WholeModel& whole) const;
 
   /// Returns an estimate of the CPU cost of all traced_step() calls so far. The unit is the time
   /// needed to generate one op of a program.

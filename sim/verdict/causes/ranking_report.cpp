@@ -29,7 +29,7 @@ const CauseRanking::Candidate* likeliest_of(const CauseRanking& ranking) {
 
 std::string exclusion_text(const CauseRanking::Excluded& cause) {
   if (!cause.contradiction.empty()) return cause.contradiction;
-  if (std::abs(cause.reach - 1) < 0.005) return "no such effect";
+  if (std::abs(cause.reach - 1) < 0.005) return "it would change nothing";
   return printed("at most %+.0f %%", 100 * (cause.reach - 1));
 }
 

@@ -18,7 +18,8 @@ struct WrongOption {
   std::string_view advice;
 };
 constexpr WrongOption kWrongOptions[] = {
-    {"--gpu --gpu-type --device --hardware", "--cluster", "write --topology h100 --gpus 8"},
+    {"--gpu --gpu-type --device --hardware", "--cluster",
+     "give the type and the number of GPUs, as in --topology h100 --gpus 8"},
     {"--nodes --num-nodes --nnodes", "--gpus", "give the total number of GPUs with --gpus"},
     {"--async* --disaggregated", "--generation-gpus",
      "write --generation-gpus N for the GPUs that generate while the others train"},

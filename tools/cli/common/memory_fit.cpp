@@ -54,7 +54,8 @@ std::string script_remedies_text(const Scenario& scenario) {
 std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedies,
                           Activity* activity, const ScenarioArguments* arguments) {
   if (scenario.recorded) return script_remedies_text(scenario);
-  std::string text = "It fits with any one of these, fastest first:";
+  std::string text = remedies.found.size() == 1 ? "It fits with this change:"
+                                                : "It fits with any one of these, fastest first:";
   for (const ProblemRemedy& line : remedy_lines(remedies)) text += "\n" + line.text;
   if (remedies.found.empty())
     text = remedies.untimed.empty()
@@ -66,6 +67,7 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
   const bool is_fine_tuning = scenario.training.adapters || scenario.run.samples > 0;
   if (arguments == nullptr || (!remedies.found.empty() && !is_fine_tuning)) return text;
   return text + adapter_advice(*arguments, scenario, [&](const ScenarioArguments& changed) {
+           if (activity) activity->now("looking for a plan with adapters");
            return fitting_run(changed, activity);
          });
 }

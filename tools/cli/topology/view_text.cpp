@@ -52,7 +52,7 @@ std::string links_text(const FabricReport& fabric) {
 }
 
 std::string levels_text(const std::vector<PhysicalLevel>& levels) {
-  Table table{{text_column("switches"), "number", "from below", "to peers", "to above",
+  Table table{{text_column("switches"), "number", "downlinks", "peer links", "uplinks",
                text_column("oversubscription")}};
   for (const PhysicalLevel& level : levels)
     table.add({level.name, std::to_string(level.switches), rate_or_dash(level.graph.from_below),
@@ -117,10 +117,9 @@ std::string upkeep_text(const TopologyView& view) {
                                 ? printed("%.2f USD/h", upkeep.rent.value())
                                 : "no rent is stated";
   return "  price        " + price +
-         (upkeep.peak_electricity.value() > 0 || upkeep.rent > DollarsPerHour{}
-              ? printed(", and electricity of %.2f USD/h at peak\n",
-                        upkeep.peak_electricity.value())
-              : "\n") +
+         (upkeep.peak_electricity.value() > 0 ? printed(", and electricity of %.2f USD/h at peak\n",
+                                                        upkeep.peak_electricity.value())
+                                              : "\n") +
          printed("  power        %s with idle GPUs, %s at peak, including a PUE of %s\n",
                  to_text(upkeep.idle).c_str(), to_text(upkeep.peak).c_str(),
                  number_text(view.survey.topology.power_usage_effectiveness, 3).c_str());
@@ -154,13 +153,15 @@ std::string parts_list_text(const PartsList& parts) {
 std::string view_text(const TopologyView& view) {
   const NetworkSurvey& survey = view.survey;
   const std::int64_t sharing = survey.topology.ranks_per_gpu;
+  const bool has_one_gpu = survey.report.gpus == 1;
   return survey.topology.name + ": " + devices_text(view) +
          (sharing > 1 ? ", " + std::to_string(sharing) + " ranks on each" : "") + "\n" +
          parts_warnings_text(survey.parts) + counts_text(view, sharing) +
          links_text(survey.report) + levels_text(survey.levels) +
          (survey.parts.lines.empty() ? "" : "\n" + parts_list_text(survey.parts)) +
-         bisection_text(view) + gear_text(view) + price_facts_text(survey.topology) +
-         upkeep_text(view) + route_text(view.route);
+         (has_one_gpu ? "\n" : bisection_text(view)) + gear_text(view) +
+         price_facts_text(survey.topology) + upkeep_text(view) +
+         (has_one_gpu ? "" : route_text(view.route));
 }
 
 std::string parts_only_text(const Topology& topology, std::int64_t gpus, const PartsList& parts) {

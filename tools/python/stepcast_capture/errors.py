@@ -62,6 +62,8 @@ def advice_for(error: Exception) -> str:
     if isinstance(error, ModuleNotFoundError):
         if (error.name or "").partition(".")[0] == "triton":
             return TRITON_ADVICE
+        if error.name == "torch":
+            return "PyTorch is not installed for this Python. Activate your training environment, or install torch"
         return (f"If {error.name} is a package of GPU kernels, write a stand-in for it and add --with FILE "
                 "(tools/manual/capture.md); otherwise install it")
     text = f"{type(error).__name__}: {error}"
