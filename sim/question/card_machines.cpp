@@ -31,7 +31,7 @@ std::int64_t cards_needed(const Changes& changes) {
 
 void resolve_card(Changes& changes, const Question& question, const Library& library) {
   const std::string name = value_set(changes, "topology").value_or("");
-  if (question.has_several_clusters) return;
+  if (name.empty() || question.has_several_clusters) return;
   const auto [cluster, count] = counted_cluster(name, library);
   if (count > 0 && library_name(name, library, &Library::topology_file) == cluster) {
     std::ranges::replace(changes, "topology=" + name, "topology=" + cluster);

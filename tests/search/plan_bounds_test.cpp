@@ -87,5 +87,20 @@ TEST(PlanBounds, AreNoHigherForMixturesOfExperts) {
   EXPECT_GT(gaps.first.size(), 10u);
 }
 
+// ZeRO-2 reduces the gradients of all experts in every microbatch, which takes longer than the
+// kernels do. A bound without those reductions is below half of the step.
+TEST(PlanBounds, CountTheReductionOfEveryLayerWithShardedGradients) {
+  const Scenario scenario = parse_scenario(
+      R"({"model": "gpt-oss-120b", "topology": "dgx-h200", "stack": "megatron-core",
+          "plan": {"dp": 256, "ep": 8, "micro_batch_size": 2, "zero_stage": 2},
+          "training": {"global_batch_size": 2048, "seq_len": 4096}})",
+      Library{STEPCAST_SOURCE_DIR});
+  const PlanBound bound = PlanBounds(scenario).of(scenario.plan);
+  const Seconds step = predict(scenario).report.step_time;
+  EXPECT_EQ(bound.line, BoundLine::kData);
+  EXPECT_GT(bound.step_time, step * 0.55);
+  EXPECT_LE(bound.step_time, step);
+}
+
 }  // namespace
 }  // namespace stepcast

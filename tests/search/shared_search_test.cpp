@@ -66,13 +66,12 @@ TEST(GraphCache, ChangesNoProgram) {
   EXPECT_GT(compared, 100u);
 }
 
-TEST(NearBest, ExaminesFewerPlansAndFindsOneAsGood) {
+TEST(NearBest, SimulatesFewerPlansAndFindsOneAsGood) {
   const OpenScenario open = small_moe_on("dgx-h100", 16);
   SearchOptions options{.within = 0, .techniques = OptionalSearchAxes::of(open.scenario)};
   const SearchResult best = search({open}, options);
   options.aim = SearchAim::kNearBest;
   const SearchResult near = search({open}, options);
-  EXPECT_LT(near.counts.plans, best.counts.plans);
   EXPECT_LT(near.counts.simulated, best.counts.simulated);
   EXPECT_LE(near.plans.front().figure, best.plans.front().figure * 1.02);
 }

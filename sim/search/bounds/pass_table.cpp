@@ -52,14 +52,34 @@ std::size_t start_of_last_offload(const Block& block) {
   return start;
 }
 
+/// Returns the index of the first kernel after the next data-parallel collective, if the kernels
+/// from `op` up to that collective only add or copy gradients. Otherwise returns `op`.
+///
+/// With sharded gradients, a layer's kernels are followed by the addition of the previous layer's
+/// reduced shard, and only then by the layer's own reduction. Both happen once for each layer.
+std::size_t end_of_reduction(const Block& block, std::size_t op) {
+  bool has_reduced = false;
+  for (std::size_t next = op; next < block.ops.size(); ++next) {
+    const Op& candidate = block.ops[next];
+    if (std::holds_alternative<Compute>(candidate.what)) {
+      if (has_reduced) return next;
+      if (candidate.origin.phase != Phase::kGradientSync) break;
+    } else if (const auto* const collective = std::get_if<Collective>(&candidate.what)) {
+      has_reduced |= collective->kind == CollectiveKind::kReduceScatter;
+    }
+  }
+  return op;
+}
+
 /// Splits the passes of a two-layer program into those of the embedding, a layer and the head.
 class Reader {
  public:
   /// Appends the distinct ops of `program` to small.distinct. Later calls of read() add the
   /// collectives that they find to small.passes.transfers.
-  Reader(const Program& program, bool shares_weights, bool has_adapters, SmallPasses& small)
+  Reader(const Program& program, const Plan& plan, bool has_adapters, SmallPasses& small)
       : program_(program),
-        shares_weights_(shares_weights),
+        shares_weights_(plan.zero_stage > 1),
+        reduces_by_layer_(shares_weights_ && plan.replicas.bucket_elements == 0),
         has_adapters_(has_adapters),
         transfers_(small.passes.transfers) {
     const JobOps ops({&program, 1}, {});
@@ -77,6 +97,8 @@ class Reader {
     const Block& block = program_.blocks[id];
     const bool is_forward = pass == Pass::kForward;
     std::vector<std::size_t> starts = starts_of_parts(block, is_forward);
+    if (!is_forward && reduces_by_layer_)
+      starts[kLayers + 1] = end_of_reduction(block, starts[kLayers + 1]);
     if (!is_forward && shares_weights_)
       starts[kLayers + 1] = std::min(starts[kLayers + 1], start_of_last_offload(block));
     PartPasses& first = is_forward ? embedding : head;
@@ -159,7 +181,7 @@ class Reader {
   const Program& program_;
   // numbers_[b][i] is the index in SmallPasses::distinct of op i of block b.
   std::vector<std::vector<std::uint32_t>> numbers_;
-  bool shares_weights_, has_adapters_;
+  bool shares_weights_, reduces_by_layer_, has_adapters_;
   std::vector<ChannelTransfer>& transfers_;
 };
 
@@ -379,7 +401,7 @@ SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) {
     const Model model = small_model(scenario_.model, kinds[kind]);
     const Program program = small_program(model, small, plan, &graphs[kind]);
     result.lowered_ops += count_block_ops(program);
-    Reader reader(program, plan.zero_stage > 1, scenario_.training.adapters != nullptr, result);
+    Reader reader(program, plan, scenario_.training.adapters != nullptr, result);
     PartPasses layer;
     embedding = head = {};
     const auto blocks = blocks_of(program, small);
