@@ -20,6 +20,10 @@ if(STEPCAST_HAS_MOLD)
   string(REPLACE "<OBJECTS> -o <TARGET> <LINK_LIBRARIES>" "<LINK_LIBRARIES> <OBJECTS> -o <TARGET>"
          CMAKE_CXX_LINK_EXECUTABLE "${CMAKE_CXX_LINK_EXECUTABLE}")
 endif()
+# For the same reason, the library with the optimized units is named first.
+if(joins_modules)
+  set(hot_library stepcast_simulator)
+endif()
 
 # Every test has a time limit, in seconds. It ends a hang, and is far above any test's time on a busy machine.
 set(time_limit 900)
@@ -93,7 +97,7 @@ stepcast_support_library(solver network support/maxmin_solver.cpp)
 
 # Tests that run the command line as a user does.
 function(stepcast_program_tests folder)
-  stepcast_tests(${folder} stepcast_search stepcast_generation stepcast_calibration stepcast_test_support)
+  stepcast_tests(${folder} ${hot_library} stepcast_search stepcast_generation stepcast_calibration stepcast_test_support)
   target_compile_definitions(test_${folder} PRIVATE STEPCAST_BINARY="$<TARGET_FILE:stepcast>")
   add_dependencies(test_${folder} stepcast)
 endfunction()
@@ -101,7 +105,7 @@ endfunction()
 foreach(module base compute collective topology drawing topologies model plan program lowering memory cost trace
              network engine run evidence scenario report calibration search offers schema frameworks
              pages study question stragglers chakra diagnosis generation rl advice verdict)
-  stepcast_tests(${module} stepcast_${module})
+  stepcast_tests(${module} ${hot_library} stepcast_${module})
 endforeach()
 target_link_libraries(test_collective PRIVATE stepcast_test_verifier)
 target_link_libraries(test_network PRIVATE stepcast_test_solver)
@@ -141,7 +145,7 @@ foreach(folder drawing pages)
   endif()
 endforeach()
 foreach(folder house closed_form)
-  stepcast_tests(${folder} stepcast_validation)
+  stepcast_tests(${folder} ${hot_library} stepcast_validation)
 endforeach()
 foreach(folder golden validation mixes)
   stepcast_program_tests(${folder})

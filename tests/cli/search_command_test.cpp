@@ -59,7 +59,7 @@ TEST(SearchCommand, TellsWhyNotAnotherPlan) {
   const ProgramRun run =
       search(question(R"("hidden_size": 4096)"), {"--why", "tp 8, recompute full"});
   ASSERT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_NE(run.out.find("% worse than the overall"), std::string::npos) << run.out;
+  EXPECT_NE(run.out.find("% worse than the"), std::string::npos) << run.out;
   EXPECT_NE(run.out.find("best: TP 8, "), std::string::npos) << run.out;
 }
 

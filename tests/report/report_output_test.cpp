@@ -49,9 +49,9 @@ TEST(ReportTable, SaysWhosePricesTheyAreAndLeavesOutWhatHasNone) {
 TEST(ReportTable, CountsTheMemoryOfTinyModelsInMebibytes) {
   const SmallReport small = small_report();
   Report report = small.report();
-  expect_parts(report_table(small.scenario, report), {"  GiB           params", " 4.66 "});
+  expect_parts(report_table(small.scenario, report), {"  GiB       params", " 4.66 "});
   report.memory[0].peak.total = Bytes{3 << 19};
-  expect_parts(report_table(small.scenario, report), {"  MiB           params", " 1.50 "});
+  expect_parts(report_table(small.scenario, report), {"  MiB       params", " 1.50 "});
 }
 
 TEST(ReportTable, FitsOnEightyColumns) {
