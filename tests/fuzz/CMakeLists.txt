@@ -27,7 +27,6 @@ fuzzed_library(capture FILES capture/*.cpp memory/caching_allocator.cpp LIBRARIE
 # The importers are instrumented, and the modules that check their scenarios are not.
 fuzzed_library(frameworks FILES interop/settings/*.cpp interop/shell/*.cpp interop/importers/*.cpp
                LIBRARIES fuzzed_base stepcast_predict PkgConfig::YAML PkgConfig::TOML)
-target_compile_definitions(fuzzed_frameworks PRIVATE STEPCAST_HAS_YAML STEPCAST_HAS_TOML)
 # The files of these two can be compiled as one.
 set_target_properties(fuzzed_base fuzzed_frameworks PROPERTIES UNITY_BUILD ON)
 

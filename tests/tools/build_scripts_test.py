@@ -81,7 +81,7 @@ class Times(WithFolder):
         (self.folder / ".ninja_log").write_text("# ninja log v5\n" + "".join(
             f"1000\t{end}\t0\t{file}\t0\n" for end, file in (
                 (90000, "CMakeFiles/stepcast_plan.dir/a.o"), (3000, "CMakeFiles/stepcast_plan.dir/a.o"),
-                (1500, "CMakeFiles/stepcast_plan_cold.dir/a.o"), (8000, "tests/CMakeFiles/test_plan.dir/a.o"))))
+                (1500, "CMakeFiles/stepcast_plan.dir/b.o"), (8000, "tests/CMakeFiles/test_plan.dir/a.o"))))
         program = self.folder / "tests" / "test_plan"
         program.parent.mkdir()
         program.symlink_to(str(shutil.which("sleep")))

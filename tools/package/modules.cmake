@@ -4,7 +4,8 @@
 #   - with CMAKE_UNITY_BUILD in a release build, as the scripts configure it, several modules as one file: a "unit".
 # Every file repeats the work on its headers and on common templates, so fewer files compile sooner.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
-if(CMAKE_UNITY_BUILD AND CMAKE_BUILD_TYPE STREQUAL "Release")
+# The fuzz targets replace single modules with instrumented copies, which units would not allow.
+if(CMAKE_UNITY_BUILD AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT STEPCAST_FUZZ)
   set(joins_modules ON)
 endif()
 
