@@ -158,7 +158,7 @@ Table tuning_table(const Tuning& tuning) {
                           goal == Goal::kEnergy ? "energy"
                           : owns_all            ? "owned cost"
                                                 : "rent",
-                          std::string(name_of(goal)) + " vs best"},
+                          "vs best"},
               .wraps = true};
   if (tuning.compares_clusters) table.columns.emplace_back("owned cost");
   table.columns.push_back(

@@ -263,7 +263,7 @@ class DifferentGpus(Comparisons):
             for row, cost in zip(rows, costs):
                 self.assertAlmostEqual(row[OWNED] / cost, 1)
         self.assertRegex(self.text(*question),
-                         rf"rent by time owned cost .* Row {costs.index(min(costs)) + 1} has the lowest owned cost")
+                         rf"rent vs best owned cost .* Row {costs.index(min(costs)) + 1} has the lowest owned cost")
 
     def test_a_cluster_without_a_purchase_price_has_no_owned_cost(self) -> None:
         self.describe(128, node={"host_power": "3000 W"})

@@ -214,7 +214,7 @@ class DecisionWriter {
 
   void add_ranking() {
     TableRow header = {"Row", "Choice", "USD per GPU hour", "Time", "Expected cost", "Budget for"};
-    header.emplace_back(limits_.ranks_by_time() ? "Cost times days" : "Score");
+    header.emplace_back(limits_.ranks_by_time() ? "Score, USD times days" : "Score");
     if (limits_.any()) header.push_back(chance_title());
     header.emplace_back("Remarks");
     std::vector<TableRow> rows;

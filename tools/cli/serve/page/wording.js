@@ -26,6 +26,7 @@ const PAGE_WORDING = [
   [/^plan does not/g, "The plan does not"],
   [/; `stepcast memory` shows .*--ignore-memory predicts anyway/g, ""],
   [/^padding_free;/g, "padding-free;"],
+  [/\bstage 0 of 1\b/g, "each GPU"],
   // In a suggested fix, drop the percent change in step time, because its baseline is a plan that cannot run.
   [/^ +[+-]\d+ % step time \((.*?)\), (.*?): (--set .*)/g, "With $3: $1 per step, in $2."],
   [/^(Q?LoRA) fits \((.*)\): --q?lora(.*)/g, (_, name, figures, settings) => `${name} fits (${figures}): choose it under “Job”${settings && `, with${settings}`}.`],
