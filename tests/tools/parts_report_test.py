@@ -188,7 +188,8 @@ class PartsList(Commands):
         self.assertIn("at most", self.run_command("topology", "net.json", "--gpus", "2000000", code=4))
 
     def test_the_catalog_is_listed_with_its_prices(self) -> None:
-        shipped = json.loads((ROOT / "topologies/parts/parts.json").read_text())["parts"]
+        files = [ROOT / "topologies/parts" / name for name in ("parts.json", "servers.json")]
+        shipped = [part for file in files for part in json.loads(file.read_text())["parts"]]
         listed = self.answer("list", "parts")
         self.assertEqual(listed["parts"], [part["name"] for part in shipped])
         text = " ".join(self.run_command("list", "parts").split())

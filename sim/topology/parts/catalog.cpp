@@ -16,6 +16,9 @@ namespace {
 constexpr EmbeddedFile kPartsJson[] = {
 #include "parts.inc"
 };
+constexpr EmbeddedFile kServersJson[] = {
+#include "servers.inc"
+};
 
 constexpr std::array<std::string_view, 5> kPartTypes = {"switch", "transceiver", "cable", "nic",
                                                         "server"};
@@ -217,15 +220,38 @@ void read_uniform_figures(Fields& fields, NetworkHardware& hardware) {
   hardware.transceiver_power = fields.quantity<Watts>("transceiver_power", Watts{}, true);
 }
 
+std::vector<NetworkPart> read_catalog(const EmbeddedFile& file) {
+  Problems problems;
+  std::vector<NetworkPart> parts;
+  for (const JsonValue& element : file.parsed().member("parts").value().elements())
+    parts.push_back(read_part(element, problems));
+  problems.raise_if_any();
+  return parts;
+}
+
+/// Most topologies name a server and no other part, so the servers are read separately.
+std::span<const NetworkPart> shipped_servers() {
+  static const std::vector<NetworkPart> kServers = read_catalog(kServersJson[0]);
+  return kServers;
+}
+
+std::span<const NetworkPart> shipped_network_parts() {
+  static const std::vector<NetworkPart> kParts = read_catalog(kPartsJson[0]);
+  return kParts;
+}
+
+const NetworkPart* find_named(std::span<const NetworkPart> parts, std::string_view name) {
+  const auto found = std::ranges::find(parts, name, &NetworkPart::name);
+  return found == parts.end() ? nullptr : &*found;
+}
+
 }  // namespace
 
 std::span<const NetworkPart> shipped_parts() {
   static const std::vector<NetworkPart> kParts = [] {
-    Problems problems;
     std::vector<NetworkPart> parts;
-    for (const JsonValue& element : kPartsJson[0].parsed().member("parts").value().elements())
-      parts.push_back(read_part(element, problems));
-    problems.raise_if_any();
+    for (const std::span<const NetworkPart> some : {shipped_network_parts(), shipped_servers()})
+      parts.insert(parts.end(), some.begin(), some.end());
     return parts;
   }();
   return kParts;
@@ -245,11 +271,9 @@ std::vector<const NetworkPart*> parts_of_type(const NetworkHardware& hardware, P
 }
 
 const NetworkPart* find_part(const NetworkHardware& hardware, std::string_view name) {
-  for (const NetworkPart& part : hardware.parts)
-    if (part.name == name) return &part;
-  for (const NetworkPart& part : shipped_parts())
-    if (part.name == name) return &part;
-  return nullptr;
+  if (const NetworkPart* const own = find_named(hardware.parts, name)) return own;
+  if (const NetworkPart* const server = find_named(shipped_servers(), name)) return server;
+  return find_named(shipped_network_parts(), name);
 }
 
 const NetworkPart* find_nic(const NetworkHardware& hardware, BytesPerSec bandwidth) {

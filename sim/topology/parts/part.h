@@ -1,5 +1,5 @@
 // Types that describe purchasable network hardware ("parts"), and the user's selection of parts and
-// prices. The built-in parts are in topologies/parts/parts.json.
+// prices. The built-in parts are in topologies/parts/.
 #pragma once
 
 #include <array>
