@@ -1,7 +1,7 @@
 """Tests that `stepcast capture` compares its plan, batch and weights with other evidence, and reports disagreement."""
 import re
 
-from captures import Capture, InAFolder, main, stepcast
+from captures import Capture, InAFolder, main, release_of, stepcast
 from sweeps import SampledTests
 
 
@@ -33,7 +33,8 @@ class Witnesses(InAFolder):
 class Compilation(Witnesses):
     def test_fsdp1_compiles_and_each_call_that_compiles_nothing_is_named_with_its_cause(self) -> None:
         capture = self.capture("compiling.py", 4)
-        self.assertIn("inductor.triton_poi_fused_mul_tanh", dict(capture.operators()))
+        # PyTorch 2.14 also names the operators that make the constant.
+        self.assertRegex(" ".join(dict(capture.operators())), r"inductor\.triton_poi_fused\w*_mul_tanh\b")
         self.assertEqual(self.codes(capture), ["compiled_nothing"] * 2)
         self.assertRegex(capture.warnings[0], self.line_of("compiling.py", "flat") + ": .*use_orig_params=True")
         self.assertRegex(capture.warnings[1], self.line_of("compiling.py", "bypassed") + ": .*never calls the compiled")
@@ -104,6 +105,9 @@ class Weights(Witnesses):
 class Pretrained(Witnesses):
     def test_tp_plan_shards_the_model_over_its_device_mesh(self) -> None:
         capture = self.capture("pretrained.py tp", 4)
+        if release_of("transformers") < (5, 17):
+            self.assert_refused(capture, 6, "tp_plan", "install Transformers 5.17")
+            return
         self.assert_batch(capture, "tp 2, dp 2, sharded", 4, 4 * 64)
         self.assertEqual(capture.report["parameters"], 512 * 64 + 4 * 64 * 64 + 3 * 64 * 256 + 3 * 64)
 

@@ -35,6 +35,12 @@ def stepcast(folder: pathlib.Path, *words: str, input: str = "", **variables: st
                           input=input, capture_output=True, text=True)
 
 
+def release_of(package: str) -> tuple[int, ...]:
+    """Returns the major and minor version of a package in the environment of STEPCAST_PYTHON."""
+    code = f"import importlib.metadata; print(importlib.metadata.version({package!r}))"
+    return tuple(map(int, subprocess.check_output([PYTHON, "-c", code], text=True).split(".")[:2]))
+
+
 def tree_of(folder: pathlib.Path) -> dict[str, Any]:
     """Returns all that can be changed about the files below `folder`. Any change of a file sets its ctime."""
     tree = {}
