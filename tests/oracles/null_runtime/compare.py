@@ -29,6 +29,8 @@ EXPLAINED = {
     r"- scalar_to_host": "item() copies a few bytes, and the record has only its wait",
     r"(- aten\.scalar_tensor|\+ aten\.zeros) \w+:": "SDPA fills a scalar for a Boolean mask, by another operator",
 }
+# T5's decoder has tokens of its own, so capture asks which tokens to count. Any other warning is a failure.
+EXPECTED_WARNING = {"t5": "uncertain_tokens"}
 # A record has these operators for their allocations, and stepcast gives them no time.
 WITHOUT_KERNEL = re.compile(r"aten\.(empty|new_empty|resize_|set_|detach)")
 IMPORTED = re.compile(r"\b(?:__cuda|cuda|cublas|cudnn)[A-Z]\w*")
@@ -110,7 +112,8 @@ def compare(name: str, stepcast: str, runtime: pathlib.Path, folder: pathlib.Pat
     error = peak / real["allocated_bytes"] - 1
     print(f"{name:10}{len(recorded):6}{len(real['operators']):8}{peak / MIB:10.1f}{real['allocated_bytes'] / MIB:8.1f}"
           f"{100 * error:+7.2f} %{reserved / MIB:10.0f}{real['reserved_bytes'] / MIB:8.0f}")
-    failures = [f"warning: {warning}" for warning in report["warnings"]]
+    expected = [note["text"] for note in report["coded_notes"] if note["code"] == EXPECTED_WARNING.get(name)]
+    failures = [f"warning: {warning}" for warning in report["warnings"] if warning not in expected]
     if abs(error) > MEMORY_TOLERANCE:
         failures.append(f"the peak memory differs by more than {100 * MEMORY_TOLERANCE:.0f} %")
     if real["launches"] != real["plain_launches"]:
