@@ -129,7 +129,7 @@ endfunction()
 include(tools/package/modules.cmake)
 
 # The units of a quick build. Only the files in which predictions and searches spend their time are fully optimized. A unit
-# has at most about 18,000 lines, for which gcc needs 1.5 GB. The units do not depend on whether tests are built, so
+# has at most about 18,000 lines, for which gcc needs up to 2 GB. The units do not depend on whether tests are built, so
 # tools/test reuses the objects of tools/quickstart. `simulator` is all that a prediction needs.
 stepcast_unit(inputs simulator Og
               "base/(csv|document|fields|input|messages|process|text)/.*|base/(file|quantity)_.*|base/.*statistics"
