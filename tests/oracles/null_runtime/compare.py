@@ -29,7 +29,7 @@ EXPLAINED = {
     r"- scalar_to_host": "item() copies a few bytes, and the record has only its wait",
     r"(- aten\.scalar_tensor|\+ aten\.zeros) \w+:": "SDPA fills a scalar for a Boolean mask, by another operator",
 }
-# T5's decoder has tokens of its own, so capture asks which tokens to count. Any other warning is a failure.
+# T5 has separate decoder tokens, so capture warns that the token count is uncertain. Any other warning is a failure.
 EXPECTED_WARNING = {"t5": "uncertain_tokens"}
 # A record has these operators for their allocations, and stepcast gives them no time.
 WITHOUT_KERNEL = re.compile(r"aten\.(empty|new_empty|resize_|set_|detach)")
