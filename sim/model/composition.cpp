@@ -1,6 +1,7 @@
 #include "sim/model/composition.h"
 
 #include <algorithm>
+#include <list>
 #include <map>
 #include <memory>
 #include <numeric>
@@ -97,6 +98,44 @@ std::vector<BuiltPart> add_parts(const std::vector<Part>& parts, GraphBuilder& g
                 "an embedding has \"tokens\", which applies only to text beside an image or audio "
                 "input part; remove it to use the training's seq_len");
   return built;
+}
+
+std::vector<OperatorGraph> build_pieces(const Composition& composition, const LocalShape& shape) {
+  // Each component brings the settings of its layers, so the enclosing model contributes none.
+  const Model enclosing;
+  GraphBuilder graph("parts", enclosing, shape);
+  add_parts(composition.parts, graph);
+  const std::vector<Stretch> stretches = std::move(graph.notes().stretches);
+  return cut_graph(std::move(graph).finish(kNoTensor), stretches);
+}
+
+/// Returns the subgraphs that Composition::first_of_kind lists. The result is valid until this
+/// thread's next call.
+///
+/// Building one subgraph requires building the entire model, and a plan search asks for the same
+/// few shapes thousands of times. Each thread therefore keeps its most recent results.
+const std::vector<OperatorGraph>& distinct_pieces(
+    const std::shared_ptr<const Composition>& composition, const LocalShape& shape) {
+  struct Built {
+    std::weak_ptr<const Composition> composition;
+    LocalShape shape;
+    std::vector<OperatorGraph> pieces;
+  };
+  constexpr std::size_t kMaxKept = 32;
+  thread_local std::list<Built> recent;  // the most recent first
+  const auto known = std::ranges::find_if(recent, [&](const Built& built) {
+    return built.shape == shape && built.composition.lock() == composition;
+  });
+  if (known != recent.end()) {
+    recent.splice(recent.begin(), recent, known);
+    return known->pieces;
+  }
+  std::erase_if(recent, [](const Built& built) { return built.composition.expired(); });
+  if (recent.size() == kMaxKept) recent.pop_back();
+  std::vector<OperatorGraph> all = build_pieces(*composition, shape), distinct;
+  for (const std::size_t first : composition->first_of_kind)
+    distinct.push_back(std::move(all[first]));
+  return recent.emplace_front(Built{composition, shape, std::move(distinct)}).pieces;
 }
 
 bool has_loss(const OperatorGraph& graph) {
@@ -458,21 +497,14 @@ void write_tasks(JsonWriter& json, const Composition& composition) {
 }
 
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape) {
-  GraphBuilder graph("parts", model, shape);
-  add_parts(model.composition->parts, graph);
-  const std::vector<Stretch> stretches = std::move(graph.notes().stretches);
-  return cut_graph(std::move(graph).finish(kNoTensor), stretches);
+  return build_pieces(*model.composition, shape);
 }
 
 ModelParts parts_of_composition(const Model& model) {
-  // Cache the subgraphs of the latest shape: callers request each subgraph in turn with the same
-  // shape, and building one requires building the entire model.
-  const auto last = std::make_shared<std::pair<LocalShape, std::vector<OperatorGraph>>>();
   ModelParts parts{.kinds = {}, .runs = model.composition->runs};
-  for (const std::size_t first : model.composition->first_of_kind)
-    parts.kinds.emplace_back([&model, first, last](const LocalShape& shape) {
-      if (last->second.empty() || last->first != shape) *last = {shape, pieces_of(model, shape)};
-      return last->second[first];
+  for (std::size_t kind = 0; kind < model.composition->first_of_kind.size(); ++kind)
+    parts.kinds.emplace_back([&model, kind](const LocalShape& shape) {
+      return distinct_pieces(model.composition, shape)[kind];
     });
   return parts;
 }

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <vector>
 
 #include "sim/base/error.h"
 #include "sim/model/cut_graph.h"
@@ -78,6 +79,24 @@ TEST(Composition, IsCutBehindEveryBlock) {
   const ModelParts parts = parts_of(model);
   // Each of four stages has two kinds of block, its first and the rest. The stem and head add two.
   EXPECT_EQ(parts.kinds.size(), 10u);
+}
+
+TEST(Composition, ReusedSubgraphsAreThoseOfTheModelAndShapeAskedFor) {
+  const Model models[] = {shipped("resnext-50-32x4d"), shipped("resnet-50")};
+  // The sizes recur at once, after a few others, and after more than are kept.
+  std::vector<std::int64_t> batches = {1, 1, 2, 3, 1};
+  for (std::int64_t batch = 4; batch < 24; ++batch) batches.push_back(batch);
+  batches.push_back(2);
+  for (const std::int64_t batch : batches)
+    for (const Model& model : models) {
+      const LocalShape shape{.batch = batch, .seq_len = 1};
+      const std::vector<OperatorGraph> built = pieces_of(model, shape);
+      const ModelParts parts = parts_of(model);
+      const std::vector<std::uint32_t> order = parts.in_order();
+      ASSERT_EQ(order.size(), built.size());
+      for (std::size_t i = 0; i < order.size(); ++i)
+        ASSERT_TRUE(are_alike(parts.kinds[order[i]](shape), built[i])) << model.name << batch;
+    }
 }
 
 std::string why_not(const std::string& parts) {
