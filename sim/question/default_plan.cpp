@@ -54,14 +54,14 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
   try {
     const Scenario usual = source.load_open(library).scenario;
     if (question.measured.empty() && !keeps_usual_settings(usual)) {
-      const std::optional<Recommendation> best = quick_recommendation(open_scenario(), {});
+      const std::optional<Plan> best = quick_plan(open_scenario());
       source.has_usual_plan = false;
       if (!best) return;
-      replace_plan(source, best->plan);
+      replace_plan(source, *best);
       return notes.assume("searched_plan",
                           "assuming the best plan of a short search; set your own with flags such "
                           "as --tp and --mbs",
-                          {{"plan", plan_summary(best->plan)}});
+                          {{"plan", plan_summary(*best)}});
     }
     const std::string fault = fault_of_plan(usual);
     if (fault.empty()) return;

@@ -290,6 +290,21 @@ void QuestionSearch::bound_families() {
   result_.is_exact = !walk.next_of_rest();
 }
 
+/// Returns whether one trial that costs `work` exceeds the whole simulation budget of a shortened
+/// search, as a very deep pipeline can.
+bool QuestionSearch::exceeds_short_budget(std::int64_t work) const {
+  return options_.effort < 1 && !options_.exhaustive &&
+         static_cast<double>(work) > kMaxSimulationWork * options_.effort;
+}
+
+/// Returns whether a plan that fits need not be simulated, because no other plan has been and none
+/// would be afterwards. The conditions exclude the phases that follow simulate_candidates() with
+/// separate budgets, and the searches with memory-saving settings, which compare times.
+bool QuestionSearch::is_unrivaled(std::int64_t work_of_trial) const {
+  return !options_.needs_time && !best_ && exceeds_short_budget(work_of_trial) &&
+         question_.num_gpus > 1 && !options_.finds_supported && options_.economies.empty();
+}
+
 QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_limit) {
   const std::string key = to_text(plan);
   if (const auto known = known_memory_.find(key);
@@ -306,6 +321,10 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   Trial trial{known_memory_[key] = memory_of_plan(job, memory)};
   work_ += trial.memory.work;
   if (!trial.memory.fits(memory_limit)) return trial;
+  if (is_unrivaled(trial.memory.work + work_of_simulating(job, job.programs.size()))) {
+    result_.unrivaled = plan;
+    return trial;
+  }
   FoundPlan& found = trial.found.emplace();
   found.question = index_;
   found.plan = plan;
@@ -331,6 +350,7 @@ void QuestionSearch::simulate(const Candidate& candidate) {
   try {
     const std::int64_t work_before = work_;
     Trial trial = run_trial(candidate.plan, memory_limit_);
+    if (result_.unrivaled) return;
     least_memory_ = std::min(least_memory_, trial.memory.fullest.share());
     if (!options_.exhaustive)
       queue_.learn(candidate,
@@ -430,7 +450,7 @@ void QuestionSearch::simulate_candidates() {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMaxSimulationWork, begin);
     result_.complete &= !is_late;
-    if (best_ && options_.aim == SearchAim::kFirstFit) break;
+    if (result_.unrivaled || (best_ && options_.aim == SearchAim::kFirstFit)) break;
     if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
     Candidate candidate = queue_.pop();
     if (!candidate.is_sharp) {
@@ -474,10 +494,7 @@ void QuestionSearch::try_variant(const Plan& plan) {
 /// Tries to improve the best plan by changing one minor option at a time, such as
 /// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
 void QuestionSearch::try_switches() {
-  // One simulation of a very deep pipeline can exceed the whole budget of a shortened search.
-  if (options_.effort < 1 && !options_.exhaustive &&
-      static_cast<double>(work_of_best_) > kMaxSimulationWork * options_.effort)
-    return;
+  if (exceeds_short_budget(work_of_best_)) return;
   const std::int64_t begin = work();
   for (std::optional<std::size_t> from; best_ != from;) {
     from = best_;

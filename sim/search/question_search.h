@@ -84,7 +84,7 @@ class QuestionSearch {
     PlanBounds bounds;
   };
   /// The outcome of trying one plan. `found` is the simulation result, and is set only if the plan
-  /// fits in memory.
+  /// fits in memory and is not SearchResult::unrivaled.
   struct Trial {
     PlanMemory memory;
     std::optional<FoundPlan> found = {};
@@ -112,6 +112,8 @@ class QuestionSearch {
   bool has_untried_shard_group(const Plan& plan) const;
   void try_larger_shard_groups(double to_beat);
   void try_even_stages();
+  bool exceeds_short_budget(std::int64_t work) const;
+  bool is_unrivaled(std::int64_t work_of_trial) const;
   Trial run_trial(const Plan& plan, double memory_limit);
   void simulate(const Candidate& candidate);
   void retry_with_more_recomputed(const Candidate& candidate);

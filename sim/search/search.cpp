@@ -95,6 +95,8 @@ struct Answer {
   /// If memory-saving settings were enabled, this owns the modified scenario that `search`
   /// references.
   std::unique_ptr<Scenario> changed = {};
+
+  bool has_plan() const { return !result.plans.empty() || result.unrivaled; }
 };
 
 const FoundPlan& fastest_of(const Answer& answer) {
@@ -122,7 +124,7 @@ bool offloads_needlessly(const Scenario& question, const Answer& answer) {
 /// Returns `last_resort` if it has a plan. Otherwise returns `answer`, which has none either, and
 /// is exact only if both searches were.
 Answer or_last_resort(Answer answer, Answer last_resort) {
-  if (!last_resort.result.plans.empty()) return last_resort;
+  if (last_resort.has_plan()) return last_resort;
   answer.result.is_exact &= last_resort.result.is_exact;
   return answer;
 }
@@ -143,7 +145,7 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
       options.techniques.varies_offload = false;
       continue;
     }
-    if (!answer.result.plans.empty() || answer.result.counts.plans == 0 || !options.relaxes ||
+    if (answer.has_plan() || answer.result.counts.plans == 0 || !options.relaxes ||
         deadline.has_passed())
       return answer;
     if (options.headroom > 0 && answer.search->least_memory_share() <= kDoesNotFitFrom) {
@@ -178,6 +180,7 @@ void add_part(SearchResult& all, SearchResult part) {
   if (all.failure.empty()) all.failure = part.failure;
   if (!part.plans.empty()) all.headroom = std::min(all.headroom, part.headroom);
   all.techniques.offload |= part.techniques.offload;
+  if (part.unrivaled) all.unrivaled = std::move(part.unrivaled);
   for (FoundPlan& plan : part.plans) all.plans.push_back(std::move(plan));
 }
 

@@ -76,6 +76,9 @@ struct SearchOptions {
   /// Whether to verify the programs of the best plan. A caller that predicts that plan afterwards
   /// can turn this off, because the prediction verifies them too.
   bool verifies = true;
+  /// Whether the caller needs the best plan's time. If not, a shortened search does not simulate a
+  /// first plan whose simulation would spend the whole budget; see SearchResult::unrivaled.
+  bool needs_time = true;
   /// How samples of unequal length are timed. With kCoarse, the caller must predict the best plan
   /// again before it reports a time.
   MixDetail mix_detail = MixDetail::kFull;
@@ -156,6 +159,9 @@ struct SearchResult {
   /// The recommended plan, followed by the near-best plans: those whose objective is worse than the
   /// best by at most the fraction `within`.
   std::vector<FoundPlan> plans;
+  /// Without SearchOptions::needs_time: the plan that the search would have recommended whatever
+  /// its time. It fits in memory but was not simulated, so `plans` is empty.
+  std::optional<Plan> unrivaled;
   /// The best plan for each searched scenario in `questions` (one per number of GPUs); nullopt if
   /// no plan fits in memory.
   std::vector<std::optional<FoundPlan>> best_of_question;

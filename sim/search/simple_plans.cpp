@@ -72,12 +72,14 @@ bool needs_offload(const Scenario& question) {
 
 /// Returns the plan that a search with `options` recommends. Returns nullopt if no valid plan fits
 /// in memory, or if the search does not support the scenario. Sets `*is_final` if more effort
-/// cannot change that, because the search has examined every plan.
+/// cannot change that, because the search has examined every plan. Without
+/// SearchOptions::needs_time, only the result's `plan` may be read.
 std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options,
                                          bool* is_final = nullptr) {
   try {
     const SearchResult result = search({{.scenario = question, .has_plan = false}}, options);
     if (is_final) *is_final = result.is_exact;
+    if (result.unrivaled) return Recommendation{.plan = *result.unrivaled};
     if (result.plans.empty()) return std::nullopt;
     const FoundPlan& best = result.plans.front();
     return Recommendation{best.plan, best.report->facts->plan_summary, result.economies.front(),
@@ -129,6 +131,17 @@ std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& que
   }
 }
 
+SearchOptions quick_options(const Scenario& question) {
+  SearchOptions options = hasty_options(question);
+  if (needs_offload(question)) return options;
+  options.within = kEqualWithin;
+  options.effort = quick_effort(question);
+  // If the search budget allows it, also try parallel layouts that were used in measured training
+  // runs. Such a layout can beat every plan that the search's heuristic estimates selected.
+  options.finds_supported = options.effort >= kFairEffort;
+  return options;
+}
+
 }  // namespace
 
 int complexity_of(const Plan& plan) {
@@ -154,16 +167,16 @@ int complexity_of(const Plan& plan) {
 
 std::optional<Recommendation> quick_recommendation(const Scenario& question,
                                                    std::vector<Economy> economies) {
-  SearchOptions options = hasty_options(question);
+  SearchOptions options = quick_options(question);
   options.economies = std::move(economies);
-  if (!needs_offload(question)) {
-    options.within = kEqualWithin;
-    options.effort = quick_effort(question);
-    // If the search budget allows it, also try parallel layouts that were used in measured training
-    // runs. Such a layout can beat every plan that the search's heuristic estimates selected.
-    options.finds_supported = options.effort >= kFairEffort;
-  }
   return first_plan_with_growing_effort(question, std::move(options));
+}
+
+std::optional<Plan> quick_plan(const Scenario& question) {
+  SearchOptions options = quick_options(question);
+  options.needs_time = false;
+  const auto found = first_plan_with_growing_effort(question, std::move(options));
+  return found ? std::optional(found->plan) : std::nullopt;
 }
 
 std::optional<Plan> simplest_fitting_plan(const Scenario& question, const Plan& usual) {

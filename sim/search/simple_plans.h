@@ -17,15 +17,19 @@ int complexity_of(const Plan& plan);
 
 struct Recommendation {
   Plan plan;
-  std::string summary;                 ///< one-line description of the plan, for reports
-  std::vector<std::string> economies;  ///< memory-saving settings, as --set arguments
-  Seconds expected_step_time;
+  std::string summary = {};                 ///< one-line description of the plan, for reports
+  std::vector<std::string> economies = {};  ///< memory-saving settings, as --set arguments
+  Seconds expected_step_time = {};
 };
 
 /// Runs a short search for `question`, a scenario without a plan, and returns the recommended plan.
 /// Returns nullopt if no plan fits in memory, or if the search does not support the scenario.
 std::optional<Recommendation> quick_recommendation(const Scenario& question,
                                                    std::vector<Economy> economies);
+
+/// Returns the plan of quick_recommendation() without memory-saving settings. It is faster if that
+/// plan takes long to simulate, because its time is not needed.
+std::optional<Plan> quick_plan(const Scenario& question);
 
 /// Chooses a simple plan for `question`, a scenario without a plan. It tries variants of the
 /// default plan `usual` in order of increasing complexity_of(). At the first complexity where some

@@ -66,6 +66,25 @@ TEST(GraphCache, ChangesNoProgram) {
   EXPECT_GT(compared, 100u);
 }
 
+TEST(NeedsTime, SkipsOnlyASimulationThatDecidesNothing) {
+  const OpenScenario open = gpt_22b_on("dgx-a100-80g", 32);
+  const SearchResult compared = search({open}, {.effort = 0.2, .needs_time = false});
+  EXPECT_FALSE(compared.unrivaled);
+  EXPECT_EQ(search_json(compared), search_json(search({open}, {.effort = 0.2})));
+  ASSERT_GT(compared.plans.size(), 1u);
+
+  SearchOptions tiny{.effort = 1e-4};  // Any one simulation exceeds this budget.
+  for (const FoundPlan& found : compared.plans) tiny.shortlist.push_back(found.plan);
+  const SearchResult timed = search({open}, tiny);
+  tiny.needs_time = false;
+  const SearchResult untimed = search({open}, tiny);
+  ASSERT_EQ(timed.counts.simulated, 1);
+  EXPECT_FALSE(timed.unrivaled);
+  EXPECT_EQ(untimed.counts.simulated, 0);
+  ASSERT_TRUE(untimed.unrivaled);
+  EXPECT_EQ(to_text(*untimed.unrivaled), to_text(timed.plans.front().plan));
+}
+
 TEST(NearBest, SimulatesFewerPlansAndFindsOneAsGood) {
   const OpenScenario open = small_moe_on("dgx-h100", 16);
   SearchOptions options{.within = 0, .techniques = OptionalSearchAxes::of(open.scenario)};
