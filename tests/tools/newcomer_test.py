@@ -88,6 +88,12 @@ class Advice(Commands):
     def test_the_nearest_plan_has_a_neighboring_tp(self) -> None:
         self.assertIn("that works: tp 4, ", self.stepcast("check llama3-70b-256xh100 --set plan.tp=3", 4))
 
+    def test_the_nearest_plan_balances_the_stages_instead_of_changing_the_layout(self) -> None:
+        # Llama 3.1 405B was trained with TP 8 and PP 16, and 16 does not divide its 126 layers.
+        job = "predict --model llama3.1-405b --topology h100 --gpus 512 --tp 8 --pp 16"
+        self.assertRegex(self.stepcast(job, 4), "that works: tp 8, pp 16, .*, stage_balance balanced")
+        self.stepcast(job + " --set plan.stage_balance=balanced")
+
     def test_the_nearest_plan_drops_a_switch_that_no_layout_supports(self) -> None:
         text = self.stepcast(f"predict {JOB} --zero-stage 0 --optimizer muon --set plan.offload=optimizer", 6)
         self.assertNotIn("offload", text.split("nearest plan that works: tp 1, pp 1, dp 8")[1])

@@ -34,9 +34,20 @@ void add_line(Problem& problem, JsonValue around) {
   problem.column = place.column;
 }
 
+/// Returns `scenario` with balanced pipeline stages if that alone makes its plan valid, and
+/// otherwise unchanged. The plans with equal stages can be far from the requested one: 126 layers
+/// on 512 GPUs allow at most two stages.
+Scenario with_stages_that_work(const Scenario& scenario) {
+  if (scenario.traits.stage_balance != StageBalance::kUniform) return scenario;
+  Scenario balanced = scenario;
+  balanced.plan.stage_balance = balanced.traits.stage_balance = StageBalance::kBalanced;
+  return plan_problems(balanced, balanced.plan).empty() ? balanced : scenario;
+}
+
 /// Returns a suggestion to append to the errors of an infeasible plan, usually the nearest feasible
 /// plan. Returns nullopt if there is nothing to suggest.
-std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
+std::optional<Problem> nearest_plan_advice(const Scenario& asked) {
+  const Scenario scenario = with_stages_that_work(asked);
   const auto advice = [](std::string message, std::string_view code = problem_code::kNearestPlan) {
     return Problem{.path = "plan", .message = std::move(message), .code = code};
   };
@@ -45,9 +56,12 @@ std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
                                  scenario.topology, scenario.num_gpus, scenario.traits, fits);
   };
   const auto text = [&](const Plan& plan) {
-    return to_text(plan) + (plan.world_size() == scenario.num_gpus
-                                ? ""
-                                : "; with num_gpus = " + std::to_string(plan.world_size()));
+    std::string written = to_text(plan);
+    if (scenario.traits.stage_balance != asked.traits.stage_balance)
+      written += ", stage_balance balanced";
+    if (plan.world_size() != scenario.num_gpus)
+      written += "; with num_gpus = " + std::to_string(plan.world_size());
+    return written;
   };
   // For very deep models, suggest a plan without checking that it fits in memory. That check builds
   // the programs of dozens of plans, which would take minutes if a typo made num_layers huge.
