@@ -34,7 +34,8 @@ class Compilation(Witnesses):
     def test_fsdp1_compiles_and_each_call_that_compiles_nothing_is_named_with_its_cause(self) -> None:
         capture = self.capture("compiling.py", 4)
         # PyTorch 2.14 also names the operators that make the constant.
-        self.assertRegex(" ".join(dict(capture.operators())), r"inductor\.triton_poi_fused\w*_mul_tanh\b")
+        self.assertRegex(" ".join(dict(capture.operators())),
+                         r"inductor\.triton_poi_fused(__to_copy_lift_fresh)?_mul_tanh\b")
         self.assertEqual(self.codes(capture), ["compiled_nothing"] * 2)
         self.assertRegex(capture.warnings[0], self.line_of("compiling.py", "flat") + ": .*use_orig_params=True")
         self.assertRegex(capture.warnings[1], self.line_of("compiling.py", "bypassed") + ": .*never calls the compiled")
