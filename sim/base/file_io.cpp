@@ -14,6 +14,7 @@
 #include "sim/base/file_pieces.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
@@ -76,25 +77,13 @@ std::string read_text_file(const std::string& path, std::size_t max_bytes) {
 }
 
 void check_can_write(const std::string& path) {
-  announce_output(path);
-  std::error_code failed;
-  const std::filesystem::file_status status = std::filesystem::status(path, failed);
-  if (!std::filesystem::status_known(status)) fail_io(path, "cannot create", failed.value());
-  if (std::filesystem::is_directory(status))
-    fail(ErrorKind::kIo, path, "cannot write: this is a folder");
-  if (std::filesystem::exists(status) && !std::filesystem::is_regular_file(status)) {
-    if (::access(path.c_str(), W_OK) != 0) fail_io(path, "cannot write", errno);
-    return;
-  }
-  // A file is replaced by a new one beside it.
-  const std::filesystem::path target = std::filesystem::weakly_canonical(path, failed);
-  const std::string folder = (target.empty() ? std::filesystem::path(path) : target).parent_path();
-  // "/." of what is no folder is no directory either.
-  if (::access(folder.empty() ? "." : (folder + "/.").c_str(), W_OK | X_OK) != 0)
-    fail_io(path, "cannot create", errno);
+  if (path != "-") announce_output(path);
+  writable_target(path);
 }
 
 void check_can_write_into(const std::string& folder) {
+  if (folder == "-")
+    fail(ErrorKind::kUsage, folder, "standard output cannot hold several files; name a folder");
   std::error_code ignored;
   std::filesystem::path existing(folder);
   while (existing.has_relative_path() && !std::filesystem::exists(existing, ignored))

@@ -16,9 +16,8 @@ std::string read_file_bytes(const std::string& path, std::size_t max_bytes);
 /// archived or encoded. Throws as read_file_bytes(), InputFile and utf8_text() do.
 std::string read_text_file(const std::string& path, std::size_t max_bytes);
 
-/// Puts `text` into a temporary file beside `path`, syncs it, and renames it to `path`, so that
-/// readers see the old file or the new one. Symbolic links are followed; devices and pipes
-/// (/dev/stdout) are written in place. Throws Error(kIo) with the system's reason.
+/// Writes `text` with a ReplacingFile (file_pieces.h), so that readers see the old file or the new
+/// one. Throws the errors of that class.
 void write_text_file_atomically(const std::string& path, std::string_view text);
 
 /// The same with `text` compressed as gzip. Equal text gives equal bytes (no time stamp inside).

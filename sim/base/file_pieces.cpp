@@ -1,16 +1,22 @@
 #include "sim/base/file_pieces.h"
 
 #include <fcntl.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <filesystem>
+#include <random>
 #include <system_error>
 
 #include "sim/base/error.h"
 #include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
+#include "sim/base/printed.h"
 
 namespace stepcast {
 namespace {
@@ -29,20 +35,34 @@ namespace {
 /// second. Syncing a large file only at the end could block for minutes.
 constexpr std::uint64_t kSyncedAtOnce = std::uint64_t{128} << 20;
 
-/// Gives the temporary `file` the mode and group of `target`, or the default mode for new files if
-/// `target` does not exist. This is needed because mkostemp() creates files that only their owner
-/// can access. Returns false on failure, with errno set.
-bool set_permissions(const Descriptor& file, const std::string& target) {
-  if (struct stat old{}; ::stat(target.c_str(), &old) == 0) {
-    // fchown() fails if the user is not in the old file's group. The new file then has a different
-    // group, so limit its group permissions to the old file's permissions for "others".
-    const bool keeps_group = ::fchown(file.number(), static_cast<uid_t>(-1), old.st_gid) == 0;
-    const mode_t allowed = keeps_group ? 0777 : 0707 | (old.st_mode & 07) << 3;
-    return ::fchmod(file.number(), old.st_mode & allowed) == 0;
-  }
-  const mode_t mask = ::umask(0);
-  ::umask(mask);
-  return ::fchmod(file.number(), 0666 & ~mask) == 0;
+/// Gives the temporary `file` the owner, group, mode and access control list of `target`, if that
+/// exists. Returns false if the user may not do so.
+bool copy_permissions(const Descriptor& file, const std::string& target) {
+  struct stat old {};
+  if (::stat(target.c_str(), &old) != 0) return true;
+  if (::fchown(file.number(), old.st_uid, old.st_gid) != 0) return false;
+  constexpr const char* kAcl = "system.posix_acl_access";
+  std::string acl(XATTR_SIZE_MAX, '\0');
+  const ssize_t size = ::getxattr(target.c_str(), kAcl, acl.data(), acl.size());
+  if (size > 0)
+    return ::fsetxattr(file.number(), kAcl, acl.data(), static_cast<std::size_t>(size), 0) == 0;
+  ::fremovexattr(file.number(), kAcl);  // The folder may have given the new file a default list.
+  return ::fchmod(file.number(), old.st_mode & 0777) == 0;
+}
+
+/// Copies `file` into the existing file `target`. The space is reserved first, so that a full disk
+/// leaves `target` as it is. Returns false on failure, with errno set.
+bool copy_in_place(const Descriptor& file, const std::string& target) {
+  Descriptor old(::open(target.c_str(), O_WRONLY | O_CLOEXEC));
+  if (!old.is_open()) return false;
+  const off_t size = ::lseek(file.number(), 0, SEEK_END);
+  if (size > 0 && ::fallocate(old.number(), FALLOC_FL_KEEP_SIZE, 0, size) != 0 &&
+      errno != EOPNOTSUPP)
+    return false;
+  for (off_t done = 0; done < size;)
+    if (::sendfile(old.number(), file.number(), &done, static_cast<std::size_t>(size - done)) <= 0)
+      return false;
+  return ::ftruncate(old.number(), size) == 0 && ::fsync(old.number()) == 0 && old.close();
 }
 
 /// Syncs the folder that contains `path`, which makes a rename durable. A failure is ignored,
@@ -54,35 +74,38 @@ void sync_folder_of(const std::string& path) {
   if (file.is_open()) ::fsync(file.number());
 }
 
-/// Returns the path that the temporary file will be renamed to. Returns "" for a device or pipe,
-/// which must be written in place because a rename would replace the device node itself.
-std::string target_of(const std::string& path) {
-  require_not_an_input(path);
-  std::error_code ignored;
-  const std::filesystem::file_status status = std::filesystem::status(path, ignored);
-  if (std::filesystem::is_directory(status)) fail(path, "cannot write: this is a folder");
-  if (!std::filesystem::exists(status)) return path;
-  if (!std::filesystem::is_regular_file(status)) return {};
-  const std::filesystem::path target = std::filesystem::canonical(path, ignored);
-  return target.empty() ? path : target.string();
+std::string temporary_name_beside(const std::string& target) {
+  std::random_device random;
+  return std::filesystem::path(target).replace_filename(
+      printed(".stepcast-%08x%08x", random(), random()));
 }
 
-/// Creates a temporary file next to `target`, stores its path in `temporary`, and returns its
-/// descriptor.
+/// Creates a temporary file in the folder of `target`, and returns its descriptor. The file has no
+/// name, so that even a killed process leaves nothing behind. Where the file system lacks that
+/// feature, as NFS does, its name is stored in `temporary`.
 int open_beside(const std::string& target, std::string& temporary) {
-  temporary = target + ".XXXXXX";
-  return ::mkostemp(temporary.data(), O_CLOEXEC);
+  // The contents stay private until they have the permissions of the file that they replace.
+  const mode_t mode = ::access(target.c_str(), F_OK) == 0 ? 0600 : 0666;
+  const std::string folder = std::filesystem::path(target).replace_filename(".");
+  // An unnamed file can get a name only through /proc.
+  if (::access("/proc/self/fd", F_OK) == 0)
+    if (const int file = ::open(folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, mode); file >= 0)
+      return file;
+  temporary = temporary_name_beside(target);
+  return ::open(temporary.c_str(), O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, mode);
 }
 
 }  // namespace
 
 bool Descriptor::close() { return number_ < 0 || ::close(std::exchange(number_, -1)) == 0; }
 
-ReplacingFile::ReplacingFile(const std::string& path)
-    : path_(path),
-      target_(target_of(path)),
-      file_(target_.empty() ? ::open(path.c_str(), O_WRONLY | O_CLOEXEC)
-                            : open_beside(target_, temporary_)) {
+ReplacingFile::ReplacingFile(const std::string& path) : path_(path), file_(-1) {
+  const OutputTarget target = writable_target(path);
+  target_ = target.file;
+  // A duplicate shares the descriptor's position, whereas opening its path would start at 0.
+  file_ = Descriptor(target.descriptor ? ::fcntl(*target.descriptor, F_DUPFD_CLOEXEC, 0)
+                     : target_.empty() ? ::open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC)
+                                       : open_beside(target_, temporary_));
   if (file_.is_open()) return;
   const int number = errno;
   fail(path_, target_.empty() ? "cannot write" : "cannot create", number);
@@ -105,12 +128,19 @@ void ReplacingFile::write(std::string_view bytes) {
 }
 
 void ReplacingFile::commit() {
-  if (!target_.empty()) {
-    if (!set_permissions(file_, target_)) fail(path_, "cannot write", errno);
-    if (::fsync(file_.number()) != 0) fail(path_, "cannot write", errno);
+  if (target_.empty() || !copy_permissions(file_, target_)) {
+    if (!(target_.empty() ? file_.close() : copy_in_place(file_, target_)))
+      fail(path_, "cannot write", errno);
+    return;
+  }
+  if (::fsync(file_.number()) != 0) fail(path_, "cannot write", errno);
+  if (temporary_.empty()) {
+    temporary_ = temporary_name_beside(target_);
+    const std::string unnamed = "/proc/self/fd/" + std::to_string(file_.number());
+    if (::linkat(AT_FDCWD, unnamed.c_str(), AT_FDCWD, temporary_.c_str(), AT_SYMLINK_FOLLOW) != 0)
+      fail(path_, "cannot create", errno);
   }
   if (!file_.close()) fail(path_, "cannot write", errno);
-  if (target_.empty()) return;
   if (::rename(temporary_.c_str(), target_.c_str()) != 0) fail(path_, "cannot replace", errno);
   temporary_.clear();
   sync_folder_of(target_);

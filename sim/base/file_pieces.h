@@ -38,9 +38,9 @@ class Descriptor {
   int number_;
 };
 
-/// Replaces a file atomically: writes to a temporary file in the directory of `path`, which
-/// commit() renames. Symbolic links are followed; devices and pipes (/dev/stdout) are written in
-/// place. Errors throw Error(kIo) with the system's reason.
+/// The writer of all output files. It writes to a temporary file, which commit() renames. Symbolic
+/// links are followed, and streams are written in place (output_path.h). Throws the errors of
+/// writable_target(), and Error(kIo) with the system's reason.
 class ReplacingFile {
  public:
   explicit ReplacingFile(const std::string& path);
@@ -51,12 +51,13 @@ class ReplacingFile {
 
   void write(std::string_view bytes);
   /// Syncs the data and renames the file, so that readers see either the old or the new file.
+  /// If a new file cannot have the old one's owner, the old one is overwritten in place instead.
   void commit();
 
  private:
   std::string path_;       ///< the path as the caller gave it, for messages
   std::string target_;     ///< the file that commit() replaces; empty if it is written in place
-  std::string temporary_;  ///< empty if there is no temporary file
+  std::string temporary_;  ///< empty unless there is a temporary file with a name
   Descriptor file_;
   std::uint64_t unsynced_ = 0;  ///< bytes that were written since the last sync
 };

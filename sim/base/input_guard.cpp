@@ -10,6 +10,8 @@
 #include <set>
 #include <utility>
 
+#include "sim/base/output_path.h"
+
 namespace stepcast {
 namespace {
 
@@ -86,6 +88,13 @@ void announce_output(const std::string& path) {
   if (guarded_files != nullptr) guarded_files->outputs.insert(path);
 }
 
+bool is_announced_output(const std::string& path) {
+  const std::scoped_lock lock(guard_mutex);
+  return guarded_files != nullptr &&
+         std::ranges::any_of(guarded_files->outputs,
+                             [&](const std::string& output) { return is_same_file(path, output); });
+}
+
 void allow_update(const std::string& path) {
   const std::scoped_lock lock(guard_mutex);
   if (guarded_files != nullptr) guarded_files->updated.insert(path);
@@ -96,7 +105,7 @@ bool is_same_file(const std::string& a, const std::string& b) {
   std::error_code failed;
   if (fs::exists(a, failed)) return identity_of(a) && identity_of(a) == identity_of(b);
   const auto resolved = [&](const std::string& path) {
-    return fs::weakly_canonical(fs::absolute(path, failed), failed);
+    return fs::weakly_canonical(fs::absolute(output_target(path).file, failed), failed);
   };
   const fs::path first = resolved(a);
   return !first.empty() && first == resolved(b);

@@ -227,8 +227,7 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
     lines.push_back(comparison.workload.trial);
   else if (answer.num_gpus > trial)
     lines.push_back("Rent " + counted(trial, "GPU") +
-                    " for a trial. Save this choice with -o best.json; "
-                    "stepcast probe best.json --gpus " +
+                    " for a trial. Save this choice with -o FILE; stepcast probe FILE --gpus " +
                     std::to_string(trial) + " -o probes writes the runs to time.");
   else
     lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);

@@ -21,13 +21,13 @@ ScenarioSource AskedJob::job_source() const {
 
 ScenarioSource AskedJob::subject_of(const std::string& measurement) {
   if (!question_.needs_plan && question_.scenario.empty())
-    throw Error(ErrorKind::kUsage,
-                "--measured " + measurement +
-                    " does not say which plan ran, and the flags of a search name none; "
-                    "save the job that ran with `stepcast predict ... -o run.json`, and use "
-                    "--measured run.json+" +
-                    measurement,
-                {"--measured"});
+    throw Error(
+        ErrorKind::kUsage,
+        "--measured " + measurement +
+            " does not say which plan ran, and the flags of a search name none; "
+            "save the job that ran with `stepcast predict ... -o FILE`, and use --measured FILE+" +
+            measurement,
+        {"--measured"});
   if (!question_.needs_plan)
     notes_.assume(
         "job_of_run",

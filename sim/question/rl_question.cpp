@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "sim/base/named_by.h"
+#include "sim/base/output_path.h"
 #include "sim/base/quantity_text.h"
 #include "sim/interop/verl/verl_import.h"
 #include "sim/question/assumed_values.h"
@@ -156,7 +157,8 @@ RlScenario measured_rl_run(const std::string& path, const MeasurementContext& co
   if (const std::string file = path.substr(0, plus); is_verl_file(file)) {
     if (context.topology.empty())
       refuse("does not name its cluster; run `stepcast import auto " + path +
-             " --topology NAME -o run.json`, and give run.json to --measured");
+             " --topology NAME -o " + unused_file_name("run", ".json") +
+             "`, and give that file to --measured");
     context.notes.assume("cluster_of_run", path + " is taken to be from the question's cluster",
                          {{"file", path}});
     scenario = import_verl({.file = file,

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "sim/base/file_io.h"
+#include "sim/base/output_path.h"
 #include "sim/interop/importers/fine_tuning/fine_tuning_run.h"
 #include "sim/interop/importers/logs/gpu_name.h"
 #include "sim/interop/importers/logs/log_measurement.h"
@@ -41,7 +42,7 @@ void mark_out_of_memory(const LogMeasurement& measurement, Published& figures) {
 std::string import_command_of(const RunFiles& files, const std::string& topology) {
   return "stepcast import auto " + files.file + (files.log.empty() ? "" : " --log " + files.log) +
          " --topology " + (topology.empty() || topology.starts_with('{') ? "T" : topology) +
-         " -o run.json";
+         " -o " + unused_file_name("run", ".json");
 }
 
 /// If `error` suggests a command-line option, appends a hint to pass that option to the import
@@ -55,7 +56,7 @@ Error with_import_command(const Error& error, const std::string& command) {
   });
   if (names_option)
     problems.back().message +=
-        ". Give such options to `" + command + "`, and pass run.json to --measured";
+        ". Give such options to `" + command + "`, and pass its output to --measured";
   return {error.kind(), std::move(problems)};
 }
 
@@ -76,7 +77,7 @@ RunInput recognized_run(const RunFiles& files, RunLogs& logs, const MeasurementC
         files.file,
         "is a log of nccl-tests, which --measured reads only in the folder that `stepcast probe` "
         "wrote; make it a network_profile with `stepcast calibrate-network " +
-            files.file + " --topology T -o network.json`");
+            files.file + " --topology T -o " + unused_file_name("network", ".json") + "`");
   recognize_input(input, [&](const std::string& log) { return logs.read(log); });
   if (input.log()) logs.remember(files.file, *input.log());
   if (!files.log.empty()) input.add_log(logs.read(files.log));

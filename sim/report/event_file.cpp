@@ -10,6 +10,7 @@
 #include <system_error>
 
 #include "sim/base/error.h"
+#include "sim/base/file_io.h"
 #include "sim/base/numerics/crc32c.h"
 
 namespace stepcast {
@@ -87,6 +88,7 @@ std::string scalar_event_record(double time, std::int64_t step,
 }
 
 EventFile::EventFile(const std::string& folder) {
+  check_can_write_into(folder);
   std::error_code wrong;
   std::filesystem::create_directories(folder, wrong);
   if (wrong)

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
 
 namespace stepcast {
 namespace fs = std::filesystem;
@@ -70,7 +71,9 @@ class SqliteStore final : public AnswerStore {
 
   void open() {
     sqlite3* opened = nullptr;
-    const int result = sqlite3_open(path_.c_str(), &opened);
+    const int access = is_write_protected(path_) ? SQLITE_OPEN_READONLY
+                                                 : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE;
+    const int result = sqlite3_open_v2(path_.c_str(), &opened, access, nullptr);
     // Keep the handle even if opening failed, because it holds the error message.
     database_.reset(opened);
     require(result);

@@ -2,8 +2,8 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
-#include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
+#include "sim/base/output_path.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/calibration/collective_calibration.h"
 #include "sim/calibration/collective_fit_text.h"
@@ -35,19 +35,19 @@ std::string file_name(const std::string& path) {
 
 void write_profile(const NetworkProfile& profile, const std::string& source,
                    const std::string& file) {
-  write_text_file_atomically(file, checked_profile_text(profile, source));
-  std::fprintf(stderr, "network profile: %s\n", file.c_str());
+  write_output(file, checked_profile_text(profile, source), "network profile:");
 }
 
 /// Every shared profile into its file in the folder `output`.
 void write_profiles(const CalibrateArguments& arguments, const SharedFit& fit) {
-  const std::string source = "stepcast calibrate-network to " + std::to_string(fit.samples.size()) +
-                             " rows of " + file_name(arguments.inputs.front()) +
+  const std::string mark = "stepcast calibrate-network to ";
+  const std::string source = mark + std::to_string(fit.samples.size()) + " rows of " +
+                             file_name(arguments.inputs.front()) +
                              ", from the constants of NCCL 2.30 (src/graph/tuning.cc)";
   const auto file_of = [&](const NetworkProfile& profile) {
     return arguments.output + "/" + profile.name + ".json";
   };
-  for (const NetworkProfile& profile : fit.profiles) require_not_an_input(file_of(profile));
+  for (const NetworkProfile& profile : fit.profiles) check_derived_output(file_of(profile), mark);
   std::filesystem::create_directories(arguments.output);
   for (const NetworkProfile& profile : fit.profiles)
     write_profile(profile, source, file_of(profile));
@@ -161,6 +161,8 @@ void add_calibrate_network(Options& options, std::function<int()>& run) {
       .add("-o,--output", arguments->output,
            "write the profile to this file; with many systems, write the shared profiles to this "
            "folder")
+      .writes_file()
+      .checked_by_command()
       .excludes(one_sweep);
   options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] {

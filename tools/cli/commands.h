@@ -44,10 +44,17 @@ void add_diagnose(Options& options, std::function<int()>& run);
 void add_serve(Options& options, std::function<int()>& run);
 void add_worker(Options& options, std::function<int()>& run);
 
-/// Writes data to standard output. Throws Error(kIo) when it can't be written (closed, disk full).
+/// Prints the command's answer: on standard output, or on standard error if one of its files goes
+/// to standard output. Throws Error(kIo) when it can't be written (closed, disk full).
 void print(const std::string& text);
 
-/// The same to a file, at once or not at all; "-" is standard output.
-void write_output(const std::string& file, const std::string& text);
+/// Writes an output file, and names it on standard error after `label`; with an empty label, the
+/// caller names it. "-" is standard output. Throws the errors of ReplacingFile
+/// (sim/base/file_pieces.h).
+void write_output(const std::string& file, const std::string& text,
+                  const std::string& label = "wrote");
+
+/// Names an output on standard error that write_output() has not written, such as a folder.
+void name_output(const std::string& file, const std::string& label = "wrote");
 
 }  // namespace stepcast::cli

@@ -1,11 +1,9 @@
 #include <cstdio>
 #include <memory>
 
-#include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/file_extension.h"
 #include "sim/html/pages/compare_page.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/report/work_comparison.h"
@@ -13,6 +11,7 @@
 #include "sim/trace/compare_traces.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/trace_file.h"
 
 namespace stepcast::cli {
 namespace {
@@ -82,11 +81,6 @@ std::string document(const CompareArguments& arguments, const TraceComparison& c
   return json.text();
 }
 
-void write_timeline(const std::string& text, const std::string& file) {
-  has_extension(file, ".gz") ? write_gzip_file(file, text) : write_text_file_atomically(file, text);
-  std::fprintf(stderr, "both timelines: %s (open it at https://ui.perfetto.dev)\n", file.c_str());
-}
-
 /// Returns whether `argument` names a scenario. Whatever else it is, it is then read as a trace.
 bool is_scenario(const std::string& argument) {
   try {
@@ -117,7 +111,8 @@ int compare_command(const CompareArguments& arguments) {
   const TraceFile b = read_trace_file(arguments.b);
   activity.now("comparing");
   const TraceComparison comparison = compare_traces(a, b);
-  if (!arguments.timeline.empty()) write_timeline(side_by_side(a, b, "A", "B"), arguments.timeline);
+  if (!arguments.timeline.empty())
+    write_timeline(side_by_side(a, b, "A", "B"), arguments.timeline, "both timelines");
   if (!arguments.page.empty())
     write_output(arguments.page, compare_page(arguments.a, arguments.b, comparison));
   print(arguments.json ? document(arguments, comparison) : table(arguments, comparison));

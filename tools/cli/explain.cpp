@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/advice/advice_report.h"
+#include "sim/base/output_path.h"
 #include "sim/html/pages/explain_page.h"
 #include "sim/search/against.h"
 #include "sim/workload/recorded_step.h"
@@ -61,7 +62,7 @@ Explanation explain_with_progress(const Scenario& scenario, bool checks, const L
 
 void add_step_after_explanation(Document& document, const Scenario& scenario,
                                 const Explanation& explanation, const Options& options) {
-  const char* const more = "--verbose, --report explain.html";
+  const std::string more = "--verbose, --report " + unused_file_name("explain", ".html");
   if (const ScriptPatch* patch = explanation.advice ? explanation.advice->patch() : nullptr;
       patch && !patch->file.empty())
     return add_next_command(document, "Apply " + patched_rows_text(*explanation.advice),

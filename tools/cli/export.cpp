@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
+#include "sim/base/output_path.h"
 #include "sim/interop/chakra/chakra_export.h"
 #include "sim/interop/exporters/accelerate_script.h"
 #include "sim/interop/exporters/launch.h"
@@ -95,12 +96,15 @@ std::string torchtitan_main(const Scenario& scenario, const LaunchOptions& optio
 }
 
 void chakra_traces(const ExportArguments& arguments) {
-  if (arguments.output == "-")
+  if (is_stream(arguments.output))
     throw Error(ErrorKind::kUsage,
                 "export chakra writes one file per rank; give their common prefix with -o");
-  Progress progress("ranks");
-  export_chakra(exported_scenario(arguments), arguments.output,
-                [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); });
+  {
+    Progress progress("ranks");
+    export_chakra(exported_scenario(arguments), arguments.output,
+                  [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); });
+  }
+  name_output(arguments.output + ".groups.json", "wrote " + arguments.output + ".RANK.et and");
 }
 
 /// What a scenario or topology becomes for other programs. To add one: a row.
@@ -139,7 +143,7 @@ int export_command(const ExportArguments& arguments) {
                 "--checkpoint, --dataset and --steps apply only to training jobs, not to " +
                     arguments.format + "; remove them");
   // The output of chakra is a prefix of file names, which export_chakra() checks.
-  if (format->write != chakra_traces && arguments.output != "-") check_can_write(arguments.output);
+  if (format->write != chakra_traces) check_can_write(arguments.output);
   format->write(arguments);
   return 0;
 }
@@ -159,6 +163,8 @@ void add_export(Options& options, std::function<int()>& run) {
   options.add("name", arguments->name, "the topology or the scenario: a shipped name or a file")
       .required();
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
+      .writes_file()
+      .checked_by_command()
       .required();
   options
       .add("--gpus", arguments->gpus,

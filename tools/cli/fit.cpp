@@ -4,9 +4,9 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/calibration/shipped/constants_fit.h"
 #include "sim/calibration/shipped/evidence_fit.h"
@@ -65,27 +65,25 @@ std::filesystem::path network_file(const std::filesystem::path& stack, const std
   return stack.parent_path() / (stack.stem().string() + "-" + network + ".json");
 }
 
-void write_networks(const FitArguments& arguments, const StackFit& fit) {
-  for (const auto& [name, fitted] : fit.networks) {
-    NetworkProfile profile = fitted;
+/// Writes the stack, and the network profiles if any of their parameters was fitted.
+void write_fit(const FitArguments& arguments, const Library& library, StackFit fit) {
+  if (std::ranges::none_of(fit.parameters, [](const FittedParameter& parameter) {
+        return parameter.name.starts_with("network.");
+      }))
+    fit.networks.clear();
+  if (!fit.networks.empty() && is_stream(arguments.output))
+    throw Error(ErrorKind::kUsage,
+                "--output needs a file, since the fitted network profiles are written beside it");
+  for (const auto& [name, profile] : fit.networks)
+    check_derived_output(network_file(arguments.output, name), kFittedCostsMark);
+  write_output(arguments.output, fitted_stack_json(arguments, library, fit), "fitted stack:");
+  for (auto& [name, profile] : fit.networks) {
     const std::filesystem::path file = network_file(arguments.output, name);
     profile.name = file.stem().string();
     JsonWriter json;
     write_network_profile(json, profile, source_of(arguments, fit));
-    write_text_file_atomically(file, json.text());
-    if (std::ranges::any_of(fit.parameters, [](const FittedParameter& parameter) {
-          return parameter.name.starts_with("network.");
-        }))
-      std::fprintf(stderr, "fitted network, a scenario's \"network_profile\": %s\n", file.c_str());
+    write_output(file, json.text(), "fitted network, a scenario's \"network_profile\":");
   }
-}
-
-void write_fit(const FitArguments& arguments, const Library& library, const StackFit& fit) {
-  for (const auto& [name, network] : fit.networks)
-    check_can_write(network_file(arguments.output, name));
-  write_text_file_atomically(arguments.output, fitted_stack_json(arguments, library, fit));
-  std::fprintf(stderr, "fitted stack: %s\n", arguments.output.c_str());
-  write_networks(arguments, fit);
 }
 
 /// The usual columns of a table of step times, and a run that lacks only its measured time.
@@ -142,13 +140,17 @@ int refit_library(FitArguments& arguments) {
     for (const std::string& note : held_out.notes) print(note + "\n");
   print(arguments.json ? to_json(held_out) : to_table(held_out));
   if (arguments.write)
-    for (const std::string& file : edit.write()) std::fprintf(stderr, "wrote %s\n", file.c_str());
+    for (const std::string& file : edit.write()) name_output(file);
   return 0;
 }
 
 int write_evidence_files(FitArguments& arguments) {
   if (arguments.inputs.empty() || arguments.first_errors.empty())
     throw Error(ErrorKind::kUsage, "--evidence needs published runs and --first-errors FILE");
+  const std::string table = arguments.evidence + "/runs.tsv",
+                    scales = arguments.evidence + "/scales.json";
+  check_derived_output(table, "name\ttime_ratio\t");
+  check_derived_output(scales, "\"all.offset\"");
   EvidenceFiles files;
   {
     Progress progress("runs");
@@ -158,8 +160,8 @@ int write_evidence_files(FitArguments& arguments) {
   }
   std::error_code ignored;  // Writing the first file reports a folder that is missing.
   std::filesystem::create_directories(arguments.evidence, ignored);
-  write_output(arguments.evidence + "/runs.tsv", files.table);
-  write_output(arguments.evidence + "/scales.json", files.scales);
+  write_output(table, files.table);
+  write_output(scales, files.scales);
   print(files.scales);
   return 0;
 }
@@ -265,7 +267,7 @@ int fit_command(FitArguments& arguments) {
   for (const std::string& note : fit.notes)
     std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.c_str());
   print(arguments.json ? to_json(fit) : to_table(fit));
-  if (!arguments.output.empty()) write_fit(arguments, library, fit);
+  if (!arguments.output.empty()) write_fit(arguments, library, std::move(fit));
   return 0;
 }
 

@@ -7,6 +7,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/output_path.h"
 #include "sim/base/words.h"
 #include "sim/interop/importers/run_import.h"
 #include "sim/interop/importers/versions/unused_versions.h"
@@ -278,7 +279,8 @@ int import_command(const ImportArguments& arguments, const Options& options) {
     problems.push_back(
         {.message =
              "to predict the program itself instead: stepcast capture --topology " +
-             (topology.empty() ? "h100" : topology) + " -o run.json -- " +
+             (topology.empty() ? "h100" : topology) + " -o " + unused_file_name("run", ".json") +
+             " -- " +
              (!is_program ? "COMMAND" : (file.ends_with(".py") ? "python " : "bash ") + file),
          .unsupported = error.kind() == ErrorKind::kUnsupported});
     throw Error(error.kind(), std::move(problems));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/base/csv/csv_line.h"
+#include "sim/base/output_path.h"
 #include "sim/html/pages/report_page.h"
 #include "sim/html/pages/rl_page.h"
 #include "sim/question/plan_gap.h"
@@ -85,24 +86,26 @@ std::string step_csv(const Scenario& scenario, const Report& report) {
               number_text(report.rent_per_step.value())});
 }
 
-constexpr const char* kMoreOfAStep =
-    "--verbose, --report step.html. To narrow the range: --measured LOG";
+std::string more_of_a_step() {
+  return "--verbose, --report " + unused_file_name("step", ".html") +
+         ". To narrow the range: --measured LOG";
+}
 
 void add_next_step(Document& document, const Scenario& scenario, const Report& report,
                    const Options& options) {
   if (report.fit == Fit::kDoesNotFit)
     return add_next_command(document, "See what takes the memory",
-                            job_command("memory", options, true), kMoreOfAStep);
+                            job_command("memory", options, true), more_of_a_step());
   if (scenario.recorded || unsearchable_field(scenario) != nullptr)
     return add_next_command(
         document, report.facts->is_captured ? "Find what to change" : "Find the bottleneck",
-        job_command("explain", options, true), kMoreOfAStep);
+        job_command("explain", options, true), more_of_a_step());
   std::vector<std::string> words = job_command("search", options, false);
   // These flags of the plan decide the default batch, too.
   if (!options.is_given("scenario") && !options.is_given("--global-batch-size") &&
       (options.is_given("--gradient-accumulation-steps") || options.is_given("--mbs")))
     words.push_back("--global-batch-size " + std::to_string(report.facts->global_batch_size));
-  add_next_command(document, "Find a faster plan", std::move(words), kMoreOfAStep);
+  add_next_command(document, "Find a faster plan", std::move(words), more_of_a_step());
 }
 
 /// What was asked of slow parts and of steps that are not alike.
@@ -184,7 +187,8 @@ Document step_document(const PredictArguments& arguments, const Scenario& scenar
     add_next_step(document, scenario, report, flags);
   else if (!runs.front().causes)
     add_next_command(document, "Find the bottleneck", job_command("explain", flags, true),
-                     "--verbose, --report run.html. For an exit code: --fail-if slower");
+                     "--verbose, --report " + unused_file_name("run", ".html") +
+                         ". For an exit code: --fail-if slower");
   return document;
 }
 
@@ -239,15 +243,15 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
       quote_remark(source.scenario, library, source.changes, report.step_time);
   if (arguments.json) {
     if (!remark.empty()) print_note(source_note("snapshot", remark, {{"file", source.scenario}}));
-    arguments.print_result(report_json(scenario, prediction.job, prediction.simulation,
-                                       as_simulated, [&](JsonWriter& json) {
-                                         write_uneven_steps(json, asked, uneven);
-                                         if (gap) write_plan_gap(json, *gap);
-                                         write_assessments(json, runs);
-                                       }));
+    print(report_json(scenario, prediction.job, prediction.simulation, as_simulated,
+                      [&](JsonWriter& json) {
+                        write_uneven_steps(json, asked, uneven);
+                        if (gap) write_plan_gap(json, *gap);
+                        write_assessments(json, runs);
+                      }));
   } else {
     if (!remark.empty()) more.emplace_back("snapshot", remark);
-    arguments.print_result(
+    print(
         answer_text(step_document(arguments, scenario, report, shown, more, flags), source.notes));
   }
   if (!outputs.output.empty()) warn_if_memory_is_not_saved(runs);
@@ -271,17 +275,17 @@ int predict_rl_step(const PredictArguments& arguments, const Workload& workload,
     write_output(arguments.page,
                  rl_page(rl_document(scenario, prediction, Detail::kPage), scenario, prediction));
   if (arguments.json) {
-    arguments.print_result(rl_json(scenario, prediction, {},
-                                   [&](JsonWriter& json) { write_assessments(json, runs); }));
+    print(rl_json(scenario, prediction, {},
+                  [&](JsonWriter& json) { write_assessments(json, runs); }));
   } else {
     Document document = rl_document(scenario, prediction, arguments.detail());
     add_next_command(document, "Find faster settings", job_command("search", flags, false),
-                     kMoreOfAStep);
+                     more_of_a_step());
     std::string verdicts;
     if (flags.is_given("--measured"))
       for (const std::string& sentence : verdict_sentences(runs, arguments.detail()))
         verdicts += wrap_text(sentence, 0);
-    arguments.print_result(verdicts + answer_text(document, workload.source().notes));
+    print(verdicts + answer_text(document, workload.source().notes));
   }
   const int code = arguments.verdict.exit_code(runs, workload.source().notes.all());
   outputs_after_check(arguments, code)

@@ -49,11 +49,12 @@ void write_probe_files(const std::filesystem::path& folder, const std::vector<Jo
   for (const JobFile& file : files) {
     const std::filesystem::path path = folder / file.name;
     if (std::filesystem::exists(path)) continue;
-    write_text_file_atomically(path.string(), file.text);
+    write_output(path, file.text, "");
     if (path.extension() == ".sh")
       std::filesystem::permissions(path, std::filesystem::perms::owner_exec,
                                    std::filesystem::perm_options::add);
   }
+  name_output(folder, "wrote " + counted(std::ssize(files), "file") + " to");
 }
 
 /// Returns whether the environment variable `word` (NAME=VALUE) is safe to write to the probe's
@@ -91,7 +92,6 @@ CaptureContext context_of_capture(const Scenario& target) {
 }
 
 int probe_command(const ProbeArguments& arguments) {
-  check_can_write_into(arguments.folder);
   const Library library = find_library();
   const ScenarioSource source = changed_source(arguments.scenario, library, arguments.changes);
   const WorkloadKind kind = kind_of(source.scenario, source.changes, library);
@@ -140,6 +140,7 @@ void add_probe(Options& options, std::function<int()>& run) {
   options.add("--gpus", arguments->gpus, "GPUs of its cluster that you have (default: one node)")
       .between(1, 1024);
   options.add("-o,--output", arguments->folder, "folder for the scripts and their results")
+      .writes_folder()
       .required();
   declare_set(options, arguments->changes);
   declare_measured(options, arguments->measured, arguments->measured_as);

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "sim/base/error.h"
-#include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/guesses.h"
 #include "tools/cli/common/help.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/manual.h"
 #include "tools/cli/prune.h"
 
@@ -140,32 +140,9 @@ int refuse(const std::string& mistake, const std::vector<std::string>& words) {
   throw Error(ErrorKind::kUsage, text, std::move(flags));
 }
 
-/// Throws if an output path cannot be written, or if two options name the same output file. Called
-/// before the command does any work.
-void check_output_options(const Options& options) {
-  const auto path_of = [](const Option& option) { return *std::get<std::string*>(option.target); };
-  std::vector<const Option*> files;
-  for (const Option& option : options.all()) {
-    if (option.output == Option::Output::kNone) continue;
-    const std::string path = path_of(option);
-    if (path.empty() || path == "-") continue;
-    if (option.output == Option::Output::kFolder) {
-      check_can_write_into(path);
-      continue;
-    }
-    for (const Option* const other : files)
-      if (is_same_file(path, path_of(*other)))
-        throw Error(ErrorKind::kUsage, path + ": both " + other->words().back() + " and " +
-                                           option.words().back() +
-                                           " would write this file; choose two different names");
-    check_can_write(path);
-    files.push_back(&option);
-  }
-}
-
 int run_guarded(const Command& command) {
   const InputGuard guard;
-  check_output_options(command.options);
+  const CheckedOutputs outputs(command.options);
   return command.run();
 }
 

@@ -1,12 +1,10 @@
 // stepcast topology: what a cluster is made of, how much gets through it, what it costs, and a
 // route.
-#include <cstdio>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "sim/base/file_io.h"
 #include "sim/base/numerics/arithmetic.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/drawing/topology_svg.h"
@@ -64,13 +62,9 @@ void require_bounded_graph(const Topology& topology, std::int64_t nodes) {
           " is not supported; add --parts for its parts list, or select a part with --gpus");
 }
 
-/// Writes the CSV file, and prints `answer`: on standard error if the file is standard output.
 void print_with_csv(const std::string& answer, const std::string& csv, const PartsList& parts) {
   if (!csv.empty()) write_output(csv, parts_csv(parts));
-  if (csv == "-")
-    std::fputs(answer.c_str(), stderr);
-  else
-    print(answer);
+  print(answer);
 }
 
 void show_topology(const TopologyArguments& arguments) {
@@ -87,7 +81,7 @@ void show_topology(const TopologyArguments& arguments) {
   const TopologyView view(std::move(topology), asked, arguments.route);
   if (!arguments.page.empty())
     write_output(arguments.page, topology_page(view.survey, view.gear, view.running));
-  if (!arguments.svg.empty()) write_text_file_atomically(arguments.svg, topology_svg(view.survey));
+  if (!arguments.svg.empty()) write_output(arguments.svg, topology_svg(view.survey));
   print_with_csv(arguments.json ? view_json(view) : view_text(view), arguments.csv,
                  view.survey.parts);
 }

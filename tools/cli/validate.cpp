@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/base/words.h"
@@ -72,12 +72,17 @@ void write_scenarios(const ValidateArguments& arguments, const Validation& valid
                     arguments.ledger + " holds " + validation.kind + "; remove the option");
   const std::vector<ScenarioFile> files = scenario_files(validation.answers);
   const std::filesystem::path folder(arguments.scenarios);
-  for (const ScenarioFile& file : files) require_not_an_input((folder / file.name).string());
+  const std::string start =
+      "{\n  \"comment\": \"stepcast validate --write-scenarios replaces this file\",";
+  for (const ScenarioFile& file : files)
+    check_derived_output(folder / file.name, [&](std::string_view old) {
+      return old.starts_with(start) || old == file.text;
+    });
   std::error_code ignored;  // Writing the first file reports a folder that is missing.
   std::filesystem::create_directories(folder, ignored);
-  for (const ScenarioFile& file : files) write_output((folder / file.name).string(), file.text);
-  std::fprintf(stderr, "wrote %s to %s\n", counted(std::ssize(files), "scenario").c_str(),
-               arguments.scenarios.c_str());
+  for (const ScenarioFile& file : files)
+    write_output(folder / file.name, start + file.text.substr(1), "");
+  name_output(folder, "wrote " + counted(std::ssize(files), "scenario") + " to");
 }
 
 Validation validate_any(const ValidateArguments& arguments, const Library& library) {

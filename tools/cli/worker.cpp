@@ -58,6 +58,7 @@ struct Answer {
   std::string output, message;
   std::vector<Note> notes;
   std::vector<Problem> problems = {};
+  std::string displaced = {};
 };
 
 Answer answer(std::string line, const std::filesystem::path& first_folder) {
@@ -78,8 +79,11 @@ Answer answer(std::string line, const std::filesystem::path& first_folder) {
     for (std::string& word : words) pointers.push_back(word.data());
     pointers.push_back(nullptr);
     const int exit_code = run_naming_flags(static_cast<int>(words.size()), pointers.data());
-    return {
-        .exit_code = exit_code, .output = printed.text(), .message = "", .notes = printed.notes()};
+    return {.exit_code = exit_code,
+            .output = printed.text(),
+            .message = "",
+            .notes = printed.notes(),
+            .displaced = printed.displaced_answer()};
   } catch (...) {
     Failure failure = failure_of(std::current_exception());
     if (failure.problems.empty()) failure.problems = Error(failure.kind, failure.text).problems();
@@ -108,6 +112,7 @@ int worker_command() {
     json.begin_object();
     json.member("exit_code", given.exit_code);
     json.member("output", given.output);
+    if (!given.displaced.empty()) json.member("answer", given.displaced);
     json.member("message", given.message);
     json.member("assumed", assumptions_text(given.notes));
     write_coded_notes(json, "notes", given.notes);

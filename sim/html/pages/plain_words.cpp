@@ -36,7 +36,7 @@ constexpr Wording kPlainPhrases[] = {
     {"; --launch prints its script", " with its launch script"},
     {" with stepcast capture --measure", " with your script"},
     {" (see `stepcast explain`)", ""},
-    {". Save this choice with -o best.json; stepcast probe best.json --gpus {} -o probes writes "
+    {". Save this choice with -o FILE; stepcast probe FILE --gpus {} -o probes writes "
      "the runs to time",
      ", and time this plan on them"},
     {"compare them with --offers", "compare again at those prices"},

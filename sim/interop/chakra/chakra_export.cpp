@@ -6,6 +6,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/output_path.h"
 #include "sim/interop/chakra/chakra_file.h"
 #include "sim/interop/chakra/latest_nodes.h"
 #include "sim/predict/length_waits.h"
@@ -166,7 +167,8 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
                    const std::function<void(std::size_t, std::size_t)>& progress) {
   require_traceable(scenario);
   require_equal_microbatches(scenario, "Chakra traces");
-  check_can_write(prefix + ".groups.json");
+  const std::string groups_file = prefix + ".groups.json";
+  check_can_write(groups_file);
   Job job = build_programs(scenario);
   const std::int64_t step = kinds_of_steps(job).front().first;
   job = job_of_step(std::move(job), step);
@@ -182,15 +184,22 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
         next +
             " already exists and would be mistaken for a rank of the new trace; remove the older "
             "trace, or choose another name");
+  // Other producers of traces write no file of groups, so an earlier export has both kinds of file.
+  const std::string groups = groups_json(job);
+  check_derived_output(groups_file, [&](std::string_view old) {
+    return old == groups || std::filesystem::exists(chakra_file_name(prefix, 0));
+  });
   for (Rank rank = 0; rank < job.ranks.size(); ++rank)
-    check_can_write(chakra_file_name(prefix, rank));
+    check_derived_output(chakra_file_name(prefix, rank), [&](std::string_view old) {
+      return old.starts_with(chakra_bytes({})) && std::filesystem::exists(groups_file);
+    });
   const std::vector<CostModel> costs = cost_models(scenario);
+  write_text_file_atomically(groups_file, groups);
   for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
     write_text_file_atomically(chakra_file_name(prefix, rank),
                                chakra_bytes(RankTracer(job, rank, costs).trace()));
     if (progress) progress(rank + 1, job.ranks.size());
   }
-  write_text_file_atomically(prefix + ".groups.json", groups_json(job));
 }
 
 }  // namespace stepcast

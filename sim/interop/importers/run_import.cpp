@@ -5,6 +5,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/file_pieces.h"
+#include "sim/base/output_path.h"
 #include "sim/base/words.h"
 #include "sim/interop/importers/deepspeed/deepspeed.h"
 #include "sim/interop/importers/fine_tuning/fine_tuning_run.h"
@@ -453,7 +454,8 @@ std::string capture_command(const RunInput& input, std::int64_t num_gpus) {
   else if (is_complete && !format->command.empty())
     command = std::string(format->command) + " " + input.file;
   return "stepcast capture --topology " + (topology.starts_with('{') ? "FILE" : topology) +
-         " --gpus " + std::to_string(num_gpus) + " -o run.json -- " + command;
+         " --gpus " + std::to_string(num_gpus) + " -o " + unused_file_name("run", ".json") +
+         " -- " + command;
 }
 
 std::vector<Note> import_notes(const FrameworkRun& run, const RunInput& input,

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "sim/base/file_io.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text_encoding.h"
@@ -73,7 +74,8 @@ VerlSettings settings_of(const VerlInput& input, std::optional<VerlLog>& log) {
   throw Error(ErrorKind::kInput, {{.file = input.file,
                                    .message = "lacks the configuration that verl prints first; run "
                                               "`stepcast import verl SCRIPT --log " +
-                                              input.file + " --topology NAME -o run.json`"}});
+                                              input.file + " --topology NAME -o " +
+                                              unused_file_name("run", ".json") + "`"}});
 }
 
 /// Checks that the generated `scenario` can be loaded, so that later commands will accept it.

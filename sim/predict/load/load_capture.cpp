@@ -6,6 +6,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_fields.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/capture/captured_step.h"
 #include "sim/capture/other_replicas.h"
@@ -37,11 +38,11 @@ void require_same_gpus(const RankHeader& header, const JsonValue& root, const Sc
     problems.add(
         cluster.problem("has " + topology.device.name + " GPUs, and capture supports only CUDA's"));
   else if (topology.device.generation != header.generation)
-    problems.add(cluster.problem("has " + topology.device.generation +
-                                 " GPUs, but the script has chosen its kernels for " + header.gpu +
-                                 " (" + header.generation +
-                                 "); capture it again on this cluster: stepcast capture " +
-                                 scenario.file + " --topology " + topology.name + " -o NEW.json"));
+    problems.add(cluster.problem(
+        "has " + topology.device.generation + " GPUs, but the script has chosen its kernels for " +
+        header.gpu + " (" + header.generation +
+        "); capture it again on this cluster: stepcast capture " + scenario.file + " --topology " +
+        topology.name + " -o " + unused_file_name("NEW", ".json")));
   problems.raise_if_any(ErrorKind::kInfeasible);
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/numerics/portable_math.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/verdict/causes/gpu_samples.h"
@@ -129,15 +130,16 @@ std::vector<NextMeasurement> possible_measurements(const MeasuredRun& run, bool 
            {&kResidentTensors}});
     return all;
   }
+  const std::string samples = unused_file_name("gpus", ".csv");
   offer(
       on_gpus,
       {"nvidia_smi",
        spans_nodes ? 5.0 : 2.0,
        spans_nodes ? "Sample the GPUs of each node while the job trains, and concatenate the files"
                    : "Sample the GPUs while the job trains",
-       "gpus.csv",
+       samples,
        {&kClock, &kSlowestClock, &kUtilization, &kPower, &kDeviceMemory},
-       std::string("timeout 60 ") + kGpuSamplesCommand + " > gpus.csv"});
+       std::string("timeout 60 ") + kGpuSamplesCommand + " > " + samples});
   offer(true, {"synthetic_data",
                10,
                "Time 20 steps that reuse one batch, without calling the data loader",

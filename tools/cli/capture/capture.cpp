@@ -6,11 +6,11 @@
 
 #include "sim/advice/advice_report.h"
 #include "sim/base/copy_json.h"
-#include "sim/base/file_io.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
+#include "sim/base/output_path.h"
 #include "sim/report/report_document.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
@@ -129,15 +129,13 @@ void write_capture(const CaptureArguments& arguments, const std::filesystem::pat
 }
 
 int capture_command(CaptureArguments arguments) {
-  if (arguments.output == "-")
-    throw Error(ErrorKind::kUsage, "--output needs a file, since the record is written beside it");
   const Library library = find_library();
   arguments.topology = with_gpus_per_node(arguments.topology, arguments.gpus_per_node, library);
   const Topology topology =
       named_by("--topology", [&] { return load_topology(arguments.topology, library); });
   const std::filesystem::path record =
       std::filesystem::path(arguments.output).replace_extension(".capture.gz");
-  check_can_write(record);
+  check_derived_output(record, "stepcast-capture ");
   CaptureRecipe recipe = recipe_of(arguments, library);
   require_other_output(arguments.output, recipe.command.words);
   const Recording recording = record_script(recipe, topology, arguments.gpus, library);
@@ -151,7 +149,7 @@ int capture_command(CaptureArguments arguments) {
     const std::string measured =
         measure_script(recipe, record, topology, arguments.gpus, arguments.measured_steps, library);
     const DeferInterrupts whole;
-    write_output(arguments.output, captured_scenario(arguments, record, measured));
+    write_output(arguments.output, captured_scenario(arguments, record, measured), "");
   }
   abort_if_interrupted();
   // Start a new InputGuard, so that reading the files just written is not reported as a conflict
@@ -201,6 +199,7 @@ void add_capture(Options& options, std::function<int()>& run) {
       .add("-o,--output", arguments->output,
            "the scenario to write; NAME.json gets the record NAME.capture.gz beside it")
       .writes_file()
+      .no_stream("the record is written beside it")
       .required();
   options
       .add("--steps", arguments->recipe.max_steps,

@@ -4,13 +4,14 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_list.h"
+#include "sim/base/output_path.h"
 #include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recapture.h"
+#include "tools/cli/commands.h"
 #include "tools/cli/common/abort.h"
 #include "tools/cli/common/answer.h"
 
@@ -125,7 +126,8 @@ CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
 
 void save_diff(ScriptPatch& patch, const fs::path& file) {
   patch.file = file;
-  write_text_file_atomically(patch.file, patch.diff);
+  check_derived_output(patch.file, "\n+++ ");
+  write_output(patch.file, patch.diff, "");
   if (std::error_code gone; fs::equivalent(patch.folder, ".", gone))
     patch.apply_command = {"git apply", pasteable(patch.file)};
   else

@@ -5,10 +5,10 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_list.h"
 #include "sim/base/messages/message_json.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -90,8 +90,7 @@ JsonDocument time_operators(const RecordProfileArguments& arguments, const Scena
 /// output file if that file exists and --again is not given, and the scenario's profile otherwise.
 DeviceProfile profile_to_extend(const RecordProfileArguments& arguments, const Scenario& scenario,
                                 const Library& library) {
-  if (arguments.output.empty() || !std::filesystem::exists(arguments.output))
-    return scenario.device_profile;
+  if (!is_existing_file(arguments.output)) return scenario.device_profile;
   DeviceProfile earlier = [&] {
     const InputGuard not_an_input;
     return load_device_profile(std::filesystem::absolute(arguments.output), library);

@@ -10,6 +10,7 @@
 #include "sim/predict/load/load_capture.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/script_traits.h"
+#include "tools/cli/commands.h"
 #include "tools/cli/common/abort.h"
 
 namespace stepcast::cli {
@@ -47,7 +48,7 @@ void store(const std::string& file, const Recording& recording, const CaptureRec
   try {
     if (std::error_code failed; !fs::create_directories(folder, failed) && failed)
       throw Error(ErrorKind::kIo, folder.string() + ": cannot create: " + failed.message());
-    write_text_file_atomically(file, recording.record);
+    write_output(file, recording.record, "capture: wrote");
   } catch (const Error& error) {
     if (std::error_code ignored; fs::is_directory(folder, ignored)) fs::remove(folder, ignored);
     throw Abort(error.kind(), error.what());

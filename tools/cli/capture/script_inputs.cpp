@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "sim/base/fingerprint.h"
+#include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "tools/preload/path.h"
@@ -64,6 +65,8 @@ ScriptInputs inputs_among(const std::vector<std::string>& files,
 }
 
 std::optional<std::string> changed_input(const ScriptInputs& inputs) {
+  for (const auto& [path, signature] : inputs)
+    if (!is_installed_file(path)) note_input(path);
   for (const auto& [path, signature] : inputs)
     if (signature_of(path) != signature) return path;
   return {};

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <filesystem>
 #include <functional>
 
 #include "sim/base/document/screen.h"
@@ -57,15 +56,6 @@ std::vector<std::string> job_command(const std::string& command, const Options& 
     if (option.group == kPlanGroup) return has_plan;
     return option.has_place() || option.sets_scenario || option.long_name() == "--tokens";
   });
-}
-
-std::string unused_file_name(const std::string& stem, const std::string& extension) {
-  std::string name = stem + extension;
-  std::error_code failed;
-  for (int number = 2; std::filesystem::exists(std::filesystem::symlink_status(name, failed));
-       ++number)
-    name = stem + "-" + std::to_string(number) + extension;
-  return name;
 }
 
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,

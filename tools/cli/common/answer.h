@@ -25,10 +25,6 @@ std::vector<std::string> typed_command(const std::string& command, const Options
 std::vector<std::string> job_command(const std::string& command, const Options& options,
                                      bool has_plan);
 
-/// Returns a file name that is not in use, such as "best-2.json" if "best.json" exists, so that a
-/// suggested command does not overwrite a file.
-std::string unused_file_name(const std::string& stem, const std::string& extension);
-
 /// Appends a suggested follow-up command to `document`. `label` introduces the command, `words` are
 /// its arguments, and `more` is a hint about how to get more information.
 void add_next_command(Document& document, std::string label, std::vector<std::string> words,

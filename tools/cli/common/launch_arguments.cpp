@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "sim/base/copy_json.h"
+#include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/model/huggingface/huggingface.h"
@@ -18,6 +19,18 @@ std::string absolute_if_local(const std::string& name) {
   std::error_code error;
   const bool exists = !name.empty() && std::filesystem::exists(name, error);
   return exists ? std::filesystem::absolute(name).lexically_normal().string() : name;
+}
+
+/// Protects the files that a script will read from the outputs of this command. `name` is a file,
+/// the prefix of a Megatron-LM data set, or a folder of weights or samples.
+void note_script_input(const std::string& name) {
+  if (name.empty()) return;
+  for (const char* extension : {"", ".bin", ".idx"}) note_input(name + extension);
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator(name, error))
+    if (is_listed(entry.path().extension().string(),
+                  ".arrow .bin .csv .gz .idx .json .jsonl .model .parquet .pt .safetensors .txt"))
+      note_input(entry.path());
 }
 
 bool has_weights(const std::filesystem::path& folder) {
@@ -71,6 +84,8 @@ void LaunchArguments::declare(Options& options) {
 
 LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Library& library,
                                        Framework framework) const {
+  note_script_input(given_.checkpoint);
+  note_script_input(given_.dataset);
   LaunchOptions options = given_;
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);

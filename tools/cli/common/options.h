@@ -50,10 +50,15 @@ class Option {
   Option& with_default_shown() { return shows_default = true, *this; }
   /// Declares that the option's value is the path of an output file, or "-". Before the command
   /// runs, the file is checked to be writable and to differ from the command's inputs and other
-  /// outputs.
+  /// outputs. On a flag, it declares that the flag writes a file to standard output.
   Option& writes_file() { return output = Output::kFile, *this; }
   /// Declares that the option's value is the path of an output folder, which need not exist yet.
   Option& writes_folder() { return output = Output::kFolder, *this; }
+  /// Leaves it to the command to check that the output is writable, because only the command knows
+  /// which files the value stands for, or on which machine they are.
+  Option& checked_by_command() { return is_checked_by_command = true, *this; }
+  /// Rejects a stream as the output. `reason` completes the message "needs a file, since ...".
+  Option& no_stream(const char* reason) { return why_no_stream = reason, *this; }
   /// Lets the user give a command line after `--` instead of this positional argument. The
   /// arguments after `--` are stored in `words` without being parsed.
   Option& or_command(std::vector<std::string>& words) { return command = &words, *this; }
@@ -89,6 +94,8 @@ class Option {
   std::vector<std::string>* command = nullptr;
   enum class Output : std::uint8_t { kNone, kFile, kFolder };
   Output output = Output::kNone;
+  bool is_checked_by_command = false;
+  const char* why_no_stream = nullptr;
 
   bool given = false;  ///< whether the option was on the command line; set by the parser
   std::vector<std::string> typed;  ///< the option's values as the user typed them

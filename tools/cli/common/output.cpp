@@ -1,17 +1,23 @@
 #include "tools/cli/common/output.h"
 
+#include <unistd.h>
+
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <map>
 
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
+#include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
 #include "tools/cli/commands.h"
 
 namespace stepcast::cli {
 namespace {
 
 PrintedText* kept = nullptr;
+bool is_stdout_reserved = false;
 
 /// Thrown when standard output is a pipe whose reader has closed it, as `head` does. The command
 /// then exits with code 5 and prints no message.
@@ -20,7 +26,39 @@ class ReaderGone : public Error {
   ReaderGone() : Error(ErrorKind::kIo, "") {}
 };
 
+/// Returns the path that `option` writes, or "".
+std::string output_of(const Option& option) {
+  if (option.output == Option::Output::kNone) return "";
+  if (option.is_flag()) return option.given ? "-" : "";
+  std::string& path = *std::get<std::string*>(option.target);
+  if (output_target(path).descriptor == STDOUT_FILENO) path = "-";
+  return path;
+}
+
 }  // namespace
+
+CheckedOutputs::CheckedOutputs(const Options& options) {
+  std::map<std::string, std::string> flags;
+  for (const Option& option : options.all()) {
+    const std::string path = output_of(option);
+    if (path.empty()) continue;
+    for (const auto& [other, flag] : flags)
+      if (path == "-" || other == "-" ? path == other : is_same_file(path, other))
+        throw Error(ErrorKind::kUsage, path + ": both " + flag + " and " + option.long_name() +
+                                           " would write " +
+                                           (path == "-" ? "to standard output; name a file instead"
+                                                        : "this file; choose two different names"));
+    flags[path] = option.long_name();
+    if (option.why_no_stream != nullptr && is_stream(path))
+      throw Error(ErrorKind::kUsage,
+                  option.long_name() + " needs a file, since " + option.why_no_stream);
+    if (!option.is_checked_by_command)
+      option.output == Option::Output::kFolder ? check_can_write_into(path) : check_can_write(path);
+  }
+  is_stdout_reserved = flags.contains("-");
+}
+
+CheckedOutputs::~CheckedOutputs() { is_stdout_reserved = false; }
 
 PrintedText::PrintedText() {
   STEPCAST_CHECK(kept == nullptr, "two keep what is printed");
@@ -33,19 +71,31 @@ void PrintedText::record(const Note& note) {
   if (kept != nullptr) kept->notes_.push_back(note);
 }
 
-void print(const std::string& text) {
+void print_to(std::FILE* stream, const std::string& text) {
   if (kept != nullptr) {
-    kept->text_ += text;
+    (stream == stdout ? kept->text_ : kept->displaced_answer_) += text;
     return;
   }
-  if (std::fwrite(text.data(), 1, text.size(), stdout) == text.size() && std::fflush(stdout) == 0)
+  if ((std::fwrite(text.data(), 1, text.size(), stream) == text.size() &&
+       std::fflush(stream) == 0) ||
+      stream == stderr)
     return;
   if (errno == EPIPE) throw ReaderGone();
   throw Error(ErrorKind::kIo, std::string("standard output: ") + std::strerror(errno));
 }
 
-void write_output(const std::string& file, const std::string& text) {
-  file == "-" ? print(text) : write_text_file_atomically(file, text);
+void print(const std::string& text) { print_to(is_stdout_reserved ? stderr : stdout, text); }
+
+void write_output(const std::string& file, const std::string& text, const std::string& label) {
+  file == "-" ? print_to(stdout, text) : write_text_file_atomically(file, text);
+  name_output(file, label);
+}
+
+void name_output(const std::string& file, const std::string& label) {
+  if (label.empty() || is_stream(file)) return;
+  const Note note = source_note("output_file", label + " " + file, {{"file", file}});
+  if (kept != nullptr) return PrintedText::record(note);
+  std::fprintf(stderr, "%s\n", note.text.c_str());
 }
 
 }  // namespace stepcast::cli

@@ -1,12 +1,25 @@
-// Redirects the output that commands write with print() into a string.
+// Decides where the text that commands print goes.
 #pragma once
 
+#include <cstdio>
 #include <string>
 #include <vector>
 
 #include "sim/base/messages/note.h"
+#include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
+
+/// Checks the outputs among a command's options before it does any work. While this object exists,
+/// standard output is reserved for the output that names it, if there is one.
+class CheckedOutputs {
+ public:
+  /// Throws if an output cannot be written, or if two options name the same one. Other names of
+  /// standard output, such as /dev/stdout, are replaced by "-".
+  explicit CheckedOutputs(const Options& options);
+  ~CheckedOutputs();
+  CheckedOutputs(const CheckedOutputs&) = delete;
+};
 
 /// Captures in a string everything that commands write with print() while this object exists. Only
 /// one instance may exist at a time.
@@ -18,6 +31,8 @@ class PrintedText {
   PrintedText& operator=(const PrintedText&) = delete;
 
   const std::string& text() const { return text_; }
+  /// Returns the command's answer if one of its files has taken standard output, and otherwise "".
+  const std::string& displaced_answer() const { return displaced_answer_; }
   /// Returns the assumptions and warnings printed on standard error since this object was created.
   const std::vector<Note>& notes() const { return notes_; }
 
@@ -25,8 +40,8 @@ class PrintedText {
   static void record(const Note& note);
 
  private:
-  friend void print(const std::string& text);
-  std::string text_;
+  friend void print_to(std::FILE* stream, const std::string& text);
+  std::string text_, displaced_answer_;
   std::vector<Note> notes_;
 };
 

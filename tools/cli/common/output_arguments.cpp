@@ -1,7 +1,6 @@
 #include "tools/cli/common/output_arguments.h"
 
 #include <chrono>
-#include <cstdio>
 
 #include "sim/interop/exporters/launch.h"
 #include "sim/model/composition.h"
@@ -27,6 +26,7 @@ void write_events(const Prediction& prediction, const std::string& folder) {
   EventFile file(folder);
   file.add(now.count(), 1, predicted_scalars(prediction.job, prediction.report));
   file.flush();
+  name_output(folder, "wrote TensorBoard events to");
 }
 
 }  // namespace
@@ -57,7 +57,8 @@ void OutputArguments::declare_outputs(Options& options) {
            "write a snapshot of the scenario, all files it references and its prediction; "
            "predicting the snapshot reports whether the result has changed")
       .writes_file();
-  options.add("--launch", launch, "print a script that starts the job, and the answer on stderr");
+  options.add("--launch", launch, "print a script that starts the job, and the answer on stderr")
+      .writes_file();
   script.declare(options);
   options.group(kOutputGroup, "--report --output --csv --memory --trace* --tensorboard --freeze");
   options.group(kLaunchGroup, "--launch --checkpoint --dataset --steps");
@@ -82,18 +83,11 @@ LaunchOptions OutputArguments::launch_options(const Workload& workload,
   return options;
 }
 
-void OutputArguments::print_result(const std::string& text) const {
-  if (launch || output == "-")
-    std::fputs(text.c_str(), stderr);
-  else
-    print(text);
-}
-
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
   const ScenarioSource& source = job.source();
   if (!output.empty())
     write_output(output, changed_scenario_text(source.scenario, job.library(), source.changes));
-  if (launch) print(job.launch_script(launch_options));
+  if (launch) write_output("-", job.launch_script(launch_options));
 }
 
 void OutputArguments::write_step(const Workload& job, const Prediction& prediction) const {

@@ -35,9 +35,6 @@ struct OutputArguments : FormatArguments {
   /// Throws if the workload cannot be exported as a script.
   LaunchOptions launch_options(const Workload& workload, std::int64_t num_gpus) const;
 
-  /// Prints `text` on standard output, or on standard error if standard output is used for the
-  /// launch script (--launch) or the scenario (-o -).
-  void print_result(const std::string& text) const;
   /// Writes the scenario of `job` if -o is given, and prints its launch script if --launch is
   /// given.
   void save(const Workload& job, const LaunchOptions& launch_options) const;

@@ -8,6 +8,7 @@
 #include "sim/base/text/file_extension.h"
 #include "sim/trace/chrome_trace.h"
 #include "sim/trace/compare_traces.h"
+#include "tools/cli/commands.h"
 
 namespace stepcast::cli {
 namespace {
@@ -15,23 +16,21 @@ namespace {
 /// This many ops take about 150 MB, which Perfetto opens within a browser's memory limit.
 constexpr std::size_t kMostTracedOps = 700'000;
 
-void write(const std::string& text, const std::string& file) {
-  if (has_extension(file, ".gz"))
-    write_gzip_file(file, text);
-  else
-    write_text_file_atomically(file, text);
-}
-
 }  // namespace
+
+void write_timeline(const std::string& text, const std::string& file, const std::string& label) {
+  has_extension(file, ".gz") ? write_gzip_file(file, text) : write_output(file, text, "");
+  std::fprintf(stderr, "%s: %s (open it at https://ui.perfetto.dev)\n", label.c_str(),
+               file.c_str());
+}
 
 void write_trace_file(const Job& job, const Trace& trace,
                       const std::vector<std::vector<Bytes>>& memory_by_program,
                       const std::string& file, bool all_ops) {
   const std::set<Rank> outlined =
       all_ops ? std::set<Rank>{} : ranks_to_outline(trace, kMostTracedOps);
-  write(chrome_trace(job, trace, memory_by_program, outlined), file);
-  std::fprintf(stderr, "trace of %s ops: %s (open it at https://ui.perfetto.dev)\n",
-               with_thousands(static_cast<double>(trace.spans.size())).c_str(), file.c_str());
+  write_timeline(chrome_trace(job, trace, memory_by_program, outlined), file,
+                 "trace of " + with_thousands(static_cast<double>(trace.spans.size())) + " ops");
   if (!outlined.empty())
     std::fprintf(stderr,
                  "To keep the file small, it has only the passes, layers and memory of %s.\n"
@@ -43,9 +42,7 @@ void write_both_traces(const Job& job, const Trace& a, const Trace& b, const std
                        const std::string& name_b, const std::string& file) {
   const TraceFile first = parse_trace(chrome_trace(job, a, {}), name_a),
                   second = parse_trace(chrome_trace(job, b, {}), name_b);
-  write(side_by_side(first, second, name_a, name_b), file);
-  std::fprintf(stderr, "%s and %s: %s (open it at https://ui.perfetto.dev)\n", name_a.c_str(),
-               name_b.c_str(), file.c_str());
+  write_timeline(side_by_side(first, second, name_a, name_b), file, name_a + " and " + name_b);
 }
 
 }  // namespace stepcast::cli

@@ -8,7 +8,10 @@
 
 namespace stepcast::cli {
 
-/// Writes a Chrome trace, compressed when `file` ends in .gz, and says so on standard error.
+/// Writes the Chrome trace `text`, compressed when `file` ends in .gz, and names it after `label`.
+void write_timeline(const std::string& text, const std::string& file, const std::string& label);
+
+/// Writes the timeline of a job.
 /// `memory_by_program` as chrome_trace() wants it. Unless `all_ops` is set, a large trace has the
 /// ops of only some ranks (ranks_to_outline()). Throws Error(kIo).
 void write_trace_file(const Job& job, const Trace& trace,

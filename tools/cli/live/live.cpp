@@ -126,10 +126,16 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
     });
   if (!arguments.trace.empty()) attempt([&] { write_trace(run, arguments.trace); });
   if (!arguments.page.empty()) attempt([&] { write_output(arguments.page, live_page(run)); });
-  if (run.events) attempt([&] { run.events->update(pointers_to(run.outcome.ranks)); });
+  if (run.events)
+    attempt([&] {
+      run.events->update(pointers_to(run.outcome.ranks));
+      name_output(arguments.tensorboard, "wrote TensorBoard events to");
+    });
   for (const RankRecords& rank : run.outcome.ranks)
     for (const std::string& why : rank.not_written)
       attempt([&] { throw Error(ErrorKind::kIo, why); });
+  if (!first && run.outcome.failure.empty() && !arguments.training.save.empty())
+    name_output(arguments.training.save);
   return first;
 }
 
@@ -292,18 +298,9 @@ void check_fit(const LocalScenario& local, const Job& job) {
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
   if (is_same_file(arguments.training.resume, arguments.training.save))
     allow_update(arguments.training.save);
-  const std::array outputs = {arguments.trace, arguments.loss_csv, arguments.training.save,
-                              arguments.page};
-  for (auto file = outputs.begin(); file != outputs.end(); ++file) {
-    if (file->empty()) continue;
-    if (std::any_of(outputs.begin(), file, [&](const std::string& other) {
-          return !other.empty() && is_same_file(*file, other);
-        }))
-      throw Error(ErrorKind::kUsage, *file +
-                                         ": two of --trace, --loss-csv, --save and --report would "
-                                         "write this file; choose different names");
-    ranks.on_this_machine() ? check_can_write(*file) : announce_output(*file);
-  }
+  for (const std::string& file :
+       {arguments.trace, arguments.loss_csv, arguments.training.save, arguments.page})
+    if (!file.empty()) ranks.on_this_machine() ? check_can_write(file) : announce_output(file);
 }
 
 int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
@@ -410,14 +407,24 @@ void add_live(Options& options, std::function<int()>& run) {
   options.add("--through-host", arguments->through_host,
               "communicate through host memory instead of NCCL, as ranks that share a GPU do");
   options.add("--json", arguments->json, "print JSON instead of the table");
-  options.add("--trace", arguments->trace,
-              "write a Chrome trace of the last step (.json or .json.gz) for Perfetto; with "
-              "--compare, the predicted step next to a measured one");
-  options.add("--report", arguments->page, "write a self-contained HTML report with charts");
+  options
+      .add("--trace", arguments->trace,
+           "write a Chrome trace of the last step (.json or .json.gz) for Perfetto; with "
+           "--compare, the predicted step next to a measured one")
+      .writes_file()
+      .checked_by_command();
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
+      .writes_file()
+      .checked_by_command();
   const Option& tensorboard =
-      options.add("--tensorboard", arguments->tensorboard,
-                  "write losses, times, waits and bytes sent to this TensorBoard run folder");
-  options.add("--loss-csv", arguments->loss_csv, "write step,loss to a file");
+      options
+          .add("--tensorboard", arguments->tensorboard,
+               "write losses, times, waits and bytes sent to this TensorBoard run folder")
+          .writes_folder()
+          .checked_by_command();
+  options.add("--loss-csv", arguments->loss_csv, "write step,loss to a file")
+      .writes_file()
+      .checked_by_command();
   options
       .add("--stand-still", arguments->stand_still_s,
            "timeout in seconds after which a stalled rank counts as failed (default: 10)")

@@ -1,7 +1,9 @@
 #include "tools/cli/live/live_losses.h"
 
-#include "sim/base/file_io.h"
+#include "sim/base/error.h"
+#include "sim/base/output_path.h"
 #include "sim/base/printed.h"
+#include "tools/cli/commands.h"
 
 namespace stepcast::cli {
 namespace {
@@ -16,8 +18,13 @@ std::string line(std::int64_t step, double loss) {
 
 void LossFile::update(const std::vector<double>& losses) {
   if (!out_.is_open() || losses.size() < written_) {
-    out_ = std::ofstream(file_, std::ios::trunc);
-    out_ << kHeader;
+    if (is_stream(file_)) return;  // A stream gets the losses once, from write_losses().
+    try {
+      write_output(file_, kHeader, "");
+    } catch (const Error&) {
+      return;
+    }
+    out_ = std::ofstream(file_, std::ios::app);
     written_ = 0;
   }
   for (; written_ < losses.size(); ++written_)
@@ -30,7 +37,7 @@ void write_losses(const std::vector<double>& losses, std::int64_t first_step, bo
   std::string text = kHeader;
   for (const double loss : losses) text += line(first_step++, loss);
   if (!complete) text += "# incomplete: the run ended early\n";
-  write_text_file_atomically(file, text);
+  write_output(file, text);
 }
 
 }  // namespace stepcast::cli

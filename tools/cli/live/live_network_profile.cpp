@@ -6,13 +6,14 @@
 #include "kernels/profiler/machine.h"
 #include "kernels/runtime/ranks/communicator_bench.h"
 #include "kernels/runtime/ranks/rank_main.h"
-#include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/output_path.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/stepcast.h"
+#include "tools/cli/commands.h"
 
 namespace stepcast::cli {
 namespace {
@@ -21,8 +22,7 @@ namespace {
 constexpr const char* kShipped = "shared-memory";
 
 NetworkProfile profile_to_start_from(const std::string& file) {
-  std::error_code ignored;
-  if (!std::filesystem::exists(file, ignored)) {
+  if (!is_existing_file(file)) {
     NetworkProfile profile = load_network_profile(kShipped, find_library());
     profile.points = {};
     return profile;
@@ -82,8 +82,7 @@ std::string write_live_network_profile(const LiveSweep& sweep, const std::vector
   }
   JsonWriter json;
   write_network_profile(json, profile, source_of(sweep));
-  write_text_file_atomically(file, json.text());
-  std::fprintf(stderr, "network profile, a scenario's \"network_profile\": %s\n", file.c_str());
+  write_output(file, json.text(), "network profile, a scenario's \"network_profile\":");
   return table;
 }
 

@@ -19,7 +19,7 @@ void add_model_files(Options& options, TrainingOptions& arguments, const Option&
   Option& save = options.add("--save", arguments.save,
                              "after the last step, save a checkpoint of the unsharded model and "
                              "optimizer state (safetensors), for any plan");
-  save.excludes(compare);
+  save.writes_file().checked_by_command().excludes(compare);
   options.add("--save-every", arguments.save_every, "with --save: also save every N steps")
       .between(1, kMaxSteps)
       .needs(save);

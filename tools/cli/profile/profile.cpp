@@ -13,9 +13,9 @@
 #include "kernels/profiler/profile_fit.h"
 #include "kernels/profiler/profile_overlay.h"
 #include "kernels/profiler/profile_text.h"
-#include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/capture/profiled_calls.h"
@@ -50,12 +50,11 @@ void write_profile(const ProfileArguments& arguments, const DeviceProfile& profi
                    const std::string& source) {
   JsonWriter json;
   write_device_profile(json, profile, source);
-  write_text_file_atomically(arguments.output, json.text());
+  write_output(arguments.output, json.text(), "");
 }
 
 void name_written_profile(const ProfileArguments& arguments) {
-  std::fprintf(stderr, "device profile, a scenario's \"device_profile\": %s\n",
-               arguments.output.c_str());
+  name_output(arguments.output, "device profile, a scenario's \"device_profile\":");
 }
 
 /// Returns a message if `profile` was measured on a different machine or device than `target`.
@@ -94,7 +93,7 @@ DeviceProfile read_output(const ProfileArguments& arguments) {
 /// Returns the profile that an earlier run left in the output file, or null if there is none.
 std::unique_ptr<DeviceProfile> profile_to_extend(const ProfileArguments& arguments,
                                                  const ProfileTarget& target) {
-  if (arguments.output.empty() || !std::filesystem::exists(arguments.output)) return nullptr;
+  if (!is_existing_file(arguments.output)) return nullptr;
   auto profile = std::make_unique<DeviceProfile>(read_output(arguments));
   std::string why = why_foreign(*profile, target);
   if (why.empty()) why = target.unlike(*profile);
@@ -109,7 +108,7 @@ std::unique_ptr<DeviceProfile> profile_to_extend(const ProfileArguments& argumen
 /// null if there is no profile or none of it can be reused.
 std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& arguments,
                                                  const ProfileTarget& target) {
-  if (!std::filesystem::is_regular_file(arguments.output)) return nullptr;
+  if (!is_existing_file(arguments.output)) return nullptr;
   if (!is_device_profile(arguments.output)) {
     std::fprintf(stderr, "%s: is not a valid device profile, so --again keeps nothing of it\n",
                  arguments.output.c_str());
@@ -184,8 +183,9 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
   GpuChoice choice = arguments.gpu_choice;
   if (!arguments.output.empty()) {
     require_queued_launches();
-    choice.estimate_file =
-        std::filesystem::path(arguments.output).replace_extension().string() + "-device.json";
+    if (!is_stream(arguments.output))
+      choice.estimate_file =
+          std::filesystem::path(arguments.output).replace_extension().string() + "-device.json";
   }
   return gpu_target(arguments.scenario, choice, library);
 }

@@ -6,13 +6,13 @@
 #include "kernels/gpu_profiler/gpu_profile.h"
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/profiler/sweep.h"
-#include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
 #include "sim/capture/profiled_calls.h"
 #include "sim/cost/kernel_costs.h"
 #include "sim/scenario/default_profile.h"
 #include "sim/scenario/resolve.h"
+#include "tools/cli/commands.h"
 #include "tools/cli/profile/local_machine.h"
 #include "tools/cli/profile/profile_targets.h"
 
@@ -203,7 +203,7 @@ LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& l
   Problems problems;
   const Device device = read_device(parse_json(text, "the estimated datasheet").root(), problems);
   problems.raise_if_any();
-  if (!file.empty()) write_text_file_atomically(file, text);
+  if (!file.empty()) write_output(file, text, "");
   return {.name = facts.name, .device = device, .argument = file.empty() ? text : as_path(file)};
 }
 

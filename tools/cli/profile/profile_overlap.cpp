@@ -6,7 +6,6 @@
 
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/gpu_profiler/overlap_bench.h"
-#include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
 #include "tools/cli/commands.h"
@@ -106,8 +105,8 @@ void write_stack(const OverlapArguments& arguments, const std::string& output, S
   stack.name = std::filesystem::path(output).stem().string();
   const std::string source = "costs of " + arguments.stack +
                              ", slowdowns measured by stepcast profile --overlap on " + gpu.name;
-  write_text_file_atomically(output, stack_file_text(arguments.stack, stack, source, library));
-  std::fprintf(stderr, "stack with these slowdowns: %s\n", output.c_str());
+  write_output(output, stack_file_text(arguments.stack, stack, source, library),
+               "stack with these slowdowns:");
 }
 
 }  // namespace

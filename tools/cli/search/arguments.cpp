@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
 #include "sim/study/tuning.h"
+#include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 
 namespace stepcast::cli {
@@ -152,8 +154,12 @@ void SearchArguments::declare(Options& options) {
               "date from which deadlines and the age of prices are counted (default: today)");
   for (Option* const compared : comparing)
     compared->excludes(goal_option).excludes(top_option).excludes(why_option);
-  options.add("--store", store,
-              "study: append results to this file; rerunning the command resumes from it");
+  options
+      .add("--store", store,
+           "study: append results to this file; rerunning the command resumes from it")
+      .writes_file()
+      .checked_by_command()
+      .no_stream("the store is a database");
   options.add("--shard", shard,
               "study: run only one shard, such as 3/64, into a separate store (default: set by a "
               "Slurm array, srun or mpirun)");
@@ -272,7 +278,7 @@ void SearchArguments::print_answer(Document document, std::optional<std::size_t>
             ", --verbose for all rows, --report FILE");
   }
   const bool asks_for_rows = declared->is_given("--top") || variants;
-  print_result(asks_for_rows ? to_text(document) : answer_text(document, asked.source().notes));
+  print(asks_for_rows ? to_text(document) : answer_text(document, asked.source().notes));
 }
 
 void SearchArguments::write_selected(const Workload& job,
@@ -283,7 +289,7 @@ void SearchArguments::write_selected(const Workload& job,
     options.spans = !trace.empty();
     const Prediction prediction = predict(run.scenario(), options);
     write_step(run, prediction);
-    if (memory && !json) print_result("\n" + peak_table(prediction.report));
+    if (memory && !json) print("\n" + peak_table(prediction.report));
   }
   save(run, launch_options);
 }

@@ -400,7 +400,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
     row = capture_estimated_row(question, options.replicas, library, row, comparison);
   const PricedPlan* const first = comparison.first();
   if (arguments.json)
-    arguments.print_result(offers_json(comparison, today));
+    print(offers_json(comparison, today));
   else
     arguments.print_answer(answer_document(comparison, today, arguments.detail()),
                            first ? std::optional(row) : std::nullopt, workload);

@@ -3,6 +3,7 @@
 #include <numeric>
 #include <utility>
 
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/design/design_text.h"
@@ -153,7 +154,7 @@ void print_design(const SearchArguments& arguments, const std::vector<std::strin
     words.push_back("-o " + unused_file_name("network", ".json"));
     add_next_command(document, "Save " + name, std::move(words), further_flags(result.shown));
   }
-  arguments.print_result(answer_text(document, notes));
+  print(answer_text(document, notes));
 }
 
 }  // namespace
@@ -176,7 +177,7 @@ int search_design(const SearchArguments& arguments, const Library& library) {
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);
   if (arguments.json)
-    arguments.print_result(design_json(result, warnings));
+    print(design_json(result, warnings));
   else
     print_design(arguments, names, result, row, workloads.front().source().notes);
   if (!arguments.csv.empty()) write_output(arguments.csv, fabric_csv(result.simulated));

@@ -110,7 +110,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
   const FabricComparison& networks = result.comparison;
   const std::size_t row = arguments.selected_row(0, networks.ranking.size());
   if (arguments.json)
-    arguments.print_result(fabric_json(networks, workload.source().notes.warnings()));
+    print(fabric_json(networks, workload.source().notes.warnings()));
   else
     arguments.print_answer(fabrics_document(networks, arguments.detail()), row, workload);
   if (!arguments.page.empty()) write_output(arguments.page, fabrics_page(networks));

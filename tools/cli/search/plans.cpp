@@ -165,7 +165,7 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
           ? ""
           : arguments.why + ": " + answer_why(arguments.why, questions, options, result);
   if (arguments.json)
-    arguments.print_result(search_json(result));
+    print(search_json(result));
   else
     arguments.print_answer(search_document(result, arguments.detail(), why), row, workload);
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));

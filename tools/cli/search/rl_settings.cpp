@@ -83,7 +83,7 @@ int search_rl_settings(const SearchArguments& arguments, const Library& library)
     return rl_search_document(asked, choices, best, prediction, detail);
   };
   if (arguments.json)
-    arguments.print_result(rl_json(best, prediction, settings));
+    print(rl_json(best, prediction, settings));
   else
     arguments.print_answer(document(arguments.detail()), row, workload);
   if (!arguments.page.empty())

@@ -27,7 +27,7 @@ int search_script_arguments(const SearchArguments& arguments, const Library& lib
   // flag.
   outputs.launch = false;
   if (arguments.json)
-    outputs.print_result(tuning_json(tuning));
+    print(tuning_json(tuning));
   else
     outputs.print_answer(tuning_document(tuning, arguments.detail()), row, workload);
   if (!arguments.page.empty())

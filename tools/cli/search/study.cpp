@@ -75,6 +75,7 @@ int search_study(const SearchArguments& arguments, const Library& library) {
                   "--merge needs --store, with the name that the shards were given");
     const std::unique_ptr<AnswerStore> store = open_store(arguments.store);
     merge_stores(arguments.store, *store);
+    name_output(arguments.store, "the results are stored in");
     report(study, known_answers(study, library, options, *store), arguments.json, arguments.csv);
     return 0;
   }
@@ -91,6 +92,8 @@ int search_study(const SearchArguments& arguments, const Library& library) {
     options.progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); };
     answers = run_study(study, library, options, store.get());
   }
+  if (store)
+    name_output(store_of_shard(arguments.store, options.shard), "the results are stored in");
   report(study, answers, arguments.json, arguments.csv);
   return 0;
 }

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <numeric>
 
+#include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/interop/importers/data_sets/file_formats.h"
@@ -101,6 +102,7 @@ class DataSetReader {
     std::filesystem::path file = is_given ? options_.tokenizer : options_.model_folder;
     std::error_code failed;
     if (std::filesystem::is_directory(file, failed)) file /= "tokenizer.json";
+    note_input(file);  // Another process reads it.
     TokenCounts tokens = {.failure = is_given
                                          ? "there is no such file"
                                          : "the model has no tokenizer.json here (--tokenizer)"};
