@@ -1,5 +1,7 @@
 #include "sim/base/copy_json.h"
 
+#include "sim/base/plain_text.h"
+
 namespace stepcast {
 
 void copy_json(JsonWriter& json, const JsonValue& value) {
@@ -35,6 +37,21 @@ JsonValue parse_json_or_text(const std::string& text) {
     append_json_string(quoted, text);
     return parse_json(quoted, "").root();
   }
+}
+
+std::string json_or_text(const JsonValue& value) {
+  if (auto text = value.as_string()) return std::move(*text);
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  copy_json(json, value);
+  const std::string text = json.text();
+  return text.substr(0, text.find('\n'));
+}
+
+std::optional<JsonValue> member_at(const JsonValue& root, std::string_view path) {
+  std::optional<JsonValue> value = root;
+  for (const std::string& key : split_at(path, "."))
+    if (value) value = value->member(key);
+  return value;
 }
 
 }  // namespace stepcast

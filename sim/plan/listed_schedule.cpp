@@ -4,12 +4,15 @@
 #include <charconv>
 #include <map>
 #include <optional>
+#include <sstream>
 #include <tuple>
 #include <utility>
 
 #include "sim/base/error.h"
+#include "sim/base/fields/field_spec.h"
 #include "sim/base/file_io.h"
 #include "sim/base/json_fields.h"
+#include "sim/base/json_writer.h"
 #include "sim/base/text/file_extension.h"
 
 namespace stepcast {
@@ -284,6 +287,7 @@ bool is_schedule_file(const std::string& schedule) {
 ListedSchedule read_schedule(const std::string& file, const std::string& text) {
   ListedSchedule listed;
   listed.file = file;
+  listed.text = text;
   Problems problems;
   std::uint32_t row = 0;
   for (std::size_t begin = 0; begin < text.size();) {
@@ -321,6 +325,13 @@ ListedSchedule read_schedule(const std::string& file, const std::string& text) {
 
 ListedSchedule read_schedule_file(const std::string& file) {
   return read_schedule(file, read_text_file(file, kMaxBytes));
+}
+
+std::string schedule_rows_json(const ListedSchedule& listed) {
+  std::vector<std::string> rows;
+  std::istringstream text(listed.text);
+  for (std::string row; std::getline(text, row);) append_json_string(rows.emplace_back(), row);
+  return json_list(rows);
 }
 
 std::vector<Problem> check_listed(const ListedSchedule& listed, const Plan& plan,

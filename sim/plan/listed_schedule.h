@@ -23,7 +23,7 @@ struct ListedPass {
 };
 
 struct ListedSchedule {
-  std::string file;
+  std::string file, text;
   std::vector<std::vector<ListedPass>> stages;
   std::vector<std::uint32_t> rows;  ///< each stage's row in the file, 1-based
   std::uint32_t num_parts = 0;
@@ -46,6 +46,9 @@ ListedSchedule read_schedule_file(const std::string& file);
 /// Parses a pipeline schedule from the CSV `text` and verifies that it completes, with the checks
 /// of read_schedule_file(). `file` names the text in error messages.
 ListedSchedule read_schedule(const std::string& file, const std::string& text);
+
+/// Returns the rows of the schedule's file as a JSON list of strings, for plan.schedule_rows.
+std::string schedule_rows_json(const ListedSchedule& listed);
 
 /// Checks that the schedule file has the same numbers of stages, virtual stages and microbatches as
 /// the plan, and returns a problem for each mismatch.

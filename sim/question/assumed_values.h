@@ -21,7 +21,7 @@ class AssumedValues {
   /// that tells the user about assumed defaults lists it as the command-line option `flag` followed
   /// by `value`. If `flag` is empty, it is not listed.
   void assume(std::string_view flag, const std::string& path, const std::string& value) {
-    if (value_set(given_, path)) return;
+    if (is_given(path)) return;
     changes_.push_back(path + "=" + value);
     if (!flag.empty()) mention(std::string(flag) + " ", path, value);
   }
@@ -33,7 +33,7 @@ class AssumedValues {
   }
 
   void assume_field(const std::string& path, const std::string& value) {
-    if (!value_set(given_, path)) mention("--set " + path + "=", path, value);
+    if (!is_given(path)) mention("--set " + path + "=", path, value);
     assume("", path, value);
   }
 
@@ -57,6 +57,10 @@ class AssumedValues {
   Changes changes_;
 
  private:
+  /// Fields inside a value replace it, except in a stack, where they change the named one.
+  bool is_given(const std::string& path) const {
+    return value_set(given_, path) || (path != "stack" && sets_within(given_, path));
+  }
   std::vector<std::string> note_;
   MessageFields values_;
 };

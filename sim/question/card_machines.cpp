@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "sim/base/copy_json.h"
-#include "sim/base/plain_text.h"
 #include "sim/scenario/spellings.h"
 
 namespace stepcast {
@@ -14,11 +12,8 @@ namespace {
 std::int64_t cards_needed(const Changes& changes) {
   // Cap each parallel size so that their product cannot overflow.
   constexpr std::int64_t kLargestDegree = 1024;
-  const JsonValue plan = parse_json_or_text(value_set(changes, "plan").value_or("{}"));
   const auto degree = [&](const std::string& key) {
-    const auto member = plan.member(key);
-    const std::int64_t in_plan = member ? member->as_integer().value_or(1) : 1;
-    return std::clamp<std::int64_t>(number_set(changes, "plan." + key, in_plan), 1, kLargestDegree);
+    return std::clamp<std::int64_t>(number_set(changes, "plan." + key, 1), 1, kLargestDegree);
   };
   const std::int64_t trainers =
       degree("pp") * std::max(degree("tp") * degree("cp") * degree("dp"), degree("ep"));
@@ -34,7 +29,7 @@ void resolve_card(Changes& changes, const Question& question, const Library& lib
   if (name.empty() || question.has_several_clusters) return;
   const auto [cluster, count] = counted_cluster(name, library);
   if (count > 0 && library_name(name, library, &Library::topology_file) == cluster) {
-    std::ranges::replace(changes, "topology=" + name, "topology=" + cluster);
+    replace_value(changes, "topology", cluster);
     if (question.num_gpus == 0 && !question.open_size && !value_set(changes, "num_gpus"))
       changes.push_back("num_gpus=" + std::to_string(count));
     return;
@@ -45,13 +40,11 @@ void resolve_card(Changes& changes, const Question& question, const Library& lib
   if (gpus == 1 && (question.open_size || !question.scenario.empty())) return;
   // Do not switch to the single-GPU topology if the user overrides node or network fields, because
   // those imply a multi-GPU server or a cluster.
-  if (gpus == 1 && std::ranges::any_of(changes, [](const std::string& change) {
-        return is_listed(
-            change,
-            "topology.node.gpus=* topology.node.nic* topology.num_nodes=* topology.fabric*");
-      }))
+  if (gpus == 1 &&
+      overrides_any(changes,
+                    "topology.node.gpus topology.node.nic* topology.num_nodes topology.fabric*"))
     return;
-  std::ranges::replace(changes, "topology=" + name, "topology=" + machine_for(name, gpus, library));
+  replace_value(changes, "topology", machine_for(name, gpus, library));
 }
 
 }  // namespace stepcast

@@ -40,8 +40,7 @@ void replace_plan(ScenarioSource& source, const Plan& plan) {
 }  // namespace
 
 ScenarioSource without_plan(ScenarioSource source) {
-  std::erase_if(source.changes,
-                [](const std::string& change) { return change.starts_with("plan"); });
+  std::erase_if(source.changes, overrides_within("plan"));
   return source;
 }
 

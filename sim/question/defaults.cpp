@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
-#include <initializer_list>
 #include <iterator>
-#include <limits>
 #include <numbers>
 #include <string_view>
 #include <utility>
@@ -13,6 +11,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/named_by.h"
 #include "sim/base/numerics/portable_math.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 #include "sim/model/composition.h"
@@ -42,13 +41,6 @@ constexpr std::int64_t kGpusForAnySize = 8;
 /// gives no mean length.
 constexpr std::int64_t kShortText = 128;
 
-bool changes_any(const Changes& changes, std::initializer_list<std::string_view> paths) {
-  return std::ranges::any_of(changes, [&](const std::string& change) {
-    return !change.ends_with("=null") &&
-           std::ranges::any_of(paths, [&](auto path) { return change.starts_with(path); });
-  });
-}
-
 /// Returns the number that the overrides in `changes` assign to the field `path`, or 0 if there is
 /// none.
 double real_set(const Changes& changes, const std::string& path) {
@@ -57,7 +49,7 @@ double real_set(const Changes& changes, const std::string& path) {
 }
 
 bool changes_adapters(const Changes& changes) {
-  return changes_any(changes, {"training.adapters", "training.base_weights"});
+  return sets_within(changes, "training.adapters") || sets_within(changes, "training.base_weights");
 }
 
 std::int64_t power_of_two_below(double number) {
@@ -109,9 +101,9 @@ class DefaultsChooser : AssumedValues {
       : AssumedValues(question.given),
         question_(question),
         library_(library),
-        is_fine_tuning_(changes_adapters(given_) ||
-                        changes_any(given_, {"run.samples", "training.objective=dpo"})) {
-    if (!question.scenario.empty())
+        is_fine_tuning_(changes_adapters(given_) || sets_within(given_, "run.samples") ||
+                        is_dpo()) {
+    if (!question.scenario.empty() && !value_set(given_, "training"))
       training_of_file_ = open_own_or_named(question.scenario, library, &Library::scenario_file)
                               .root()
                               .member("training");
@@ -124,7 +116,7 @@ class DefaultsChooser : AssumedValues {
                   "--gradient-accumulation-steps sets the global batch size, which a scenario or "
                   "--global-batch-size has set already; use --global-batch-size alone");
     if (value_set(question_.flags, "training.batching") && !file_has("lengths") &&
-        !changes_any(given_, {"training.lengths"}))
+        !sets_within(given_, "training.lengths"))
       throw Error(ErrorKind::kUsage,
                   "--packing needs the lengths of the samples; add --mean-length or --lengths");
     if (question_.scenario.empty()) choose_without_file();
@@ -133,6 +125,12 @@ class DefaultsChooser : AssumedValues {
   }
 
  private:
+  /// Returns whether the user gives `path` one of `values`, which are separated by spaces.
+  bool is_set_to(const std::string& path, std::string_view values) const {
+    return is_listed(value_set(given_, path).value_or(""), values);
+  }
+  bool is_dpo() const { return is_set_to("training.objective", "dpo"); }
+
   bool file_has(std::string_view key) const {
     return training_of_file_ && training_of_file_->member(key);
   }
@@ -152,11 +150,11 @@ class DefaultsChooser : AssumedValues {
                                   : assume("--gpus", "num_gpus", topology.node.gpus);
     if (topology.device.peak_bf16.value() == 0 && topology.device.peak_fp16.value() > 0)
       assume("--precision", "training.precision", "fp16");
+    if (!counts_samples(model)) choose_seq_len(model, choose_images(model));
     const std::int64_t per_gpu = suited_batch(usual_batch_per_gpu(model), gpus, data_set_size());
     if (question_.needs_plan) choose_plan(model, gpus, per_gpu);
     const double tokens = pretraining_tokens(model);
     if (!question_.open_size && tokens == 0) choose_batch(gpus, per_gpu);
-    if (!counts_samples(model)) choose_seq_len(model, choose_images(model));
     if (tokens > 0)
       choose_batch_for_tokens(tokens, gpus);
     else if (question_.open_size)
@@ -182,22 +180,16 @@ class DefaultsChooser : AssumedValues {
     if (samples == 0 && is_fine_tuning_) samples = static_cast<double>(question_.listed_samples);
     if (!std::isfinite(samples) || samples < 1) return 0;
     const double mean = real_set(given_, "training.lengths.mean");
-    const auto seq_len =
-        static_cast<double>(number_set(given_, "training.seq_len", kFineTuningSeqLen));
-    return packs_samples() && mean > 0 ? samples * std::min(mean / seq_len, 1.0) : samples;
+    return packs_samples() && mean > 0 ? samples * std::min(mean / seq_len_, 1.0) : samples;
   }
 
-  bool packs_samples() const {
-    return changes_any(given_, {"training.batching=packed", "training.batching=concatenated"});
-  }
+  bool packs_samples() const { return is_set_to("training.batching", "packed concatenated"); }
 
   /// Loads the software stack with the user's "stack" overrides applied. Returns nullopt if the
   /// result is invalid; the scenario parser reports the errors later.
   std::optional<Stack> changed_stack() const {
     Changes changes = changes_;
-    std::ranges::copy_if(given_, std::back_inserter(changes), [](const std::string& change) {
-      return change.starts_with("stack=") || change.starts_with("stack.");
-    });
+    std::ranges::copy_if(given_, std::back_inserter(changes), overrides_within("stack"));
     if (const std::string name = *value_set(changes, "stack"); !name.starts_with('{'))
       named_by("--stack", [&] { return load_stack(name, library_); });
     Problems problems;
@@ -250,8 +242,8 @@ class DefaultsChooser : AssumedValues {
     }
     // FlashAttention supports only 16-bit dtypes, so for fp32 and tf32 assume that SDPA falls back
     // to its memory-efficient kernel.
-    if (changes_any(given_, {"training.precision=fp32", "training.precision=tf32"}) &&
-        stack_->traits.flash_attention && !changes_any(given_, {"stack={", "plan.cp"}))
+    if (is_set_to("training.precision", "fp32 tf32") && stack_->traits.flash_attention &&
+        !is_set_to("stack", "{*") && number_set(given_, "plan.cp", 1) == 1)
       assume_field("stack.attention", "efficient");
     if (has_adapters && model.experts.are_used() && !stack_->traits.expert_modules)
       assume_field("training.adapters.on_experts", "false");
@@ -259,8 +251,7 @@ class DefaultsChooser : AssumedValues {
         value_set(given_, "training.adapters.targets").value_or("").find("lm_head") !=
         std::string::npos;
     if (!stack_->software.chunked_loss && !adapts_head && !model.logits_bias &&
-        number_set(given_, "plan.tp", 1) == 1 &&
-        !changes_any(given_, {"training.objective=dpo", "teacher"}))
+        number_set(given_, "plan.tp", 1) == 1 && !is_dpo() && !sets_within(given_, "teacher"))
       assume_field("training.loss", "chunked_nll");
   }
 
@@ -270,7 +261,7 @@ class DefaultsChooser : AssumedValues {
     // as complete and add no defaults. An option that it omits is meant to be off.
     if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
     changes_.emplace_back("plan={}");
-    if (number_set(given_, "plan.tp", 1) > 1) changes_.emplace_back("plan.sequence_parallel=true");
+    if (number_set(given_, "plan.tp", 1) > 1) assume("", "plan.sequence_parallel", "true");
     if (!stack_) return;
     const Software& software = stack_->software;
     const Framework framework = software.framework;
@@ -278,14 +269,19 @@ class DefaultsChooser : AssumedValues {
       choose_fine_tuning_plan(software, gpus, per_gpu);
     else if (counts_samples(model))
       choose_plan_for_samples(gpus, per_gpu);
-    if (value_set(given_, "plan.zero_stage")) return;
     if (framework == Framework::kTorchtitan)
-      changes_.emplace_back("plan.zero_stage=3");
+      assume("", "plan.zero_stage", 3);
     else if (!is_fine_tuning_ && gpus > 1 && uses_fsdp())
       assume("--zero-stage", "plan.zero_stage", 3);
-    if (framework == Framework::kMegatron)
-      changes_.insert(changes_.end(), {"plan.zero_stage=1", "plan.overlap_grad_reduce=true",
-                                       "plan.overlap_param_gather=true"});
+    if (framework != Framework::kMegatron) return;
+    assume("", "plan.zero_stage", 1);
+    if (value_set(given_, "plan.zero_stage").value_or("1") != "1") return;
+    assume("", "plan.overlap_grad_reduce", "true");
+    // Megatron-LM overlaps the all-gather only together with the reduction. Sites and ZeRO by
+    // tensor rule it out.
+    if (!is_set_to("plan.overlap_grad_reduce", "false null") &&
+        number_set(given_, "plan.sites", 1) == 1 && !stack_->traits.zero_by_tensor)
+      assume("", "plan.overlap_param_gather", "true");
   }
 
   /// Chooses the default plan for an image or audio model. Their training scripts typically use DDP
@@ -308,7 +304,7 @@ class DefaultsChooser : AssumedValues {
     // Use a microbatch size of 1 in three cases: with DPO, where one sample already has two
     // sequences; with packing, where one sequence holds several samples; and if the usual
     // microbatch size does not divide the per-GPU batch.
-    const bool is_single = changes_any(given_, {"training.objective=dpo"}) || packs_samples() ||
+    const bool is_single = is_dpo() || packs_samples() ||
                            (question_.accumulation_steps == 0 &&
                             number_set(given_, "training.global_batch_size", per_gpu * gpus) %
                                     (kFineTuningMicrobatch * gpus) !=
@@ -363,10 +359,7 @@ class DefaultsChooser : AssumedValues {
   /// sequences is rounded to the nearest power of two, and then to a multiple of gpus *
   /// micro_batch_size.
   void choose_batch_for_tokens(double tokens, std::int64_t gpus) {
-    const std::string path = "training.seq_len";
-    const auto seq_len =
-        static_cast<double>(number_set(given_, path, number_set(changes_, path, 1)));
-    const double best = 0.58 * exponential(0.571 * natural_log(tokens)) / seq_len;
+    const double best = 0.58 * exponential(0.571 * natural_log(tokens)) / seq_len_;
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
     const std::int64_t unit = gpus * number_set(given_, "plan.micro_batch_size", 1);
@@ -383,8 +376,8 @@ class DefaultsChooser : AssumedValues {
   /// Adds the image defaults for a vision-language model. Returns the number of image tokens per
   /// sample, or 0 if no image defaults apply.
   std::int64_t choose_images(const Model& model) {
-    const bool is_asked = changes_any(given_, {"training.images."});
-    if (!model.vision || value_set(given_, "training.images") ||
+    const bool is_asked = sets_within(given_, "training.images");
+    if (!model.vision || is_set_to("training.images", "null") ||
         value_set(given_, "training.images.count") == "0" ||
         !(is_asked || (is_fine_tuning_ && usual_images(model) > 0)))
       return 0;
@@ -415,8 +408,9 @@ class DefaultsChooser : AssumedValues {
         static_cast<std::int64_t>(std::bit_ceil(static_cast<std::uint64_t>(image_tokens + text)));
     const std::int64_t usual =
         std::max(is_fine_tuning_ ? kFineTuningSeqLen : kPretrainingSeqLen, covering);
-    assume("--seq-len", "training.seq_len",
-           model.max_positions > 0 ? std::min(model.max_positions, usual) : usual);
+    seq_len_ = static_cast<double>(
+        assume("--seq-len", "training.seq_len",
+               model.max_positions > 0 ? std::min(model.max_positions, usual) : usual));
   }
 
   /// Adds the defaults that fine-tuning flags imply, such as a LoRA rank for --lora. They are not
@@ -427,11 +421,9 @@ class DefaultsChooser : AssumedValues {
       assume("--lora-r", "training.adapters.rank", 16);
       assume("--lora-target-modules", "training.adapters.targets", "all_linear");
       // Add no LoRA dropout for DPO, because TRL's DPOTrainer disables all dropout.
-      if (!changes_any(given_, {"training.objective=dpo"}))
-        assume("--lora-dropout", "training.adapters.dropout", "0.05");
+      if (!is_dpo()) assume("--lora-dropout", "training.adapters.dropout", "0.05");
     }
-    if (!question_.scenario.empty() && changes_any(flags, {"training.images."}) &&
-        !file_has("images"))
+    if (!question_.scenario.empty() && sets_within(flags, "training.images") && !file_has("images"))
       assume("--images", "training.images.count", 1);
     // The default standard deviation is half of the mean length, as in the Orca Math data set.
     if (const std::int64_t mean = number_set(flags, "training.lengths.mean", 0); mean > 0)
@@ -441,23 +433,12 @@ class DefaultsChooser : AssumedValues {
   const OpenQuestion& question_;
   const Library& library_;
   bool is_fine_tuning_;
+  double seq_len_ = 1;  ///< the given or assumed sequence length
   std::optional<JsonValue> training_of_file_;
   std::optional<Stack> stack_;  ///< set only if the user gave no scenario file
 };
 
 }  // namespace
-
-std::optional<std::string> value_set(const Changes& changes, const std::string& path) {
-  for (auto change = changes.rbegin(); change != changes.rend(); ++change)
-    if (change->starts_with(path + "=")) return change->substr(path.size() + 1);
-  return std::nullopt;
-}
-
-std::int64_t number_set(const Changes& changes, const std::string& path, std::int64_t otherwise) {
-  const double number = real_set(changes, path);
-  const bool is_valid = number >= 1 && number <= std::numeric_limits<int>::max();
-  return is_valid ? static_cast<std::int64_t>(number) : otherwise;
-}
 
 QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library) {
   if (kind_of(question.scenario, question.given, library) == WorkloadKind::kRl)

@@ -6,18 +6,10 @@
 #include <string>
 #include <vector>
 
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
-
-/// Overrides of scenario fields, each in the "path=value" syntax of --set.
-using Changes = std::vector<std::string>;
-
-/// Returns the value of the last override of `path` in `changes`, or nullopt if there is none.
-std::optional<std::string> value_set(const Changes& changes, const std::string& path);
-/// Returns the positive integer to which `changes` set `path`. Returns `otherwise` if the value is
-/// missing or invalid; the scenario parser reports invalid values later.
-std::int64_t number_set(const Changes& changes, const std::string& path, std::int64_t otherwise);
 
 /// Indicates that the GPU count will be chosen by a search, so the default batch size must not
 /// depend on it.

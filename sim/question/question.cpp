@@ -1,14 +1,12 @@
 #include "sim/question/question.h"
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <utility>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/quantity_text.h"
-#include "sim/base/text/number_suffix.h"
 #include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/load/other_releases.h"
@@ -21,6 +19,7 @@
 #include "sim/rl/rl_scenario.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/stated_run.h"
 #include "sim/scenario/written_out.h"
 
 namespace stepcast {
@@ -67,10 +66,9 @@ void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Note
 /// fill the old limit as their mean length.
 void warn_of_kept_lengths(const ScenarioSource& source, const Library& library, Notes& notes) {
   const std::int64_t limit = number_set(source.changes, "training.seq_len", 0);
-  const auto sets_lengths = [](const std::string& change) {
-    return change.starts_with("training.lengths");
-  };
-  if (limit == 0 || std::ranges::any_of(source.changes, sets_lengths)) return;
+  if (limit == 0 || std::ranges::any_of(source.changes, overrides_within("training.lengths")) ||
+      value_set(source.changes, "training"))
+    return;
   const auto training = open_own_or_named(source.scenario, library, &Library::scenario_file)
                             .root()
                             .member("training");
@@ -105,9 +103,9 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
   if (!note.empty()) notes.assume("default_values", std::move(note), std::move(values));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());
   all.insert(all.end(), files.changes.begin(), files.changes.end());
-  ScenarioSource source = question.scenario.empty()
-                              ? ScenarioSource{scenario_named_after(*model), std::move(all)}
-                              : changed_source(question.scenario, library, std::move(all));
+  ScenarioSource source =
+      changed_source(question.scenario.empty() ? scenario_named_after(*model) : question.scenario,
+                     library, std::move(all));
   if (!question.scenario.empty()) {
     drop_rent_of_other_gpu(source, library, notes);
     warn_of_kept_lengths(source, library, notes);
@@ -118,7 +116,7 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
 }
 
 bool leaves_plan_open(const Question& question) {
-  const auto sets_plan = [](const std::string& change) { return change.starts_with("plan"); };
+  const auto sets_plan = overrides_within("plan");
   return question.needs_plan && question.scenario.empty() && question.accumulation_steps == 0 &&
          std::ranges::none_of(question.flags, sets_plan) &&
          std::ranges::none_of(question.sets, sets_plan);
@@ -127,10 +125,9 @@ bool leaves_plan_open(const Question& question) {
 /// Returns whether `question.scenario` is the user's own scenario and contains a measurement.
 /// Shipped scenarios are excluded, because predictions already use their measurements.
 bool states_own_run(const Question& question, const Library& library) {
-  const auto sets_measurement = [](const std::string& change) {
-    return change.starts_with("measured") || change.starts_with("rl.measured");
-  };
-  if (question.shows_verdicts && std::ranges::any_of(question.sets, sets_measurement)) return true;
+  if (question.shows_verdicts &&
+      (sets_within(question.sets, "measured") || sets_within(question.sets, "rl.measured")))
+    return true;
   const std::string& name = question.scenario;
   if (name.empty() || shipped_files(library, &Library::scenario_file).contains(name)) return false;
   const JsonValue root = open_own_or_named(name, library, &Library::scenario_file).root();
@@ -159,49 +156,31 @@ MeasuredRuns add_training_runs(ScenarioSource& source, const Question& question,
 
 std::int64_t typed_response_length(const Question& question) {
   const std::string path = "rl.response_lengths.mean";
-  return number_set(spelled_out(question.sets), path,
-                    number_set(spelled_out(question.flags), path, 0));
+  return number_set(question.sets, path, number_set(question.flags, path, 0));
 }
 
 }  // namespace
 
-Changes spelled_out(Changes changes) {
-  for (std::string& change : changes) {
-    if (change.starts_with("gpus=")) change.insert(0, "num_");
-    const std::size_t equals = change.find('=');
-    if (equals == std::string::npos) continue;
-    // Trim spaces around the value, which can come from pasting or quoting.
-    change.erase(equals + 1, change.find_first_not_of(' ', equals + 1) - (equals + 1));
-    change.erase(change.find_last_not_of(' ') + 1);
-    const std::string path = change.substr(0, equals), key = path.substr(path.rfind('.') + 1);
-    const auto number = suffixed_number(key, change.substr(equals + 1));
-    if (number && takes_suffix(key)) change = path + "=" + number_text(*number, 17);
-  }
-  return changes;
-}
-
 ScenarioSource changed_source(const std::string& scenario, const Library& library,
                               Changes changes) {
-  changes = spelled_out(std::move(changes));
-  const auto is_set = [&](const char* path) { return value_set(changes, path).has_value(); };
-  const bool changes_dp =
-      !is_set("plan") && !is_set("plan.dp") &&
-      std::ranges::any_of(std::array{"num_gpus", "plan.tp", "plan.pp", "plan.cp"}, is_set);
-  // In an RL scenario, rl.steps takes precedence over run.samples, and rl.token_budget over
-  // plan.micro_batch_size. Collect the RL fields that must be cleared for the user's override to
-  // take effect.
-  std::vector<std::string> replaced;
-  for (const auto& [path, key] :
-       {std::pair{"run.samples", std::string("steps")}, {"plan.micro_batch_size", "token_budget"}})
-    if (is_set(path) && !is_set(("rl." + key).c_str())) replaced.push_back(key);
-  if (!changes_dp && replaced.empty()) return {scenario, std::move(changes)};
+  if (changes.empty()) return {scenario, {}};
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
-  const auto plan = root.member("plan"), rl = root.member("rl");
-  for (const std::string& key : replaced)
-    if (rl && rl->member(key)) changes.push_back("rl." + key + "=null");
+  // In an RL scenario, rl.steps takes precedence over run.samples, and rl.token_budget over
+  // plan.micro_batch_size. They must be cleared for the user's override to take effect.
+  for (const auto& [path, stronger] : {std::pair{"run.samples", std::string("rl.steps")},
+                                       {"plan.micro_batch_size", "rl.token_budget"}})
+    if (overrides_any(changes, path) && !value_set(changes, stronger) && member_at(root, stronger))
+      changes.push_back(stronger + "=null");
+  changes = without_restated_run(spelled_out(std::move(changes)), root);
+  // A whole plan among the changes is meant for their number of GPUs.
+  const bool has_outdated_dp =
+      value_set(changes, "plan")
+          ? value_set(changes, "plan.dp") && overrides_any(changes, "plan.tp plan.pp plan.cp")
+          : member_at(root, "plan.dp") && overrides_any(changes, kPathsThatDecideDp);
   const bool has_gpus =
       value_set(changes, "num_gpus").value_or(root.member("num_gpus") ? "" : "null") != "null";
-  if (changes_dp && plan && plan->member("dp") && has_gpus) changes.emplace_back("plan.dp=null");
+  if (has_outdated_dp && has_gpus && !overrides_any(changes, "plan.dp"))
+    changes.emplace_back("plan.dp=null");
   return {scenario, std::move(changes)};
 }
 

@@ -29,7 +29,7 @@ class RlDefaults : AssumedValues {
     if (question_.accumulation_steps > 0)
       throw Error(ErrorKind::kUsage,
                   "--gradient-accumulation-steps does not apply to RL; use --minibatches");
-    if (value_set(question_.flags, "rl.generation.gpus")) assume_field("rl.staleness", "1");
+    if (number_set(question_.flags, "rl.generation.gpus", 0) > 0) assume_field("rl.staleness", "1");
     if (value_set(question_.flags, "training.base_weights") ||
         value_set(question_.flags, "training.adapters.rank")) {
       assume("--lora-r", "training.adapters.rank", 32);

@@ -19,11 +19,9 @@ constexpr const char* kImageCountPath = "training.images.count";
 std::optional<JsonValue> field_of_scenario(const Question& question, const Library& library,
                                            const std::string& path) {
   if (question.scenario.empty()) return std::nullopt;
-  std::optional<JsonValue> field =
-      parse_json(changed_scenario_text(question.scenario, library, {}), question.scenario).root();
-  for (const std::string& key : split_at(path, "."))
-    if (field) field = field->member(key);
-  return field;
+  return member_at(
+      parse_json(changed_scenario_text(question.scenario, library, {}), question.scenario).root(),
+      path);
 }
 
 /// Loads the model that `changes` or the scenario specifies. Returns nullopt if there is none; the
@@ -64,8 +62,7 @@ void resolve_image_size(Changes& changes, const Question& question, const Librar
       number_of<std::uint16_t>(sides[1]) > 0) {
     const double pixels = resized_side(number_of<double>(sides[0]).value_or(0), side) *
                           resized_side(number_of<double>(sides[1]).value_or(0), side);
-    const std::string start = std::string(kPixelsPath) + "=";
-    std::ranges::replace(changes, start + *size, start + std::to_string(std::llround(pixels)));
+    replace_value(changes, kPixelsPath, std::to_string(std::llround(pixels)));
     return;
   }
   // The smallest image that the model's image processor allows (min_pixels) covers 2 x 2 image
@@ -94,8 +91,7 @@ void resolve_image_count(std::int64_t images, const std::string& file, Changes& 
                  {{"file", file}, {"images", std::to_string(images)}, {"model", model->name}});
     return;
   }
-  const bool describes_images = std::ranges::any_of(
-      changes, [](const std::string& change) { return change.starts_with("training.images."); });
+  const bool describes_images = sets_within(changes, "training.images");
   if (question.scenario.empty() && !value_set(changes, kImageCountPath) &&
       (images > 0 || !describes_images)) {
     if (images == 0 && usual_images(*model) == 0) return;

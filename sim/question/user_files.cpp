@@ -32,11 +32,6 @@ std::shared_ptr<DataSetCache> new_data_set_cache() { return std::make_shared<Dat
 
 namespace {
 
-void replace_change(Changes& changes, const std::string& path, const std::string& value) {
-  for (std::string& change : changes)
-    if (change.starts_with(path + "=")) change = path + "=" + value;
-}
-
 /// Resolves the "model" override in `files.changes`, which may be a folder, a Hugging Face name or
 /// a size, to a model that can be loaded. Returns the folder in which to look for its tokenizer, or
 /// "".
@@ -49,7 +44,7 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
     return std::filesystem::absolute(name, failed).parent_path();
   const bool is_local = std::filesystem::exists(name + "/config.json", failed);
   if (std::string folder = is_local ? name : cached_checkpoint(name); !folder.empty()) {
-    replace_change(files.changes, "model", folder + "/config.json");
+    replace_value(files.changes, "model", folder + "/config.json");
     if (is_local) return folder;
     files.checkpoint = name;
     notes.assume("cached_model",
@@ -58,7 +53,7 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
     return folder;
   }
   if (const std::string sized = model_of_size(name, library, notes); !sized.empty()) {
-    replace_change(files.changes, "model", sized);
+    replace_value(files.changes, "model", sized);
     return "";
   }
   const auto [model, assumption, is_exact] = shipped_model_for(name, library);
@@ -75,7 +70,7 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
     throw Error(ErrorKind::kUsage, "--model " + name +
                                        " is a quantized checkpoint; add --qlora, or --lora-r with "
                                        "--set training.base_weights=FORMAT");
-  replace_change(files.changes, "model", model);
+  replace_value(files.changes, "model", model);
   if (is_path(name)) files.checkpoint = name;
   notes.assume("shipped_model", "assumed: " + assumption, {{"name", name}, {"model", model}},
                "--model");
@@ -127,7 +122,7 @@ void resolve_lengths(UserFiles& files, const std::string& file, const DataSet& d
     std::string list;
     for (const std::int64_t length : data.lengths)
       list += (list.empty() ? "[" : ",") + std::to_string(length);
-    replace_change(files.changes, "training.lengths", list + "]");
+    replace_value(files.changes, "training.lengths", list + "]");
     files.data_set = file;
     if (!has_length) files.changes.push_back(samples);
   }
@@ -145,7 +140,7 @@ UserFiles resolve_user_files(Changes given, const Question& question, const Libr
   resolve_card(files.changes, question, library);
   resolve_image_size(files.changes, question, library);
   const std::string lengths = value_set(files.changes, "training.lengths").value_or("null");
-  if (lengths == "null" || lengths.find_first_of("[{\"") == 0) {
+  if (lengths == "null" || lengths.find_first_of("[{") == 0) {
     if (tokenizer.empty()) return files;
     throw Error(ErrorKind::kUsage,
                 "--tokenizer counts the tokens of a data set; add --lengths FILE");

@@ -22,8 +22,7 @@ WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> c
 Workload Workload::with(const Changes& changes) const {
   Workload changed = *this;
   Changes& all = changed.source_.changes;
-  if (value_set(changes, "plan"))
-    std::erase_if(all, [](const std::string& change) { return change.starts_with("plan"); });
+  if (value_set(changes, "plan")) std::erase_if(all, overrides_within("plan"));
   all.insert(all.end(), changes.begin(), changes.end());
   return changed;
 }

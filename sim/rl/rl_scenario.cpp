@@ -100,11 +100,9 @@ RlScenario read_rl_scenario(const JsonValue& root, const Library& library) {
 
 bool is_rl_scenario(const std::string& scenario, const Library& library,
                     std::span<const std::string> changes) {
-  const auto sets_rl = [](const std::string& change) {
-    return change.starts_with("rl.") || change.starts_with("rl={");
-  };
-  if (std::ranges::count(changes, "rl=null") > 0) return false;
-  return std::ranges::any_of(changes, sets_rl) ||
+  const Changes given(changes.begin(), changes.end());
+  if (value_set(given, "rl") == "null") return false;
+  return sets_within(given, "rl") ||
          (!scenario.empty() &&
           open_own_or_named(scenario, library, &Library::scenario_file).root().member("rl"));
 }
@@ -114,19 +112,10 @@ RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
   if (changes.empty()) return read_rl_scenario(root, library);
   try {
-    RlScenario changed =
-        read_rl_scenario(parse_json(write_out(scenario, library, changes).text,
-                                    scenario.starts_with('{') ? "scenario" : scenario)
-                             .root(),
-                         library);
-    // Discard the measured times if an override changes the run that they describe.
-    const auto changes_the_run = [](const std::string& change) {
-      return !is_listed(change.substr(0, change.find('=')),
-                        "rl.observations rl.measured* rl.steps rl.costs* run.* prices.*");
-    };
-    if (std::ranges::any_of(changes, changes_the_run) && root.member("rl"))
-      changed.rl.measured = {};
-    return changed;
+    return read_rl_scenario(parse_json(write_out(scenario, library, changes).text,
+                                       scenario.starts_with('{') ? "scenario" : scenario)
+                                .root(),
+                            library);
   } catch (const Error& error) {
     // Clear the line and column numbers, because they refer to generated JSON that the user never
     // sees.

@@ -298,7 +298,7 @@ class ScenarioReader {
 
   void check_schedule(const JsonValue& plan) {
     const auto schedule = plan.member("schedule");
-    if (!schedule || !schedule->is_string()) return;
+    if (!schedule || !schedule->is_string() || plan.member("schedule_rows")) return;
     try {
       if (is_schedule_file(scenario_.plan.schedule))
         read_schedule_of(plan);

@@ -1,23 +1,23 @@
 #include "sim/scenario/written_out.h"
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <optional>
 #include <utility>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/fields/field_spec.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
-#include "sim/plan/fields/fields.h"
+#include "sim/base/words.h"
+#include "sim/plan/listed_schedule.h"
 #include "sim/scenario/lengths_file.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
-#include "sim/scenario/scenario_fields.h"
-#include "sim/scenario/scenario_reader.h"
-#include "sim/scenario/stack.h"
+#include "sim/scenario/stated_run.h"
 #include "sim/topology/device_naming.h"
 #include "sim/topology/inherited_keys.h"
 
@@ -31,6 +31,7 @@ enum class Part : std::uint8_t {
   kModel,
   kTopology,
   kStack,
+  kPlan,
   kTraining,
   kCapture,
   kPlain
@@ -66,7 +67,12 @@ const Reference* reference_at(Part in, std::string_view key) {
 struct FieldChanges {
   std::string key;
   std::optional<JsonValue> value{};
+  std::string path{};  ///< the override's path, if there is a `value`
   std::vector<FieldChanges> below{};
+
+  bool only_removes() const {
+    return value ? value->is_null() : std::ranges::all_of(below, &FieldChanges::only_removes);
+  }
 
   /// Returns the paths of the overridden keys up to two levels deep, such as "node" and
   /// "node.gpus". Second-level keys that are set to null are omitted.
@@ -86,48 +92,38 @@ struct FieldChanges {
   }
 };
 
-bool is_key_of_stack(const std::string& key) {
-  constexpr std::array<std::string_view, 5> kKeys = {"traits", "costs", "like", "on", "software"};
-  return std::ranges::find(kKeys, key) != kKeys.end() ||
-         std::ranges::find(stack_choices(), key, &StackChoice::key) != stack_choices().end();
-}
-
-/// Returns the value of the override `change`, which is the text after the "=" at index `equals`.
-/// An amount of money is normalized: "$67000" becomes "67000 USD".
-std::string typed_value(const std::string& change, std::size_t equals) {
+/// Returns the value of `change`. An amount of money is normalized: "$67000" becomes "67000 USD".
+JsonValue typed_value(const Override& change) {
   try {
-    return typed_money(std::string_view(change).substr(equals + 1));
+    const std::string text = typed_money(change.value);
+    const JsonValue value = parse_json_or_text(text);
+    // In "topology=4090", the value is the name of a GeForce card, so keep it as a string.
+    return change.path == "topology" && value.as_integer() ? parse_json_or_text('"' + text + '"')
+                                                           : value;
   } catch (const Error& error) {
-    throw Error(error.kind(), change.substr(0, equals) + ": " + error.what());
+    throw Error(error.kind(), change.path + ": " + error.what());
   }
 }
 
-FieldChanges read_changes(std::span<const std::string> changes) {
-  FieldChanges root;
+/// Returns the tree of the overrides `given`, and of those that remove the measurements of `root`
+/// that they invalidate.
+FieldChanges changes_of_scenario(const JsonValue& root, const Library& library,
+                                 std::span<const std::string> given) {
+  Changes changes(given.begin(), given.end());
+  for (const char* path : {"measured", "rl.measured"}) drop_outdated(path, root, library, changes);
+  // The rows belong to the schedule that is replaced.
+  if (member_at(root, "plan.schedule_rows") && value_set(changes, "plan.schedule") &&
+      !value_set(changes, "plan.schedule_rows"))
+    changes.emplace_back("plan.schedule_rows=null");
+  FieldChanges tree;
   for (const std::string& change : changes) {
-    const std::size_t equals = change.find('=');
-    if (equals == 0 || equals == std::string::npos)
-      throw Error(ErrorKind::kUsage, "\"" + change +
-                                         "\" must be a field and its value, such as "
-                                         "plan.tp=4");
-    FieldChanges* at = &root;
-    // Treat list indices as keys, by rewriting "wan[0].latency" as "wan.0.latency".
-    std::string rest = change.substr(0, equals);
-    std::erase(rest, ']');
-    std::ranges::replace(rest, '[', '.');
-    while (!rest.empty()) {
-      const std::string key = rest.substr(0, rest.find('.'));
-      rest.erase(0, key.size() + 1);
-      if (at->key == "stack" && !is_key_of_stack(key))
-        at = &at->at(find_field(trait_fields(), key) ? "traits" : "costs");
-      at = &at->at(key);
-    }
-    at->value = parse_json_or_text(typed_value(change, equals));
-    // In "topology=4090", the value is the name of a GeForce card, so keep it as a string.
-    if (change.starts_with("topology=") && at->value->as_integer())
-      at->value = parse_json_or_text('"' + change.substr(equals + 1) + '"');
+    const Override one(change);
+    FieldChanges* at = &tree;
+    for (const std::string& key : split_at(one.path, ".")) at = &at->at(key);
+    at->path = one.path;
+    at->value = typed_value(one);
   }
-  return root;
+  return tree;
 }
 
 /// Copies a scenario's JSON, applying overrides and replacing each reference to a file by that
@@ -175,6 +171,7 @@ class Copy {
   }
 
   Text value(const JsonValue& value, Part part, const FieldChanges* changes, int depth) {
+    if (changes) require_object(value, *changes);
     if (value.is_array()) return list(value, part, changes, depth);
     if (value.is_object() || (changes && !changes->below.empty()))
       return object(value, part, changes, depth);
@@ -204,10 +201,12 @@ class Copy {
 
   Text object(std::optional<JsonValue> value, Part part, const FieldChanges* changes, int depth) {
     std::vector<std::pair<std::string, Text>> members;
+    std::optional<JsonValue> schedule;
     const auto add = [&](const std::string& key, const std::optional<JsonValue>& member,
                          const FieldChanges* change) {
       if (change && change->value && change->value->is_null()) return;  // null removes a field
       members.emplace_back(quoted(key) + ": ", this->member(key, member, part, change, depth + 1));
+      if (part == Part::kPlan && key == "schedule") schedule = change ? change->value : member;
     };
     const auto change_of = [&](const std::string& key) -> const FieldChanges* {
       if (!changes) return nullptr;
@@ -225,14 +224,19 @@ class Copy {
         add(key, value->member(key), change_of(key));
     if (changes)
       for (const FieldChanges& change : changes->below)
-        if (std::ranges::find(keys, change.key) == keys.end())
+        if (std::ranges::find(keys, change.key) == keys.end() && !change.only_removes())
           add(change.key, std::nullopt, &change);
+    if (schedule) add_schedule_rows(*schedule, members);
     return joined('{', members, '}', depth);
   }
 
   Text member(const std::string& key, std::optional<JsonValue> value, Part in,
               const FieldChanges* changes, int depth) {
     if (changes && changes->value) value = changes->value;
+    // A distribution replaces the scenario's list of lengths.
+    if (in == Part::kTraining && key == "lengths" && value && value->is_array() && changes &&
+        !changes->value && !number_of<std::size_t>(changes->below.front().key))
+      value.reset();
     if (in == Part::kTraining && value && value->is_string()) {
       if (key == "lengths" && (!changes || changes->below.empty())) return lengths_in(*value);
       if (key == "expert_load") value = read_json_file(noted_path(*value)).root();
@@ -245,6 +249,7 @@ class Copy {
     const Part part = reference               ? reference->part
                       : in != Part::kScenario ? in
                       : key == "teacher"      ? Part::kTeacher
+                      : key == "plan"         ? Part::kPlan
                       : key == "training"     ? Part::kTraining
                       : key == "capture"      ? Part::kCapture
                                               : Part::kPlain;
@@ -302,6 +307,26 @@ class Copy {
     return {.text = json_list(lengths), .holds_others = true};
   }
 
+  /// Adds the contents of the file `schedule` to the members of a plan, unless it has them already.
+  void add_schedule_rows(const JsonValue& schedule,
+                         std::vector<std::pair<std::string, Text>>& members) {
+    const std::string key = "\"schedule_rows\": ";
+    if (is_schedule_file(schedule.as_string().value_or("")) &&
+        std::ranges::none_of(members, [&](const auto& member) { return member.first == key; }))
+      members.emplace_back(
+          key, Text{schedule_rows_json(read_schedule_file(noted_path(schedule))), true});
+  }
+
+  /// Throws if `changes` give a field both a value without members, and a member.
+  static void require_object(const JsonValue& value, const FieldChanges& changes) {
+    if (!changes.value || value.is_object()) return;
+    for (const FieldChanges& inner : changes.below)
+      if (!value.is_array() || !number_of<std::size_t>(inner.key))
+        throw Error(ErrorKind::kUsage, changes.path + " = " + value.excerpt() + " and " +
+                                           changes.path + "." + inner.key +
+                                           " exclude each other; give one of them");
+  }
+
   /// Adds an explicit name to a scenario or Hugging Face config that has none. The name defaults to
   /// the file name, which is no longer available after inlining.
   static void add_name(const JsonValue& value, Part part,
@@ -319,44 +344,6 @@ class Copy {
   bool keeps_names_;
 };
 
-/// Returns whether the scenario's measurements remain valid after the override `change`. This holds
-/// for overrides that do not affect how a step executes, such as the run length, prices and the
-/// simulator's cost parameters.
-bool keeps_measured_run(const FieldChanges& change, const JsonValue& root, const Library& library) {
-  if (change.key != "stack") {
-    const FieldRow<Scenario>* const row = find_field(scenario_fields(), change.key);
-    return row && (row->spec.effects & kBesideTheRun);
-  }
-  if (std::ranges::any_of(change.below, [](const FieldChanges& part) {
-        return part.key != "costs" && part.key != "measured_runs";
-      }))
-    return false;
-  if (!change.value) return true;
-  const auto stack = change.value->as_string();
-  if (!stack) return false;
-  const Framework now = load_stack(*stack, library).software.framework;
-  const Framework before = read_open_scenario_files(root, library).scenario.software.framework;
-  return now == before ||
-         // Also accept a stack file that names no framework, because a fitted stack may omit it.
-         (now == Framework::kAny && is_path(*stack));
-}
-
-/// Parses the overrides `given` for the scenario `root`. If they invalidate the scenario's
-/// "measured" object, adds an override that removes the object. That removal is skipped if `given`
-/// itself sets fields of "measured".
-FieldChanges changes_of_scenario(const JsonValue& root, const Library& library,
-                                 std::span<const std::string> given) {
-  FieldChanges changes = read_changes(given);
-  if (!root.member("measured") ||
-      std::ranges::find(changes.below, "measured", &FieldChanges::key) != changes.below.end())
-    return changes;
-  if (!std::ranges::all_of(changes.below, [&](const FieldChanges& change) {
-        return keeps_measured_run(change, root, library);
-      }))
-    changes.at("measured").value = parse_json_or_text("null");
-  return changes;
-}
-
 }  // namespace
 
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
@@ -373,6 +360,12 @@ std::string changed_scenario_text(const std::string& name_or_path, const Library
   const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
   std::vector<UsedFile> files;
   return Copy(library, files, true).scenario(root, changes_of_scenario(root, library, changes));
+}
+
+Changes changes_to_save(const std::string& name_or_path, const Library& library, Changes changes) {
+  const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
+  drop_outdated("published", root, library, changes);
+  return changes;
 }
 
 }  // namespace stepcast

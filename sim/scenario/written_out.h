@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -35,8 +36,8 @@ struct InlinedScenario {
 ///   stack.gemm_efficiency=0.9   (short for stack.costs.gemm_efficiency)
 ///
 /// Names and values are validated only when the document is loaded. The scenario's stored
-/// prediction ("quote") is removed. Its "measured" object is removed if the overrides invalidate
-/// the measurements. Throws Error(kUsage) for a malformed override, and the errors of
+/// prediction ("quote") is removed. "measured" and "rl.measured" are removed if the overrides
+/// invalidate them. Throws Error(kUsage) for a malformed override, and the errors of
 /// load_scenario() for unreadable files.
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
@@ -45,5 +46,9 @@ InlinedScenario write_out(const std::string& name_or_path, const Library& librar
 /// file that no override changes stays a reference by name, whereas write_out() inlines it.
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes);
+
+/// Returns the overrides with which to save the scenario as a user's file. Its "published" figures
+/// then count as measurements of that file's run, so they are removed if `changes` invalidate them.
+Changes changes_to_save(const std::string& name_or_path, const Library& library, Changes changes);
 
 }  // namespace stepcast

@@ -13,6 +13,7 @@
 #include "sim/base/words.h"
 #include "sim/offers/cluster_plans.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/training_changes.h"
 #include "sim/stragglers/slow_part.h"
@@ -147,7 +148,7 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
     else if (name == kNvlinkDomain)
       variant.nvlink_domain = values[f];
     else
-      (change.starts_with("topology.") ? of_network : changes).push_back(change);
+      (Override(change).is_inside("topology") ? of_network : changes).push_back(change);
   }
   if (of_network.empty() && variant.kind == nullptr && variant.nvlink_domain.empty())
     return {std::move(changes)};

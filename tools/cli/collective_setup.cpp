@@ -6,6 +6,7 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/written_out.h"
 
@@ -50,7 +51,7 @@ std::vector<NetworkProfile> further_networks(const CollectiveSetup& setup,
 /// Returns the JSON of the topology after --set.
 JsonValue changed_topology(const CollectiveArguments& arguments, const Library& library) {
   for (const std::string& change : arguments.changes)
-    if (!change.starts_with("topology."))
+    if (!Override(change).is_inside("topology"))
       throw Error(ErrorKind::kUsage, "--set " + change +
                                          ": must name a field of the topology, such as "
                                          "topology.node.nics=1");

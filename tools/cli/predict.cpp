@@ -42,6 +42,11 @@ struct PredictArguments : OutputArguments {
   VerdictArguments verdict;
 
   bool varies_step() const { return !slow.empty() || !jitter.empty(); }
+  /// Returns a given flag that changes the step time but is no field of a scenario, or "".
+  std::string flag_outside_scenario() const {
+    if (varies_step()) return slow.empty() ? "--jitter" : "--slow";
+    return simulation.fidelity == SimulationArguments().fidelity ? "" : "--fidelity";
+  }
 };
 
 /// A job that `has_run` is predicted even if it does not seem to fit.
@@ -235,12 +240,22 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   if (gap && !is_about_run(shown)) more.emplace_back("faster plan", plan_gap_text(*gap));
   const int code = arguments.verdict.exit_code(runs, source.notes.all());
   const OutputArguments outputs = outputs_after_check(arguments, code);
-  outputs.write_step(job, prediction);
+  outputs.write_step(prediction);
+  const std::string unsaved = arguments.flag_outside_scenario();
+  if (!unsaved.empty() && !(outputs.output + outputs.quote).empty())
+    print_note(warning_note(
+        "option_not_saved",
+        "a scenario cannot hold " + unsaved +
+            ", so the saved one predicts the step without it; repeat the option with that file",
+        {{"option", unsaved}}));
+  if (!outputs.quote.empty())
+    outputs.freeze(job, unsaved.empty() ? report.step_time : predict(even).report.step_time);
   if (!arguments.page.empty())
     write_output(arguments.page, report_page(scenario, prediction, slow.options, more, shown));
   if (!arguments.csv.empty()) write_output(arguments.csv, step_csv(scenario, report));
   const std::string remark =
-      quote_remark(source.scenario, library, source.changes, report.step_time);
+      unsaved.empty() ? quote_remark(source.scenario, library, source.changes, report.step_time)
+                      : "";
   if (arguments.json) {
     if (!remark.empty()) print_note(source_note("snapshot", remark, {{"file", source.scenario}}));
     print(report_json(scenario, prediction.job, prediction.simulation, as_simulated,

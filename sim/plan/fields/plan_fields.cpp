@@ -5,6 +5,7 @@
 #include "sim/base/fields/name_list.h"
 #include "sim/base/nearest_name.h"
 #include "sim/plan/fields/plan_objects.h"
+#include "sim/plan/listed_schedule.h"
 #include "sim/plan/rank_grid.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
@@ -76,6 +77,22 @@ std::string offload_modules_json(const Plan& plan) {
   for (const OffloadModule& row : offload_module_table())
     if (plan.replicas.offload_modules.contains(row.submodule)) names.emplace_back(row.name);
   return json_list(names, true);
+}
+
+void read_schedule_rows(const JsonValue& value, Problems& problems, Plan& plan) {
+  if (!is_schedule_file(plan.schedule)) return;
+  std::string text;
+  for (const JsonValue& row : value.elements()) text += json_or_text(row) + "\n";
+  try {
+    field_access::to_change(plan.stages).schedule =
+        std::make_shared<const ListedSchedule>(read_schedule(plan.schedule, text));
+  } catch (const Error& error) {
+    problems.add(value.problem(std::string(": ") + error.what()));
+  }
+}
+std::string listed_rows_json(const Plan& plan) {
+  const auto& listed = field_access::to_read(plan.stages).schedule;
+  return listed ? schedule_rows_json(*listed) : "";
 }
 
 /// The fields of a plan. Their order is visible in reports, because to_text() prints them in this
@@ -173,6 +190,14 @@ constexpr FieldRow<Plan> kPlanFields[] = {
         "`dualpipe_v`, `dualpipe` (`stepcast list schedules`), or the path of a CSV file")
         .searched(kNoCachedResult)
         .summarized([](const Plan& plan) { return plan.pp > 1 ? ", " + plan.schedule : ""; }),
+    custom_field<Plan>("schedule_rows",
+                       "The rows of the CSV file of `schedule`, which is then not read. `-o` and "
+                       "`--freeze` write them",
+                       R"({"type": "array", "items": {"type": "string"}})", read_schedule_rows,
+                       listed_rows_json)
+        .only_with("a CSV file as the schedule",
+                   [](const Plan& plan) { return is_schedule_file(plan.schedule); })
+        .summarized(not_in_summary),
     stages<&StagePlan::microbatch_group_size>("microbatch_group_size",
                                               "With `interleaved`, the microbatches that pass "
                                               "through one chunk before the next chunk runs")

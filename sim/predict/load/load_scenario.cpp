@@ -114,13 +114,13 @@ void require_free_of_cluster(const JsonValue& scenario) {
 /// scenario's published measurements no longer apply. Returns false if they also set `published`.
 bool is_another_run(std::span<const std::string> changes) {
   const auto touch = [&](std::string_view field) {
-    return std::ranges::any_of(
-        changes, [&](const std::string& change) { return change.starts_with(field); });
+    return std::ranges::any_of(changes, overrides_within(field));
   };
   const auto changes_workload = [&](const FieldRow<Scenario>& row) {
     return (row.spec.effects & kOfTheWorkload) && touch(row.spec.key);
   };
-  return (touch("topology=") || std::ranges::any_of(scenario_fields(), changes_workload)) &&
+  return (value_set({changes.begin(), changes.end()}, "topology") ||
+          std::ranges::any_of(scenario_fields(), changes_workload)) &&
          !touch("published");
 }
 
@@ -223,7 +223,7 @@ Topology load_changed_topology(const std::string& name_or_path, const Library& l
   if (changes.empty()) return load_topology(name_or_path, library);
   std::vector<std::string> all = {"topology=" + name_or_path};
   for (const std::string& change : changes)
-    all.push_back(change.starts_with("topology.") ? change : "topology." + change);
+    all.push_back(Override(change).is_inside("topology") ? change : "topology." + change);
   return read_changed("{}", library, all, [&](const JsonValue& root) {
     Problems problems;
     Topology topology = References(library, problems).topology(*root.member("topology"));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/overrides.h"
 
 namespace stepcast {
 namespace {
@@ -15,8 +16,8 @@ std::string scenario_path(std::string_view path) { return "topology." + std::str
 bool has_override(const std::vector<std::string>& changes, std::string_view path) {
   const std::string field = scenario_path(path) + ".";
   return std::ranges::any_of(changes, [&](const std::string& change) {
-    return change.starts_with("topology.") &&
-           field.starts_with(change.substr(0, change.find('=')) + ".");
+    const Override one(change);
+    return one.is_inside("topology") && field.starts_with(one.path + ".");
   });
 }
 

@@ -7,7 +7,6 @@
 #include "sim/base/named_by.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/text_wrap.h"
-#include "sim/base/words.h"
 #include "sim/question/measurements.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/spellings.h"
@@ -88,7 +87,7 @@ class TypedWords {
 std::int64_t largest_count(const std::string& text) {
   std::int64_t largest = 0;
   for (const std::string& count : split_at(text, ","))
-    largest = std::max(largest, number_of<std::int64_t>(count).value_or(0));
+    largest = std::max(largest, number_set({"num_gpus=" + count}, "num_gpus", 0));
   return largest;
 }
 

@@ -64,6 +64,38 @@ std::string option_advice(const Command& command, const std::string& name) {
   return meant ? "did you mean " + *meant + "?" : "";
 }
 
+/// An option with a list takes all words up to the next option, and so also the scenario in
+/// `predict --set plan.tp=2 job.json`. Moves such a scenario before the options.
+void move_scenario_first(std::vector<std::string>& words, const Command& command) {
+  const auto& options = command.options.all();
+  if (options.empty() || options.front().names != "scenario") return;
+  const bool has_model = std::ranges::any_of(words, [](const std::string& word) {
+    return is_listed(word, "--model --model=* model=* --set=model=*");
+  });
+  auto scenario = words.end();
+  for (auto word = words.begin() + 2; word != words.end();) {
+    const Option* const option = option_named(command, word->substr(0, word->find('=')));
+    if (option == nullptr) return;  // The scenario is in its place, or the parser has an error.
+    const bool has_value = word++->find('=') != std::string::npos;
+    if (option->is_flag()) continue;
+    if (!has_value && word != words.end() && !(option->bare_value && word->starts_with("--")))
+      ++word;
+    const auto more = word;
+    if (std::holds_alternative<std::vector<std::string>*>(option->target))
+      word = std::find_if(word, words.end(),
+                          [](const std::string& next) { return next.starts_with('-'); });
+    if (word == more) continue;
+    // Beside --model a scenario is optional, so it must differ from the values of the option.
+    const std::string& last = word[-1];
+    const bool takes_assignments = is_listed(option->names, "--set --slow --vary");
+    if (takes_assignments ? last.starts_with('{') || last.find('=') == std::string::npos
+                          : !has_model && (scenario == words.end() || word == words.end()))
+      scenario = word - 1;
+    if (takes_assignments && scenario == word - 1) break;
+  }
+  if (scenario != words.end()) std::rotate(words.begin() + 2, scenario, scenario + 1);
+}
+
 }  // namespace
 
 std::vector<std::string> respelled(std::vector<std::string> words,
@@ -89,6 +121,7 @@ std::vector<std::string> respelled(std::vector<std::string> words,
     if (option) *word = name + value;
     waiting = option && !option->is_flag() && (value.empty() || option->repeats) ? option : nullptr;
   }
+  move_scenario_first(words, *command);
   spell_out_cluster(words, *command);
   return words;
 }

@@ -86,16 +86,22 @@ LaunchOptions OutputArguments::launch_options(const Workload& workload,
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
   const ScenarioSource& source = job.source();
   if (!output.empty())
-    write_output(output, changed_scenario_text(source.scenario, job.library(), source.changes));
+    write_output(output, changed_scenario_text(
+                             source.scenario, job.library(),
+                             changes_to_save(source.scenario, job.library(), source.changes)));
   if (launch) write_output("-", job.launch_script(launch_options));
 }
 
-void OutputArguments::write_step(const Workload& job, const Prediction& prediction) const {
+void OutputArguments::write_step(const Prediction& prediction) const {
   if (!trace.empty()) write_trace(prediction, trace, trace_all);
   if (!tensorboard.empty()) write_events(prediction, tensorboard);
-  if (!quote.empty())
-    write_output(quote, quotation(job.source().scenario, job.library(), job.source().changes,
-                                  prediction.report.step_time));
+}
+
+void OutputArguments::freeze(const Workload& job, Seconds step_time) const {
+  const ScenarioSource& source = job.source();
+  write_output(
+      quote, quotation(source.scenario, job.library(),
+                       changes_to_save(source.scenario, job.library(), source.changes), step_time));
 }
 
 Workload with_tokens(const Workload& job, std::optional<double> tokens) {

@@ -38,8 +38,10 @@ struct OutputArguments : FormatArguments {
   /// Writes the scenario of `job` if -o is given, and prints its launch script if --launch is
   /// given.
   void save(const Workload& job, const LaunchOptions& launch_options) const;
-  /// Writes the files that --trace, --tensorboard and --freeze request for a prediction of `job`.
-  void write_step(const Workload& job, const Prediction& prediction) const;
+  /// Writes the files that --trace and --tensorboard request.
+  void write_step(const Prediction& prediction) const;
+  /// Writes the snapshot of --freeze. `step_time` is what `job` predicts without further flags.
+  void freeze(const Workload& job, Seconds step_time) const;
 };
 
 /// Returns `job` with the length of its training run set to `tokens`, or unchanged if `tokens` is

@@ -174,7 +174,7 @@ constexpr FieldFlag kPlanFlags[] = {
                 "the same as --recompute none"),
 };
 
-bool is_plan_change(const std::string& change) { return change.starts_with("plan."); }
+bool is_plan_change(const std::string& change) { return Override(change).is_inside("plan"); }
 
 bool is_fine_tuning(const Changes& changes) {
   return std::ranges::any_of(kFineTuningFlags, [&](const FieldFlag& flag) {
@@ -373,12 +373,12 @@ ScenarioArguments ScenarioArguments::with_default_topology(const std::string& na
 }
 
 bool ScenarioArguments::sets(const std::string& path) const {
-  return value_set(changes_of_flags(), path) || value_set(spelled_out(question_.sets), path);
+  return value_set(changes_of_flags(), path) || value_set(question_.sets, path);
 }
 
 bool ScenarioArguments::changes_cluster() const {
   const auto is_of_cluster = [](const std::string& change) {
-    return is_listed(change.substr(0, change.find_first_of(".=[")),
+    return is_listed(Override(change).section(),
                      "topology prices placement device_profile network_profile");
   };
   return !question_.measured.empty() || !network_.empty() || gpus_per_node_ > 0 ||
@@ -435,7 +435,7 @@ std::string ScenarioArguments::topology_for(const std::string& flag, const Libra
     throw Error(ErrorKind::kUsage, flag + " needs one cluster; add --topology");
   Changes changes = changes_of_flags();
   changes.insert(changes.end(), question_.sets.begin(), question_.sets.end());
-  std::erase_if(changes, [](const std::string& change) { return !change.starts_with("topology"); });
+  std::erase_if(changes, std::not_fn(overrides_within("topology")));
   return topology_argument({name().empty() ? "{}" : name(), changes}, library);
 }
 

@@ -288,7 +288,8 @@ void SearchArguments::write_selected(const Workload& job,
     SimulateOptions options;
     options.spans = !trace.empty();
     const Prediction prediction = predict(run.scenario(), options);
-    write_step(run, prediction);
+    write_step(prediction);
+    if (!quote.empty()) freeze(run, prediction.report.step_time);
     if (memory && !json) print("\n" + peak_table(prediction.report));
   }
   save(run, launch_options);

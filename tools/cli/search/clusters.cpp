@@ -21,6 +21,7 @@
 #include "sim/offers/run_pricing.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/gpus/gpu_catalog.h"
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/resolve.h"
 #include "sim/topology/device_labels.h"
 #include "tools/cli/capture/recapture.h"
@@ -289,7 +290,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
           .source(library, gpus);
   for (Note& warning : warnings) source.notes.add(std::move(warning));
   for (const std::string& change : source.changes)
-    if (!question.keeps_topology && change.starts_with("topology."))
+    if (!question.keeps_topology && Override(change).is_inside("topology"))
       throw Error(
           ErrorKind::kUsage,
           "--set " + change +

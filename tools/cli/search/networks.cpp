@@ -7,6 +7,7 @@
 #include "sim/html/pages/fabrics_page.h"
 #include "sim/offers/fabric_text.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/references.h"
 #include "sim/study/varied_networks.h"
 #include "tools/cli/commands.h"
@@ -99,7 +100,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
   const std::vector<std::string>& names = arguments.topologies;
   const Workload workload = compared_workload(arguments, library);
   for (const std::string& change : workload.source().changes)
-    if (!names.empty() && change.starts_with("topology."))
+    if (!names.empty() && Override(change).is_inside("topology"))
       throw Error(ErrorKind::kUsage,
                   "--set " + change +
                       ": the compared topologies would ignore it; give it to --vary instead");

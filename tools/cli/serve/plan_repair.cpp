@@ -247,6 +247,9 @@ class PlanRepair {
     std::map<std::string, JsonValue> values = edited_;
     for (const auto& [path, text] : followed)
       values.insert_or_assign(path, parse_json_or_text(text));
+    if (values.contains("plan.schedule") &&
+        values.at("plan.schedule").as_string() != first_.schedule)
+      values.erase("plan.schedule_rows");
     JsonWriter json(JsonWriter::Layout::kOneLine);
     json.begin_object();
     for (const auto& [path, value] : values) {
@@ -258,8 +261,6 @@ class PlanRepair {
     Problems problems;
     Plan& plan = scenario_.plan;
     plan = read_plan(parse_json(json.text(), "plan").root(), problems);
-    if (first_.stages && first_.stages->schedule && plan.schedule == first_.schedule)
-      field_access::to_change(plan.stages).schedule = first_.stages->schedule;
     scenario_.traits.stage_balance = plan.stage_balance.value_or(stack_balance_);
     scenario_.num_gpus = std::max<std::int64_t>(values.at("num_gpus").as_integer().value_or(1), 1);
     take_node_of_experts(scenario_);
@@ -333,7 +334,8 @@ class PlanRepair {
   /// The plan fields that a repair never removes, since a reset to the default would be a large
   /// change. A repair may still set them to other values, except for `recompute`.
   static constexpr std::string_view kNeverRemoved =
-      "tp pp cp ep micro_batch_size schedule virtual_stages offload zero_stage recompute";
+      "tp pp cp ep micro_batch_size schedule schedule_rows virtual_stages offload zero_stage "
+      "recompute";
 
   Scenario scenario_;  ///< holds the plan and the GPU count of the last candidate tried
   const Plan first_;   ///< the plan before the edits

@@ -25,7 +25,7 @@ function planValues(result) {
   if (!result.ok) return null;
   const { plan, topology, capture } = JSON.parse(result.scenario);
   const { num_gpus, global_batch_size, seq_len, precision } = JSON.parse(result.output);
-  const { dp, ...settings } = plan ?? {};
+  const { dp, schedule_rows, ...settings } = plan ?? {};
   return { ...planDefaults, ...settings, num_gpus, global_batch_size, seq_len, precision,
            nic_bandwidth: topology.node?.nic_bandwidth, is_captured: Boolean(capture),
            node_gpus: topology.node?.gpus, most_gpus: topology.num_nodes * topology.node?.gpus };
