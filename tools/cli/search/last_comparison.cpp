@@ -8,6 +8,7 @@
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offers_text.h"
 #include "sim/offers/repricing.h"
+#include "tools/cli/serve/page_arguments.h"
 
 namespace stepcast::cli {
 namespace {
@@ -29,13 +30,9 @@ Offer offer_at_price(Offer offer, const JsonValue& price) {
     listed.max_gpus = offer.max_gpus;
     return listed;
   }
-  const double usd = price.as_number().value_or(0);
-  if (usd <= 0 || usd >= 1e6)
-    throw Error(ErrorKind::kInput, "The price of " + offer.name + " is " + price.excerpt() +
-                                       ". Enter USD per GPU hour above 0 and below 1 million.");
   // Record quotes.csv as the price's source, so that the result matches a new search from the web
   // page, which passes its prices in a file of that name.
-  set_quoted_price(offer, DollarsPerHour(usd), "quotes.csv");
+  set_quoted_price(offer, DollarsPerHour(quoted_price(offer.name, price)), "quotes.csv");
   return offer;
 }
 

@@ -3,10 +3,13 @@
 #include <algorithm>
 #include <iterator>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
+#include "sim/scenario/overrides.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/serve/page_names.h"
 
@@ -17,25 +20,52 @@ constexpr std::string_view kPageSwitches = "lora qlora packing dpo ignore-memory
 constexpr std::string_view kPageFlags =
     "tokens samples epochs mean-length lora-r seq-len global-batch-size precision optimizer gpus "
     "price deadline budget confidence within prompts samples-per-prompt prompt-length "
-    "response-length max-response-length rl-steps generation-gpus vendor networks row "
+    "response-length max-response-length rl-steps generation-gpus vendor row "
     "setup-time min-rental value-per-day";
-/// The scenario fields that the web page may override; each is passed to --set. A "set." prefix is
-/// removed first, so "set.topology" becomes `--set topology=VALUE`.
+/// The scenario fields that the web page may pass to --set, besides those of the plan.
 constexpr std::string_view kPagePaths =
-    "num_gpus plan plan.* set.topology topology.node.nic_bandwidth prices.price_per_gpu_hour "
+    "num_gpus plan topology.node.nic_bandwidth prices.price_per_gpu_hour "
     "training.global_batch_size training.seq_len training.precision training.loss "
-    "training.batching training.optimizer training.master_weights training.gradient_dtype "
-    "training.adapters.upcast_frozen rl.generation.* rl.offload rl.*token_budget "
-    "rl.log_prob_micro_batch_size rl.measured topology.network_hardware.*_price";
+    "training.batching training.optimizer";
+/// The prices of network parts, which the form takes in USD.
+constexpr std::string_view kPartPrices = "topology.network_hardware.*_price";
 constexpr std::string_view kPageNetworkFields =
     "vary.oversubscription vary.routing vary.nic_bandwidth vary.nvlink_domain";
+
+/// Returns whether the page may override the field `name`. It must be spelled as its path, since
+/// the rules below know it by no other name.
+bool is_page_path(const std::string& name) {
+  const std::vector<std::string> keys = split_at(name, ".");
+  if (keys.empty() || Override(name + "=").path != name) return false;
+  return is_listed(name, kPagePaths) || is_listed(name, kPartPrices) ||
+         (keys.size() > 1 && keys[0] == "plan" && find_field(plan_fields(), keys[1]) != nullptr);
+}
 
 /// Returns whether `value` is a comma-separated list of plain names, which --topology, --topologies
 /// and --stack look up in the library and never treat as file paths.
 bool is_library_name(const std::string& value) {
   const std::vector<std::string> names = split_at(value, ",");
-  return !names.empty() && std::ranges::all_of(names, is_short_plain_value) &&
-         std::ranges::none_of(names, is_path);
+  return !names.empty() && std::ranges::all_of(names, [](const std::string& name) {
+    return is_short_plain_value(name) &&
+           !is_path(value_set({"stack=" + name}, "stack").value_or(""));
+  });
+}
+
+std::string in_dollars(const std::string& amount) {
+  return std::string(without_currency(amount)) + " USD";
+}
+
+/// Returns the value of --networks. The page separates the networks by semicolons, because a price
+/// may have commas.
+std::string networks_value(const std::string& text) {
+  std::string list;
+  for (std::string network : split_at(text, ";")) {
+    if (const std::size_t price = network.find('=') + 1; price > 0)
+      network = network.substr(0, price).append(
+          without_currency(typed_money(in_dollars(network.substr(price)))));
+    list += (list.empty() ? "" : ",") + network;
+  }
+  return list;
 }
 
 /// Returns whether `name` is a built-in pipeline schedule. stepcast would open any other name as a
@@ -55,21 +85,23 @@ bool is_self_contained_plan(const std::string& text) {
 
 /// Validates the value `text` of the form field `name`. Returns the reason for rejecting it, or ""
 /// if it is allowed.
-std::string broken_rule(const std::string& name, std::string text, const Library& library) {
+std::string broken_rule(const std::string& name, const std::string& text, const Library& library) {
   if (is_listed(name, kPageSwitches)) return text == "on" ? "" : "must be \"on\"";
   if (name == "model")
     return named_model(text, library).model.empty()
                ? "must be a name from `stepcast list`, a Hugging Face name or a size such as 20b"
                : "";
-  // Allow '=' in "networks", where it introduces a price, as in "ethernet=2.6M".
-  if (name == "networks") std::erase(text, '=');
-  if (is_listed(name, "topology set.topology topologies stack"))
+  if (name == "networks")
+    return std::ranges::all_of(split_at(text, ";="), is_short_plain_value)
+               ? ""
+               : "must be networks and their prices";
+  if (is_listed(name, "topology topologies stack"))
     return is_library_name(text) ? "" : "must be a name from `stepcast list`";
   if (name == "plan") return is_self_contained_plan(text) ? "" : "must not name a file";
   if (name == "plan.schedule" && text != "null")
     return is_shipped_schedule(text) ? "" : "must be a name from `stepcast list schedules`";
-  if (!is_short_plain_value(name) || !(is_listed(name, kPageFlags) || is_listed(name, kPagePaths) ||
-                                       is_listed(name, kPageNetworkFields)))
+  if (!is_short_plain_value(name) ||
+      !(is_listed(name, kPageFlags) || is_page_path(name) || is_listed(name, kPageNetworkFields)))
     return "cannot be set from the browser; use the command line";
   return is_short_plain_value(text) ? "" : "must be a positive number or a short name";
 }
@@ -82,8 +114,9 @@ std::vector<PageArgument> arguments_of_field(const std::string& name, const std:
   if (name == "model") return {{"--model"}, {named_model(text, library).model, text}};
   const std::string last = name.substr(name.find('.') + 1);
   if (is_listed(name, kPageNetworkFields)) return {{"--vary"}, {last + "=" + text}};
-  if (!is_listed(name, kPagePaths)) return {{"--" + name}, {text}};
-  return {{"--set"}, {(name.starts_with("set.") ? last : name) + "=" + text}};
+  if (name == "networks") return {{"--networks"}, {networks_value(text)}};
+  if (!is_page_path(name)) return {{"--" + name}, {text}};
+  return {{"--set"}, {name + "=" + (is_listed(name, kPartPrices) ? in_dollars(text) : text)}};
 }
 
 }  // namespace
@@ -107,17 +140,20 @@ std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library&
   return arguments;
 }
 
+double quoted_price(const std::string& cluster, const JsonValue& quote) {
+  const double price = hourly_price(json_or_text(quote)).value_or(0);
+  if (price > 0 && price < 1e6) return price;
+  throw Error(ErrorKind::kInput, "The price of " + cluster + " is " + quote.excerpt() +
+                                     ". Enter a price above 0 in USD per GPU hour, such as 2.10.");
+}
+
 std::string quotes_table(const JsonValue& quotes, const Library& library) {
   if (!quotes.is_object()) throw Error(ErrorKind::kInput, "quotes must be an object");
   std::string table = "name,topology,term,price,max_gpus\n";
   for (const std::string& name : quotes.keys()) {
-    const std::string text = quotes.member(name)->as_string().value_or("");
-    const double price = hourly_price(text).value_or(0);
     if (name.find(',') != std::string::npos || !is_library_name(name))
       throw Error(ErrorKind::kInput, name + " must be a name from `stepcast list`");
-    if (!(price > 0))
-      throw Error(ErrorKind::kInput, "The price of " + name + " is \"" + text +
-                                         "\". Enter USD per GPU-hour above 0, such as 2.10.");
+    const double price = quoted_price(name, *quotes.member(name));
     const std::int64_t most = load_topology(name, library).price_facts.rented_up_to.value_or(0);
     table += name + "," + name + ",on_demand," + number_text(price) + "," +
              (most > 0 ? std::to_string(most) : "") + "\n";

@@ -24,6 +24,10 @@ struct PageArgument {
 std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library& library,
                                          Problems& problems);
 
+/// Returns the price in USD per GPU hour that the user has typed for `cluster`. Throws
+/// Error(kInput).
+double quoted_price(const std::string& cluster, const JsonValue& quote);
+
 /// Converts prices by cluster, such as {"dgx-h100": "$2.10"}, to the CSV text for --offers. Each
 /// offer is capped at the largest GPU count that providers rent out for that cluster. Throws
 /// Error(kInput) for an invalid name or price.

@@ -7,9 +7,13 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
+#include "sim/base/fingerprint.h"
 #include "sim/base/json_list.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 #include "sim/interop/exporters/job_script.h"
+#include "sim/scenario/overrides.h"
 #include "tools/cli/serve/page_arguments.h"
 #include "tools/cli/serve/page_menus.h"
 #include "tools/cli/serve/page_names.h"
@@ -51,12 +55,10 @@ struct PageCommandLine {
     arguments.push_back(path);
     text += " " + shown;
   }
-  void add_file(const ChildCommand& child, const std::string& name) {
-    add_path(child.path(name), name);
-  }
-  void add_input(const ChildCommand& child, const std::string& name, const std::string& content) {
+  void add_input(const ChildCommand& child, const std::string& name, const std::string& content,
+                 const std::string& shown) {
     write_text_file_atomically(child.path(name), content);
-    add_file(child, name);
+    add_path(child.path(name), shown);
   }
 };
 
@@ -74,6 +76,15 @@ constexpr std::size_t kMaxKeptJobs = 256;
 /// The maximum number of finished search processes that stay alive to re-rank their results when
 /// the user changes a price. It is small because each process holds the memory of its search.
 constexpr std::size_t kMaxWaitingComparisons = 3;
+
+/// Returns the name under which a shown command writes the file `name`. The user may paste the
+/// command in any folder, so the name has a hash of what determines the file's `contents`.
+std::string name_to_paste(const std::filesystem::path& name, const std::string& contents) {
+  return unused_file_name(
+      name.stem().string() +
+          printed("-%06x", static_cast<unsigned>(fingerprint(contents) & 0xffffff)),
+      name.extension());
+}
 
 /// Returns whether the response to a search has a comparison of clusters.
 bool has_offer_comparison(const JsonValue& response) {
@@ -137,7 +148,7 @@ void PageSession::add_scenario(Fields& request, const ChildCommand& child, PageC
   if (after != 0) {
     const PageJob& earlier = job_with_scenario(after);
     const char* const file = earlier.action->saves_to;
-    line.add_input(child, file, earlier.child->read(file));
+    line.add_input(child, file, earlier.child->read(file), earlier.shown_file);
   } else if (is_served) {
     if (served_.name.empty())
       request.reject("served", "needs a scenario; start `stepcast serve SCENARIO`");
@@ -153,7 +164,7 @@ void PageSession::add_inputs(Fields& request, const ChildCommand& child, PageCom
   if (const std::string config = request.text("config", ""); !config.empty()) {
     require_self_contained_model(config);
     line.add({"--model"});
-    line.add_input(child, "config.json", config);
+    line.add_input(child, "config.json", config, "config.json");
   }
   if (const std::string measured = request.text("measured", ""); !measured.empty()) {
     line.add({"--measured"});
@@ -165,9 +176,10 @@ void PageSession::add_inputs(Fields& request, const ChildCommand& child, PageCom
     const std::string table = quotes_table(*quotes, library_);
     line.preparation = "printf '%s\\n'";
     for (const std::string& row : split_at(table, "\n")) line.preparation += " " + shell_word(row);
-    line.preparation += " > quotes.csv\n";
+    const std::string shown = name_to_paste("quotes.csv", table);
+    line.preparation += " > " + shown + "\n";
     line.add({"--offers"});
-    line.add_input(child, "quotes.csv", table);
+    line.add_input(child, "quotes.csv", table, shown);
   }
 }
 
@@ -180,9 +192,11 @@ void PageSession::start(const PageAction& action, Fields& request, JsonWriter& r
   if (const auto fields = request.child("fields"))
     for (const PageArgument& argument : page_arguments(*fields, library_, request.problems()))
       line.add(argument);
+  std::string shown_file;
   if (action.saves_to != nullptr) {
+    shown_file = name_to_paste(action.saves_to, line.text);
     line.add({action.saves_with});
-    line.add_file(*child, action.saves_to);
+    line.add_path(child->path(action.saves_to), shown_file);
   }
   if (action.prints_json) line.arguments.emplace_back("--json");
   if (request.boolean("report", false))
@@ -191,7 +205,7 @@ void PageSession::start(const PageAction& action, Fields& request, JsonWriter& r
   request.problems().raise_if_any();
   make_space_for_job();
   child->start(line.arguments);
-  jobs_[requests_] = {&action, std::move(child), requests_};
+  jobs_[requests_] = {&action, std::move(child), shown_file, requests_};
   response.member("job", requests_);
   response.member("command", line.preparation + line.text);
 }
@@ -230,7 +244,8 @@ void PageSession::repair(Fields& request, JsonWriter& response) {
   request.problems().raise_if_any();
   std::vector<PlanEdit> edits;
   for (const std::string& path : fields->keys())
-    edits.push_back({path, fields->member(path)->as_string().value_or("")});
+    edits.push_back(
+        {path, value_set({path + "=" + json_or_text(*fields->member(path))}, path).value_or("")});
   const PageJob& first = job_with_scenario(number);
   const RepairedPlan repaired =
       repair_plan(first.child->path(first.action->saves_to), edits, library_);
@@ -238,6 +253,7 @@ void PageSession::repair(Fields& request, JsonWriter& response) {
   response.begin_object();
   for (const auto& [path, value] : repaired.followed) response.member(path, value);
   response.end_object();
+  if (repaired.dp > 0) response.member("dp", std::to_string(repaired.dp));
   write_list(response, "idle_fields", repaired.idle_fields);
 }
 

@@ -6,7 +6,8 @@
 //   {"do": an action of kPageActions, ...}  -> {"job": 7, "command": "stepcast ..."}
 //   {"do": "poll" | "cancel", "job": 7}     -> {"progress": "..."} while the job runs, and then the
 //       response of `stepcast worker` with "messages" (standard error), "report" and "scenario"
-//   {"do": "repair", "job": 7, "fields"}    -> {"followed", "idle_fields"} (plan_repair.h) for
+//   {"do": "repair", "job": 7, "fields"}    -> {"followed", "dp", "idle_fields"} (plan_repair.h)
+//   for
 //       these edits of the scenario that the job has written
 //   {"do": "reprice", "job": 7, "prices"}   -> {"output", "report"} of the job's comparison of
 //       clusters at these prices (search/last_comparison.h), or {} if its process has ended
@@ -60,6 +61,7 @@ class PageSession {
   struct PageJob {
     const PageAction* action = nullptr;
     std::unique_ptr<ChildCommand> child;
+    std::string shown_file;  ///< the name of the saved scenario in the command that the page shows
     std::int64_t last_request = 0;
     bool is_finished = false;
   };

@@ -158,7 +158,7 @@ class PlanRepair {
   RepairedPlan run() {
     PlanSettings followed = edits_.empty() ? PlanSettings() : best_repair();
     apply(followed);
-    return {std::move(followed), idle_fields_of(scenario_)};
+    return {std::move(followed), idle_fields_of(scenario_), scenario_.plan.dp};
   }
 
  private:

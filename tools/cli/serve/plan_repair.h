@@ -6,6 +6,7 @@
 // nearest_feasible_plan() is not used, because the nearest valid plan often undoes the user's edit.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <string>
 #include <vector>
@@ -28,6 +29,7 @@ struct RepairedPlan {
   /// The paths of the plan fields that the editor need not show, such as "plan.schedule" without a
   /// pipeline.
   std::vector<std::string> idle_fields;
+  std::int64_t dp = 0;  ///< the data-parallel size that fills the GPUs; 0 if there is no plan
 };
 
 /// Applies `edits`, in the order the user made them, to the plan of the scenario file `file`, and

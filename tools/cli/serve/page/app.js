@@ -60,8 +60,8 @@ async function comparePlans(state, source, name, run) {
   const kept = state.getAll("plan"), shown = state.get("edit") ?? "", plans = [];
   const { signal } = work;
   for (const edits of new Set(["", ...kept, shown])) {
-    const { followed } = edits ? await repairOf(plans[0].result, edits) : NO_REPAIR;
-    const request = { ...source, do: "predict", fields: { ...source.fields, ...editFields(edits), ...followed } };
+    const { followed, dp } = edits ? await repairOf(plans[0].result, edits) : NO_REPAIR;
+    const request = { ...source, do: "predict", fields: { ...source.fields, ...editFields(edits), ...followed, "plan.dp": dp } };
     // Pass ignore-memory, so that the memory breakdown is available even for a plan that does not fit.
     const result = await run("Simulating the plan", { ...request, report: true, fields: { ...request.fields, "ignore-memory": "on" } });
     const repair = await repairOf(plans[0]?.result ?? result, edits);
@@ -123,10 +123,10 @@ async function resultsFor(state, view, run) {
   let search = await rankedSearch(activity, { ...asked, do: "search", report: true }, run);
   byId("views").hidden = !search.scenario;
   if (!search.scenario || view === "search") return [search];
-  const answer = JSON.parse(search.output), row = openedRow(search.rows, Number(state.get("row"))), fields = rowFields(answer, row);
-  if (!fields) search = await run("Saving this row", { ...asked, do: "search", fields: { ...asked.fields, row: String(row.row) } });
+  const [saved] = rowsOf(JSON.parse(search.output)), row = openedRow(search.rows, Number(state.get("row")));
+  if (row.row !== saved?.row) search = await run("Saving this row", { ...asked, do: "search", fields: { ...asked.fields, row: String(row.row) } });
   if (!search.scenario) return [search];
-  return [search, ...await planResults(state, view, { after: search.job, fields: { ...fields, ...priceField(row) } }, row, run)];
+  return [search, ...await planResults(state, view, { after: search.job, fields: priceField(row) }, row, run)];
 }
 
 function clearAnswer(state, view) {

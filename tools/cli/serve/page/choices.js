@@ -21,36 +21,7 @@ function openedRow(rows, number) {
            verdict: !isFirst ? "" : row.meets_limits === false ? "Closest" : "Recommended" };
 }
 
-// Returns whether two search result rows have the same setup time, and both pay only for the GPUs and hours that they
-// use. Only then can one row reuse the scenario saved for the other, because a scenario includes its row's setup time
-// and billing, which depend on the cluster and its size.
-function isRentedAlike(a, b) {
-  const paysAsUsed = (row) => row.paid_gpus === row.num_gpus && 3600 * row.paid_hours < 1.001 * row.run_time_s;
-  return a.setup_s === b.setup_s && paysAsUsed(a) && paysAsUsed(b);
-}
-
-// Returns the overrides that turn the scenario of the search's top row, which the search has saved, into the scenario
-// of `row`. Returns null if that is not possible and the search must run again with --row. The overrides omit plan.dp,
-// so that stepcast derives it from the GPU count and later edits need not update it.
-function rowFields(answer, row) {
-  const saved = answer.plans?.[0] ?? rowsOf(answer)[0] ?? {}, fields = {};
-  if (row.row === saved.row) return fields;
-  // The saved scenario may have memory-saving settings, such as a chunked loss, that `row` does not use. The page does
-  // not know their defaults and cannot undo them, so in that case return null.
-  const inheritsSavings = Object.keys(settingsOf(saved)).some(
-    (path) => path.startsWith("training.") && (row.row === answer.own?.row || !(path in settingsOf(row))));
-  if (!answer.plans || !row.plan || inheritsSavings || (isOffers(answer) && !isRentedAlike(saved, row))) return null;
-  if (row.topology !== saved.topology) fields["set.topology"] = row.topology;
-  fields.num_gpus = String(row.num_gpus);
-  if (typeof row.plan === "object" && !settingsOf(row).plan) {
-    fields.plan = JSON.stringify({ ...row.plan, dp: undefined });
-    if (row.global_batch_size) fields["training.global_batch_size"] = String(row.global_batch_size);
-  }
-  return { ...fields, ...settingsOf(row) };
-}
-
-const priceField = (row) => row.offer && (row.isRepriced || row.row > 1)
-  ? { "prices.price_per_gpu_hour": `${row.price_per_gpu_hour_usd} USD/h` } : {};
+const priceField = (row) => row.isRepriced ? { "prices.price_per_gpu_hour": `${row.price_per_gpu_hour_usd} USD/h` } : {};
 
 function openRow(number, view) {
   navigate({ row: number ?? [], view, plan: [], edit: [] });

@@ -29,10 +29,3 @@ function durationText(seconds) {
 }
 
 const priceText = (usd) => usd.toFixed(2);
-
-// Returns "2600000" for "$2.6M" or "2,600,000". Returns unrecognized text unchanged, so that stepcast reports the
-// error.
-function plainAmount(text) {
-  const [, digits, suffix] = text.replace(/[$\s]|USD|,(?=\d{3}\b)/g, "").match(/^(\d*\.?\d+)([kKM]?)$/) ?? [];
-  return digits ? String(Number(digits + ({ "": "", M: "e6" }[suffix] ?? "e3"))) : text;
-}

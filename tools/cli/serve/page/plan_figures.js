@@ -48,9 +48,10 @@ function planCells(result) {
   const memory = step.fit ? noteCell(step.fit, memoryText(step), { fits: "good", "does not fit": "bad" }[step.fit]) : noteCell("–");
   if (doesNotFit(step)) return [memory, noFigures("It cannot run, so it has no time and no cost.", 3, "")];
   const interval = `${withUnit(90, "%")}: ${threeDigits(step.step_time_low_s / unit[0])} to ${inUnit(step.step_time_high_s, unit)}`;
+  const cost = run?.owned_cost_usd ?? run?.rent_usd;
   return [memory, noteCell(inUnit(time, unit), interval),
           run ? noteCell(run.ends ? durationText(run.time_s) : "never ends") : noteCell("–", "no tokens given"),
-          run?.rent_usd ? noteCell(moneyText(run.rent_usd)) : noteCell("–", run?.ends ? "no price" : "")];
+          cost ? noteCell(moneyText(cost)) : noteCell("–", run?.ends ? "no price" : "")];
 }
 
 // Shows a table row for each of `plans`, which have `edits`, a `label` and a `result`. `shown` holds the edits of the

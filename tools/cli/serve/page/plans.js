@@ -35,7 +35,7 @@ const NO_REPAIR = { followed: {}, idle_fields: [] };
 const knownRepairs = new Map();
 
 // Asks the server to apply `edits` to the plan of the prediction `first`. Returns `followed`, the other changes needed
-// to keep the plan valid, and `idle_fields`, the fields that do not apply to the plan.
+// to keep the plan valid, its `dp`, and `idle_fields`, the fields that do not apply to the plan.
 async function repairOf(first, edits) {
   if (!first.ok) return NO_REPAIR;
   const key = `${first.job} ${edits}`;
@@ -97,8 +97,7 @@ function remedyButton(remedy) {
 }
 
 editor.onchange = ({ target }) => {
-  const value = target.value.trim().replace(/^(\d+)k$/i, (_, digits) => 1024 * digits);
-  if (target.reportValidity()) editPlan([[target.name, target.checked ? "" : value]]);
+  if (target.reportValidity()) editPlan([[target.name, target.checked ? "" : target.value.trim()]]);
 };
 editor.onsubmit = (event) => event.preventDefault();
 byId("keep-plan").onclick = () => navigate({ plan: [...currentState().getAll("plan"), currentState().get("edit")] });

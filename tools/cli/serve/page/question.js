@@ -122,14 +122,13 @@ function updateQuestion() {
   for (const picker of pickers) picker.showValue();
 }
 
-// Returns the value of --networks, such as "infiniband,ethernet=2600000".
+// Returns the networks with their quotes, such as "infiniband;ethernet=$2.6M".
 const networksField = (state) => state.getAll("networks").map(
-  (name) => state.get(`quote.${name}`) ? `${name}=${plainAmount(state.get(`quote.${name}`))}` : name).join(",");
+  (name) => state.get(`quote.${name}`) ? `${name}=${state.get(`quote.${name}`)}` : name).join(";");
 
 // Returns the name and the value with which a control appears in a request.
 function requestField([name, value]) {
-  if (name.endsWith("_price")) return [`topology.network_hardware.${name}`, `${plainAmount(value)} USD`];
-  if (name === "value-per-day") return [name, plainAmount(value)];
+  if (name.endsWith("_price")) return [`topology.network_hardware.${name}`, value];
   return [name, name.startsWith("vary.") ? value.replaceAll(" ", "") : value];
 }
 

@@ -5,18 +5,16 @@ const shippedClusters = new Map();
 
 const quotesIn = (state, key) => new Map(state.getAll(key).map((quote) => quote.split(/=(.*)/s, 2)));
 const quoteTexts = () => [...quotes].map((quote) => quote.join("="));
-const quoteValue = (text) => /^\$?\d{0,6}(\.\d*)?$/.test(text) && Number(text.replace("$", "")) || 0;
 const priceInputs = () => [...document.querySelectorAll("[data-cluster]")];
 
 // Handles typing in a price field. Clearing the field restores the cluster's list price.
 function takeQuote(event) {
   event.stopPropagation();  // Keep the form's input handler from marking the results as stale.
-  const { cluster } = event.target.dataset, text = event.target.value.trim(), isValid = text === "" || quoteValue(text) > 0;
+  const { cluster } = event.target.dataset, text = event.target.value.trim();
   for (const input of priceInputs().filter(({ dataset }) => dataset.cluster === cluster)) {
     if (input !== event.target) input.value = text;
-    input.setCustomValidity(isValid ? "" : "Enter a price above 0, such as 2.10.");
+    input.setCustomValidity("");
   }
-  if (!isValid) return;
   if (text) quotes.set(cluster, text);
   else quotes.delete(cluster);
   // If the results have no row for this cluster, mark them as stale, since only a new search can rank the cluster.
@@ -38,7 +36,7 @@ function addQuoteFields(clusters) {
 
 function fillQuotes(state) {
   quotes.clear();
-  for (const [cluster, text] of quotesIn(state, "quote")) if (quoteValue(text) > 0) quotes.set(cluster, text);
+  for (const [cluster, text] of quotesIn(state, "quote")) if (text) quotes.set(cluster, text);
   for (const input of byId("quotes").querySelectorAll("input")) {
     input.value = quotes.get(input.dataset.cluster) ?? "";
     input.setCustomValidity("");

@@ -11,9 +11,8 @@ const clusterOf = (answer, row) => answer.offers.find(({ name }) => name === row
 function changedPrices(answer) {
   const searched = quotesIn(currentState(), "searched"), prices = {};
   for (const row of rowsOf(answer)) {
-    const cluster = clusterOf(answer, row), quote = quotes.has(cluster) ? quoteValue(quotes.get(cluster)) : null;
-    const price = quote ?? (searched.has(cluster) && shippedClusters.get(cluster)?.price);
-    if (price && price !== row.price_per_gpu_hour_usd) prices[cluster] = quote;
+    const cluster = clusterOf(answer, row), quote = quotes.get(cluster);
+    if (quote !== searched.get(cluster) && (quote || shippedClusters.get(cluster)?.price)) prices[cluster] = quote ?? null;
   }
   return prices;
 }
@@ -38,10 +37,16 @@ async function atQuotes(search) {
 async function showPrices() {
   const signal = restartWork();
   byId("answer").ariaBusy = "true";
-  const result = await atQuotes(shownOffers.search).catch(() => null);
+  const result = await atQuotes(shownOffers.search).catch((error) => ({ error }));
   if (signal.aborted) return;
-  if (!result) return refresh();
-  const typing = document.activeElement, top = typing.getBoundingClientRect().top;
+  const typing = document.activeElement;
+  if (result?.error && priceInputs().includes(typing)) {
+    typing.setCustomValidity(result.error.message);
+    return setBusy(false, result.error.message);
+  }
+  if (!result || result.error) return refresh();
+  for (const input of priceInputs()) input.setCustomValidity("");
+  const top = typing.getBoundingClientRect().top;
   fillReport(byId("report"), result);
   fitTables();
   typing.focus({ preventScroll: true });
