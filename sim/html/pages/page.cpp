@@ -157,6 +157,7 @@ void Page::long_table(const std::string& label, const TableRow& header,
 void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
                 const std::string& axis, double limit) {
   const int length = kDrawingWidth - kNameWidth - 30;
+  const double most = limit > 0 ? 100 / limit : 100;
   std::string shapes, title;
   int y = 0;
   for (const auto& [name, parts] : rows) {
@@ -170,7 +171,7 @@ void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>&
           printed(
               "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>",
               x, y + 2, width, kRowHeight - 5, part.colour % kPageColours) +
-          xml_escaped(part.name) + printed(", %.1f %%</title></rect>\n", 100 * part.share);
+          xml_escaped(part.name) + printed(", %.1f %%</title></rect>\n", most * part.share);
       x += width;
     }
     y += kRowHeight;
@@ -180,7 +181,6 @@ void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>&
     shapes +=
         printed("<line class=\"limit\" x1=\"%.1f\" x2=\"%.1f\" y1=\"0\" y2=\"%d\"/>\n", x, x, y);
   }
-  const double most = limit > 0 ? 100 / limit : 100;
   for (const double tick : round_ticks(0, most, 6))
     if (tick <= most)
       shapes += centered_label(kNameWidth + tick / most * length, y + 16, printed("%g %%", tick));

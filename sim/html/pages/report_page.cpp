@@ -183,9 +183,10 @@ void add_whole_run(Page& page, const Scenario& scenario, const Report& report) {
         "The run never ends: failures are too frequent for it to reach the next checkpoint.");
   if (std::isfinite(run.between_failures.value())) add_goodput(page, scenario.run, run);
   const Dollars money = money_of_training(scenario, report);
-  const Share parts[] = {{"training", run.training},           {"checkpoints", run.saving},
-                         {"lost work", run.repeated},          {"restarts", run.restarts},
-                         {"planned stops", run.planned_stops}, {"total", run.time}};
+  std::vector<Share> parts = {{"training", run.training},           {"checkpoints", run.saving},
+                              {"lost work", run.repeated},          {"restarts", run.restarts},
+                              {"planned stops", run.planned_stops}, {"total", run.time}};
+  if (run.setup > Seconds(0)) parts.insert(parts.begin(), {"setup", run.setup});
   std::vector<TableRow> rows;
   for (const Share& part : parts)
     rows.push_back({part.name, percent(part.time / run.time), duration_text(part.time),
