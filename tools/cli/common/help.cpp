@@ -24,6 +24,7 @@ std::string value_kind(const Option& option) {
   if (option.output != Option::Output::kNone)
     return option.output == Option::Output::kFile ? " FILE" : " FOLDER";
   if (option.delimiter) return " LIST";
+  if (option.repeats) return " VALUE...";
   const bool is_text = std::holds_alternative<std::string*>(option.target) ||
                        std::holds_alternative<std::vector<std::string>*>(option.target);
   return is_text ? " VALUE" : " NUMBER";

@@ -11,15 +11,16 @@
     stepcast.predict(model="Qwen/Qwen3-32B", topology="h100", gpus=1, qlora=True, samples="50k")
     stepcast.search(model="qwen3-30b-a3b", tokens="3T", deadline="60d").recommendation
 
-A scenario is a shipped name, a file or a dict. Keyword arguments override its keys: objects are merged
-(plan={"micro_batch_size": 2} keeps the rest of the plan), None removes a key, and a plan returned by
-search() replaces the scenario's. Common fields need no object (tp=8, seq_len=4096), dp follows from
-the other degrees, and set=[...] takes the values of --set. measured=[...] takes the values and files
-of --measured. Results are the JSON documents of `stepcast ... --json`, described in the manual; their
-keys are also attributes. Each entry of a result's `warnings` is also issued as a StepcastWarning.
+A scenario is a shipped name, a file or a dict. Each flag of the command is a keyword with the same
+meaning (tp=8, seq_len=4096, set=[...], measured=[...]). Other keywords override the scenario's keys as
+--set does: a dict sets its fields (plan={"micro_batch_size": 2} keeps the rest of the plan), None removes
+a key, and a plan returned by search() replaces the scenario's.
 
-The flags of a command are keywords too. Unless the keywords are the fields of a complete scenario, a
-query without a scenario gets the defaults of the command line, which the result lists in `assumed`.
+Results are the JSON documents of `stepcast ... --json`, described in the manual; their keys are also
+attributes. Each entry of a result's `warnings` is also issued as a StepcastWarning.
+
+Unless the keywords are the keys of a complete scenario, a query without a scenario gets the defaults of
+the command line, which the result lists in `assumed`.
 
 The stepcast program does the work, in a process that is reused across queries. It is found in
 $STEPCAST_PROGRAM, else in this package where a wheel bundled it, else on the PATH.
@@ -33,19 +34,23 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from stepcast.answers import Answer, Explanation, Offers, Plan, Plans, Step
+from stepcast.answers import Answer, Explanation, Networks, Offers, Plan, Plans, RlStep, Step, Study, Tuning
 from stepcast.worker import Paths, Scenario, StepcastError, StepcastWarning, Worker
 
 __all__ = [
     "Answer",
     "Explanation",
+    "Networks",
     "Offers",
     "Plan",
     "Plans",
+    "RlStep",
     "Scenario",
     "Step",
     "StepcastError",
     "StepcastWarning",
+    "Study",
+    "Tuning",
     "Worker",
     "explain",
     "predict",
@@ -96,7 +101,8 @@ def search(
     """Finds the best plan for the scenario's model and cluster, and all plans tied with it.
 
     With a deadline ("60d"), a budget in USD, topologies or files of offers, it compares clusters and returns Offers.
-    `confidence` is the probability in percent with which the limits must be met.
+    `confidence` is the probability in percent with which the limits must be met. The other modes of the command return
+    Networks, RlStep, Tuning or Study.
     """
     return _worker().search(
         scenario, gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens,

@@ -50,7 +50,22 @@ def _duration(seconds: float) -> str:
     return f"{seconds / 3600:.3g} h" if seconds < 2 * 86400 else f"{seconds / 86400:,.1f} days"
 
 
-class Step(Answer):
+class _Summary(Answer):
+    """A result that is displayed as a table."""
+
+    _HEADER: tuple[str, ...] = ()
+
+    def _rows(self) -> Sequence[Sequence[str]]:
+        return [(key, str(value)) for key, value in self.items()]
+
+    def __repr__(self) -> str:
+        return _text_table([row for row in (self._HEADER, *self._rows()) if row])
+
+    def _repr_html_(self) -> str:
+        return _table(self._rows(), header=self._HEADER)
+
+
+class Step(_Summary):
     """The result of `stepcast predict`."""
 
     def _speed(self) -> tuple[str, str]:
@@ -63,15 +78,23 @@ class Step(Answer):
         """The expected model FLOPs utilization as a fraction, counted as `stepcast predict` prints it."""
         return float(self.expected_mfu)
 
+    def _plan(self) -> str:
+        return str(self.plan)
+
+    def _figures(self) -> list[tuple[str, str]]:
+        return [
+            ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
+            self._speed(),
+            ("MFU", f"{100 * self.mfu:.1f} %"),
+        ]
+
     def _rows(self) -> list[tuple[str, str]]:
         interval = f"{self.step_time_low_s:.3g} to {self.step_time_high_s:.3g} s"
         return [
             ("scenario", str(self.scenario)),
-            ("plan", str(self.plan)),
+            ("plan", self._plan()),
             ("step time", f"{self.expected_step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
-            ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
-            self._speed(),
-            ("MFU", f"{100 * self.mfu:.1f} %"),
+            *self._figures(),
             *self._run(),
             *([("defaults", " ".join(self.assumed.split()))] if self.assumed else []),
             *(("warning", warning) for warning in self.warnings),
@@ -80,13 +103,31 @@ class Step(Answer):
     def _run(self) -> list[tuple[str, str]]:
         if not self.get("run", {}).get("ends"):
             return []
-        return [("run", f"{self.run.time_s / 3600:,.1f} h, {self.run.rent_usd:,.2f} USD")]
+        cost = self.run.get("owned_cost_usd", self.run.rent_usd)
+        return [("run", f"{self.run.time_s / 3600:,.1f} h, " + (f"{cost:,.2f} USD" if cost else "no price"))]
 
-    def __repr__(self) -> str:
-        return _text_table(self._rows())
 
-    def _repr_html_(self) -> str:
-        return _table(self._rows())
+class RlStep(Step):
+    """The result of `stepcast predict` or `stepcast search` for an RL job."""
+
+    @property
+    def mfu(self) -> float:
+        """The model FLOPs utilization of the policy update, as a fraction."""
+        return float(self.update_mfu)
+
+    @property
+    def best(self) -> RlStep:
+        """The step itself, which has the best `settings` of a search."""
+        return self
+
+    def _plan(self) -> str:
+        return f"engines: {self.engines}; trainer: {self.trainer}"
+
+    def _figures(self) -> list[tuple[str, str]]:
+        return [
+            ("memory", f"{_gib(self.peak_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
+            ("MFU of the update", f"{100 * self.mfu:.1f} %"),
+        ]
 
 
 class Explanation(Answer):
@@ -114,18 +155,30 @@ def _advice_text(advice: Any) -> str:
     return str(advice.summary) + (f"\n{_text_table(rows)}" if rows[1:] else "")
 
 
-def _plan_text(plan: dict[str, Any]) -> str:
+def _mark_plans(rows: Iterable[Any]) -> None:
+    """Makes the plan of each row a Plan. A row that cannot run has none, and that of a script or of RL is a text."""
+    for row in rows:
+        if row and isinstance(row.get("plan"), dict):
+            row["plan"] = Plan(row["plan"])
+
+
+def _step_time(row: Answer) -> str:
+    return f"{row.expected_step_time_s:.4g} s" if "expected_step_time_s" in row else str(row.get("refused", ""))
+
+
+def _plan_text(plan: dict[str, Any] | str) -> str:
+    if isinstance(plan, str):
+        return plan
     return ", ".join(f"{key} {str(value).lower() if isinstance(value, bool) else value}" for key, value in plan.items())
 
 
-class Plans(Answer):
+class Plans(_Summary):
     """The result of `stepcast search`: ranked plans, best first."""
 
     def __init__(self, document: dict[str, Any]) -> None:
         super().__init__(document)
-        for found in self["plans"]:
-            if "plan" in found:  # An offer that cannot run the job has no plan.
-                found["plan"] = Plan(found["plan"])
+        _mark_plans([*self["plans"], *self.get("alternatives", ()),
+                     *(self.get(key) for key in ("recommendation", "own", "best_supported"))])
 
     @property
     def best(self) -> Answer:
@@ -143,7 +196,8 @@ class Plans(Answer):
         import pandas
 
         plans = [plan for plan in self["plans"] if "plan" in plan]
-        return pandas.DataFrame([{**plan, **plan["plan"], "plan": _plan_text(plan["plan"])} for plan in plans])
+        return pandas.DataFrame([{**plan, **(plan.plan if isinstance(plan.plan, Plan) else {}),
+                                  "plan": _plan_text(plan["plan"])} for plan in plans])
 
     _HEADER = ("step time", "vs. best", "tied with best", "GPUs", "plan")
 
@@ -164,17 +218,9 @@ class Plans(Answer):
         more = f"\n{len(rows) - shown} more in .plans" if len(rows) > shown else ""
         return _text_table([self._HEADER, *rows[:shown]]) + more + f"\n{self.assumed}".rstrip()
 
-    def _repr_html_(self) -> str:
-        return _table(self._rows(), header=self._HEADER)
-
 
 class Offers(Plans):
     """The result of a search that compares clusters: `summary`, `recommendation`, and each offer's plan in `plans`."""
-
-    def __init__(self, document: dict[str, Any]) -> None:
-        super().__init__(document)
-        if self.get("recommendation"):
-            self["recommendation"]["plan"] = Plan(self["recommendation"]["plan"])
 
     @property
     def best(self) -> Answer:
@@ -200,3 +246,65 @@ class Offers(Plans):
 
     def _repr_html_(self) -> str:
         return f"<p>{html.escape(self.get('summary', ''))}</p>{super()._repr_html_()}"
+
+
+class Networks(_Summary):
+    """The result of a search that compares or designs networks, which are in `networks.candidates`."""
+
+    _HEADER = ("network", "step time", "price", "")
+
+    def __init__(self, document: dict[str, Any]) -> None:
+        super().__init__(document)
+        _mark_plans(self.networks.candidates)
+
+    @property
+    def best(self) -> Answer:
+        """The recommended network."""
+        found: Answer = self.networks.candidates[self.networks.chosen]
+        return found
+
+    def _rows(self) -> list[tuple[str, ...]]:
+        return [(row.label, _step_time(row),
+                 f"{row.network_price_usd:,.0f} USD" if row.get("network_price_usd") else "",
+                 "chosen" if row is self.best else "") for row in self.networks.candidates]
+
+
+class Tuning(_Summary):
+    """The result of a search that varies the arguments of a captured script: one of `predictions` for each value."""
+
+    _HEADER = ("values", "step time", "")
+
+    @property
+    def best(self) -> Answer:
+        """The recommended prediction."""
+        found: Answer = self.predictions[self.chosen]
+        return found
+
+    def _rows(self) -> list[tuple[str, ...]]:
+        return [(_plan_text(row["values"]), _step_time(row), "chosen" if row is self.best else "")
+                for row in self.predictions]
+
+
+class Study(_Summary):
+    """The result of a search with a study: one of `answers` for each question."""
+
+    _HEADER = ("question", "step time")
+
+    def __init__(self, document: dict[str, Any]) -> None:
+        super().__init__(document)
+        _mark_plans(row.answer for row in self.answers)
+
+    def _rows(self) -> list[tuple[str, ...]]:
+        return [(row.question, _step_time(row.answer) if row.answer else "not computed") for row in self.answers]
+
+
+_KINDS: dict[str, type[Answer]] = {
+    "stepcast.result/1": Step, "stepcast.rl/1": RlStep, "stepcast.explanation/1": Explanation,
+    "stepcast.search/1": Plans, "stepcast.offers/1": Offers, "stepcast.networks/1": Networks,
+    "stepcast.tuning/1": Tuning, "stepcast.study/1": Study,
+}
+
+
+def result_of(document: Answer) -> Answer:
+    """Returns a JSON document of the program as the result type of its schema. Any other lists its keys."""
+    return _KINDS.get(document.schema, _Summary)(document)

@@ -8,20 +8,19 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import threading
 import warnings
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, TypeVar, cast
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
 
-from stepcast.answers import Answer, Explanation, Offers, Plans, Step
-from stepcast.flags import MEASUREMENT_FLAGS, flag_of, flag_words
-from stepcast.overrides import NAMED_PARTS, SHORTHANDS, field_assignments, overridden
+from stepcast.answers import Answer, Explanation, Plans, Step, result_of
+from stepcast.flags import NAMED_PARTS, SHORTHANDS, command_words, flag_of, is_definition, to_json
 from stepcast.program import BUNDLED_PROGRAM
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
 Paths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
-Kind = TypeVar("Kind", bound=Answer)
 
 
 class StepcastError(Exception):
@@ -50,11 +49,14 @@ class StepcastWarning(UserWarning):
 
 def _issue_warnings(answer: Answer) -> None:
     notes = {note.text: note for note in answer.get("coded_notes", ())}
+    level, frame = 1, sys._getframe()
+    while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
+        level, frame = level + 1, frame.f_back
     for text in answer.get("warnings", ()):
         warning = StepcastWarning(text)
         if text in notes:
             warning.code, warning.fields = notes[text].code, notes[text].fields
-        warnings.warn(warning, stacklevel=3)
+        warnings.warn(warning, stacklevel=level)
 
 
 def _error_of(response: Answer) -> StepcastError:
@@ -73,11 +75,13 @@ def find_program() -> str:
     return found
 
 
-def _is_field(keyword: str, value: Any) -> bool:
-    """Returns whether a keyword is treated as a scenario field even if a command-line flag has the same name."""
-    if keyword == "measured":
-        return value is None or isinstance(value, Mapping)
-    return keyword in SHORTHANDS or keyword in NAMED_PARTS
+def _scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
+    """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do."""
+    has_job = any(isinstance(keywords.get(key), Mapping) for key in ("training", "rl", "capture"))
+    if "stack" not in keywords or not has_job:
+        return {}
+    return {key: value for key, value in keywords.items() if value is not None and key not in SHORTHANDS
+            and (key in NAMED_PARTS or isinstance(value, Mapping) or flag_of(key) not in flags)}
 
 
 class Worker:
@@ -90,14 +94,30 @@ class Worker:
     def __init__(self, program: str | None = None) -> None:
         self.environment = dict(os.environ)  # a snapshot of the environment that the worker process inherits
         self._turn = threading.Lock()
-        self._known_flags: dict[str, set[str]] = {}
+        self._known_flags: dict[str, dict[str, str]] = {}
+        self._program = os.path.abspath(shutil.which(program) or program if program else find_program())
+        self._start()
+
+    def _start(self) -> None:
         self._messages = tempfile.TemporaryFile(buffering=0)
         self._process = subprocess.Popen(
-            [program or find_program(), "worker"],
+            [self._program, "worker"],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._messages,
+            env=self.environment,
         )
+        self._owner = os.getpid()
+        self._awaits_response = False
+
+    def _stop(self) -> None:
+        for stream in (self._process.stdin, self._process.stdout):
+            if stream is not None:
+                # close() flushes any unsent query, which fails if the process has died. The stream is still closed.
+                with contextlib.suppress(BrokenPipeError):
+                    stream.close()
+        self._process.wait()
+        self._messages.close()
 
     def __enter__(self) -> Worker:
         return self
@@ -112,13 +132,7 @@ class Worker:
     def close(self) -> None:
         """Ends the process. Later queries raise StepcastError."""
         with self._turn:
-            for stream in (self._process.stdin, self._process.stdout):
-                if stream is not None:
-                    # close() flushes any unsent query, which fails if the process has died. The stream is still closed.
-                    with contextlib.suppress(BrokenPipeError):
-                        stream.close()
-            self._process.wait()
-            self._messages.close()
+            self._stop()
 
     def ask(self, words: Sequence[str], folder: str | None = None) -> str:
         """Runs stepcast with the arguments `words`, and returns its output. Relative paths are resolved against
@@ -140,15 +154,24 @@ class Worker:
     def _exchange(self, question: str) -> bytes:
         if self._process.stdin is None or self._process.stdout is None or self._process.stdin.closed:
             raise StepcastError("this worker is closed")
+        # After an interrupted query or a fork, the pipe may hold the response to another question.
+        if self._awaits_response or self._owner != os.getpid():
+            self._stop()
+            self._start()
         self._messages.seek(0)
         self._messages.truncate()
+        self._awaits_response = True
         try:
             self._process.stdin.write(question.encode() + b"\n")
             self._process.stdin.flush()
             line = self._process.stdout.readline()
         except BrokenPipeError:
             line = b""
-        if not line:
+        except BaseException:
+            self._process.terminate()
+            raise
+        self._awaits_response = False
+        if not line.endswith(b"\n"):
             raise StepcastError(self._last_words())
         return line
 
@@ -158,18 +181,20 @@ class Worker:
         ended = f"signal {-status}" if status < 0 else f"exit code {status}"
         return f"the stepcast process ended with {ended}" + (f": {said[-2000:]}" if said else "")
 
-    def _flags(self, command: str) -> set[str]:
+    def _flags(self, command: str) -> dict[str, str]:
         if command not in self._known_flags:
-            names = re.findall(r"^  (-\S+)", self.ask([command, "--help-all"]), re.M)
-            self._known_flags[command] = set(",".join(names).split(",")) - {"--json", "--launch"}
+            options = re.findall(r"^  (-\S+) ?([A-Z.]*)", self.ask([command, "--help-all"]), re.M)
+            self._known_flags[command] = {name: kind for names, kind in options for name in names.split(",")
+                                          if name != "--json"}
         return self._known_flags[command]
 
-    def _run(self, kind: type[Kind], words: Sequence[str], folder: str | None = None) -> Kind:
-        response = self._response(words, folder)
-        if response.message or not response.output:
+    def _run(self, words: Sequence[str]) -> Answer:
+        response = self._response(words, None)
+        if response.message or not response.get("answer", response.output):
             raise _error_of(response)
-        document = json.loads(response.output, object_hook=Answer)
-        answer = cast(Kind, Offers(document)) if "offers" in document else kind(document)
+        if "answer" in response:
+            sys.stdout.write(response.output)
+        answer = result_of(json.loads(response.get("answer", response.output), object_hook=Answer))
         answer.assumed = response.get("assumed", "").rstrip()
         answer.assumed_notes = [note for note in response.get("notes", ()) if note.kind == "assumption"]
         _issue_warnings(answer)
@@ -178,55 +203,28 @@ class Worker:
             raise StepcastError("\n".join(failures) or repr(answer), response.exit_code, answer)
         return answer
 
-    def _document(
-        self,
-        kind: type[Kind],
-        command: str,
-        scenario: Scenario | None,
-        changes: Mapping[str, Any],
-        options: Mapping[str, Any],
-    ) -> Kind:
-        known = self._flags(command)
-        fields = {key: value for key, value in changes.items() if _is_field(key, value) or flag_of(key) not in known}
-        flags = {key: value for key, value in changes.items() if key not in fields}
+    def _query(self, command: str, scenario: Scenario | None, keywords: Mapping[str, Any]) -> Answer:
+        flags = self._flags(command)
 
-        def words(assignments: Sequence[str]) -> list[str]:
-            sets = flag_words({"set": assignments}, known)
-            return [command, "--json", *sets, *flag_words({**options, **flags}, known)]
+        def words(job: Scenario | None, given: Mapping[str, Any], whole: Sequence[str]) -> list[str]:
+            named = [] if job is None else ["--", to_json(job) if isinstance(job, Mapping) else os.fspath(job)]
+            return [command, *command_words(given, flags, whole), "--json", *named]
 
-        # If the keyword arguments may form a complete scenario, run them like a scenario file, without the CLI's
-        # defaults. If a required field turns out to be missing, fall through and pass them as command-line flags
-        # instead.
-        if scenario is not None or ("stack" in fields and set(flags) <= {"set", *MEASUREMENT_FLAGS}):
-            text, assignments, folder = self._scenario(scenario, fields)
-            try:
-                return self._run(kind, [*words(assignments), "--", text], folder)
-            except StepcastError as error:
-                if scenario is not None or all(problem.code != "missing" for problem in error.problems):
-                    raise
-        for key, value in list(fields.items()):
-            if flag_of(key) in known and (isinstance(value, str) or not isinstance(value, (Iterable, bool))):
-                flags[key] = fields.pop(key)
-        return self._run(kind, words(field_assignments(fields)))
-
-    def _scenario(self, scenario: Scenario | None, changes: Mapping[str, Any]) -> tuple[str, list[str], str | None]:
-        """Applies `changes` to the scenario. Returns the scenario's command-line argument (a name, a path or JSON
-        text), the --set assignments, and the folder against which relative paths in the scenario are resolved."""
-        if scenario is None or isinstance(scenario, Mapping):
-            return *overridden(scenario or {}, changes), None
-        name = os.fspath(scenario)
-        if not changes:
-            return name, [], None
-        file = name if os.path.isfile(name) else self._shipped_file(name)
-        with open(file, encoding="utf-8-sig") as opened:
-            return *overridden(json.load(opened), changes), os.path.dirname(os.path.abspath(file))
-
-    def _shipped_file(self, name: str) -> str:
-        files = json.loads(self.ask(["list", "--json", "scenarios"]))["files"]
-        if f"scenarios/{name}" not in files:
-            self.ask(["predict", name])  # This raises the program's error, which suggests similar names.
-            raise StepcastError(f"{name}: no scenario of this name, and no file")
-        return str(files[f"scenarios/{name}"])
+        # A dict may be complete or not, which only the program can tell. It is first passed as a complete one.
+        definitions = [key for key, value in keywords.items() if is_definition(key, value)]
+        if scenario is not None:
+            complete, partial = words(scenario, keywords, definitions), words(scenario, keywords, ())
+        else:
+            keywords = {key: value for key, value in keywords.items() if value is not None}
+            complete = partial = words(None, keywords, ["model", "topology", *definitions])
+            if keys := _scenario_keys(keywords, flags):
+                complete = words(keys, {key: value for key, value in keywords.items() if key not in keys}, ())
+        try:
+            return self._run(complete)
+        except StepcastError as error:
+            if partial == complete or all(problem.code != "missing" for problem in error.problems):
+                raise
+        return self._run(partial)
 
     def predict(
         self,
@@ -236,7 +234,7 @@ class Worker:
         ignore_memory: bool = False,
         **changes: Any,
     ) -> Step:
-        return self._document(Step, "predict", scenario, changes, {"tokens": tokens, "ignore_memory": ignore_memory})
+        return cast(Step, self._query("predict", scenario, dict(changes, tokens=tokens, ignore_memory=ignore_memory)))
 
     def search(
         self,
@@ -258,7 +256,7 @@ class Worker:
     ) -> Plans:
         options = dict(gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens)
         buying = dict(deadline=deadline, budget=budget, confidence=confidence, topologies=topologies, offers=offers)
-        return self._document(Plans, "search", scenario, changes, {**options, **buying})
+        return cast(Plans, self._query("search", scenario, {**changes, **options, **buying}))
 
     def explain(self, scenario: Scenario | None = None, **changes: Any) -> Explanation:
-        return self._document(Explanation, "explain", scenario, changes, {})
+        return cast(Explanation, self._query("explain", scenario, changes))
