@@ -156,7 +156,7 @@ find_package(Python3 COMPONENTS Interpreter)
 # A script that skips one of its tests counts as skipped, so that CI notices it.
 set(partly_skipped "OK \\(skipped=")
 # A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
-set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|gpu_(check.*|plans)|isolation|live_.*|manual"
+set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|every_output|gpu_(check.*|plans)|isolation|live_.*|manual"
                            "pages_in_browser|pytorch_step|refitting|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 list(JOIN rest_of_scripts "|" rest_of_scripts)

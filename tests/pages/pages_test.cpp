@@ -112,6 +112,23 @@ TEST(Pages, APredictionPricesItsTokensAndItsMemoryAddsUp) {
   EXPECT_NE(colour("gemm"), colour("tensor-parallel"));
 }
 
+TEST(Pages, SharesAreOfTheGpuAndOfTheWholeRun) {
+  Scenario scenario = load_scenario("gpt-22b-8xa100-full", kLibrary);
+  scenario.run.tokens = 2e7;
+  scenario.run.setup = Seconds(7200);
+  const Prediction prediction = predict_with_spans(scenario);
+  const pugi::xml_document page = parsed(report_page(scenario, prediction));
+  const std::string tooltip =
+      page.select_node("//rect/title[starts-with(., 'weights')]").node().text().get();
+  const StageMemory& stage = prediction.report.memory.front();
+  EXPECT_NEAR(std::stod(tooltip.substr(tooltip.find(',') + 1)),
+              100 * (stage.peak.at_peak[0] / stage.capacity), 0.06);
+  double sum = 0;
+  for (const auto& cell : page.select_nodes("//table[.//td='restarts']//tr[td[1]!='total']/td[2]"))
+    sum += cell.node().text().as_double();
+  EXPECT_NEAR(sum, 100, 0.5);
+}
+
 TEST(Pages, ATornadoEndsWhereTheTableSays) {
   const Scenario scenario = load_scenario("live-tiny-dp2", kLibrary);
   const Explanation explanation{.step_time = Seconds(2),

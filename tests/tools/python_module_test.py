@@ -1,6 +1,8 @@
 """The Python module, on the program that was built."""
 import array
+import contextlib
 import importlib.util
+import io
 import json
 import os
 import pathlib
@@ -10,6 +12,7 @@ import sys
 import tempfile
 import threading
 import unittest
+import warnings
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tools" / "python"))
@@ -45,6 +48,41 @@ class Answers(unittest.TestCase):
         self.assertIn("step_time_s", dir(step))
         self.assertTrue(str(stepcast.search("live-tiny-dp2")).startswith("step time"))
         self.assertIn("bound by", str(stepcast.explain("live-tiny-dp2")))
+
+    def test_every_kind_has_a_type_and_a_summary(self) -> None:
+        job = {"model": "smollm2-135m", "topology": "h100"}
+        capture = ROOT / "tests/capture/records/ddp.json"
+        with tempfile.TemporaryDirectory() as folder:
+            study = pathlib.Path(folder, "study.json")
+            study.write_text(json.dumps({"scenario": "live-tiny-dp2", "vary": {"num_gpus": [1, 2]}}))
+            for answer, kind, text in (
+                (stepcast.predict(**job, rl=True, prompts=16), stepcast.RlStep, "engines"),
+                (stepcast.search(**job, rl=True, prompts=16, gpus=1), stepcast.RlStep, "engines"),
+                (stepcast.search(**job, gpus=16, vary=["nic_bandwidth=1Gb/s,2Gb/s", "routing=sprayed,hashed"]),
+                 stepcast.Networks, "chosen"),
+                (stepcast.search(capture, vary="num_gpus=8,16"), stepcast.Tuning, "num_gpus 16"),
+                (stepcast.search(capture, tokens="1B", topologies="h100"), stepcast.Offers, "USD"),
+                (stepcast.search(study), stepcast.Study, "num_gpus=2"),
+                (stepcast.explain("live-tiny-dp2", against="tp 2, dp 1"), stepcast.Answer, "turning_points"),
+            ):
+                self.assertIsInstance(answer, kind)
+                self.assertIn(text, repr(answer))
+                self.assertIn(text, answer._repr_html_())
+
+    def test_print_the_cost_of_an_owned_cluster(self) -> None:
+        step = stepcast.predict("llama3-70b-256xh100", tokens=1e10, topology={"price_per_gpu_hour": None})
+        self.assertIn(f"{step.run.owned_cost_usd:,.2f} USD", repr(step))
+
+    def test_warn_at_the_line_of_the_caller(self) -> None:
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            stepcast.predict(model="llama3.2-1b", topology="h100", gpus=1, mbs=1, lora=True, samples=3)
+        self.assertEqual({warning.filename for warning in caught}, {__file__})
+
+    def test_a_dash_is_standard_output(self) -> None:
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(stepcast.predict("live-tiny-1", csv="-"), stepcast.predict("live-tiny-1"))
+        self.assertRegex(output.getvalue(), r"\Anum_gpus,.*\n1,.*\n\Z")
 
     def test_show_text_of_others_as_text(self):
         scenario = json.loads(SCENARIO.read_text())
@@ -106,6 +144,18 @@ class Scenarios(unittest.TestCase):
     def test_a_plan_that_was_found_replaces_the_old_one(self):
         best = stepcast.search("live-tiny-dp2").best
         self.assertEqual(stepcast.predict("live-tiny-dp2", plan=best.plan).step_time_s, best.step_time_s)
+
+    def test_dp_follows_a_degree_beside_a_found_plan(self) -> None:
+        step = stepcast.predict("live-tiny-dp2", plan=stepcast.Plan({"tp": 1, "dp": 2}), tp=2, num_gpus=2)
+        self.assertEqual((step.tp, step.dp), (2, 1))
+
+    def test_a_changed_scenario_is_not_overwritten(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            mine = pathlib.Path(folder, "mine.json")
+            mine.write_text(SCENARIO.read_text())
+            with self.assertRaisesRegex(stepcast.StepcastError, "would overwrite"):
+                stepcast.predict(mine, seq_len=16, report=mine)
+            self.assertEqual(mine.read_text(), SCENARIO.read_text())
 
     def test_paths_begin_in_the_folder_of_the_file(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -186,6 +236,20 @@ class Mistakes(unittest.TestCase):
         with self.assertRaisesRegex(stepcast.StepcastError, "closed"):
             worker.predict("live-tiny-1")
         self.assertGreater(stepcast.predict("live-tiny-1").step_time_s, 0)
+
+    def test_an_interrupted_query_leaves_no_stale_answer(self) -> None:
+        def interrupt(*_: object) -> None:
+            os.kill(worker._process.pid, signal.SIGCONT)
+            raise KeyboardInterrupt
+
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, interrupt))
+        with stepcast.Worker() as worker:
+            expected = worker.predict("live-tiny-1")
+            os.kill(worker._process.pid, signal.SIGSTOP)
+            with self.assertRaises(KeyboardInterrupt):
+                signal.setitimer(signal.ITIMER_REAL, 0.2)
+                worker.predict("live-tiny-dp2")
+            self.assertEqual(worker.predict("live-tiny-1"), expected)
 
     def test_a_mistake_does_not_end_the_worker(self):
         with stepcast.Worker() as worker:

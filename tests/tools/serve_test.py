@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import pathlib
+import random
 import re
 import signal
 import socket
@@ -16,6 +17,7 @@ import tempfile
 import time
 import unittest
 from typing import Any, Callable
+from urllib.parse import urlencode
 
 import browser
 
@@ -117,7 +119,8 @@ class GuardTest(ServerCase):
                             ("plan.tp=2", "null"), ("gpus", 8), ("plan.schedule", "mine.csv"),
                             ("plan", '{"schedule": "mine.csv"}'), ("set.topology", "mine.json"), ("vary.x", "2"),
                             ("model", "out/qwen3-8b/config.json"), ("model", "../qwen3-8b"), ("networks", "--help"),
-                            ("model", "unsloth/Qwen3-8B-bnb-4bit")):
+                            ("model", "unsloth/Qwen3-8B-bnb-4bit"), ("plan.schedule.", "./mine"), ("plan.unknown", "1"),
+                            ("plan..schedule", "./mine"), ("stack", "mine.json "), ("topologies", "mine.json ,h100")):
             self.assertIn(f"{name} = ", self.ask("predict", fields={**SMALL, name: value})["error"])
         self.assertIn("must be a name", self.ask("search", quotes={"mine.json": "2"})["error"])
         self.assertIn("above 0", self.ask("search", quotes={"dgx-h100": "2\nmine.json,3"})["error"])
@@ -178,7 +181,7 @@ class GuardTest(ServerCase):
                 self.assertEqual(self.ask("repair", job=job, fields=fields(edits))["followed"], fields(followed))
                 predicted = self.finish("predict", after=saved, fields=fields(f"{edits} {followed}"))
                 self.assertEqual(predicted["message"], "")
-        for edits in ("tp=0", "tp=many", "num_gpus=0", "unknown=1"):
+        for edits in ("tp=0", "tp=many", "num_gpus=0"):
             self.assertIn("followed", self.ask("repair", job=job, fields=fields(edits)))
         self.assertIn("must be a name", self.ask("repair", job=job, fields=fields("schedule=mine.csv"))["error"])
 
@@ -195,6 +198,21 @@ class GuardTest(ServerCase):
         for _ in range(3):
             search("3")
         self.assertEqual((self.ask("reprice", job=first["job"], prices={}), len(self.children())), ({}, 3))
+
+    def test_pasted_commands_replace_no_file(self) -> None:
+        fields = {"model": "gpt2-small", "gpus": "2", "tokens": "1e10", "deadline": "2d"}
+        for _ in range(2):
+            before = {file: file.stat().st_mtime_ns for file in self.folder.glob("*.*")}
+            self.shell(self.ask("search", fields=fields, quotes={"dgx-h100": "2 USD/h"})["command"])
+            self.assertEqual({file: file.stat().st_mtime_ns for file in before}, before)
+        self.assertEqual(len(before), 2)
+
+    def test_prices_are_read_as_on_the_command_line(self) -> None:
+        fields = {**SMALL, "gpus": "16", "networks": "infiniband;ethernet=$2,600,000"}
+        self.assertIn(" infiniband,ethernet=2600000 ", self.ask("search", fields=fields)["command"])
+        self.assertIn("ambiguous", self.ask("search", fields={**fields, "networks": "ethernet=30.000"})["error"])
+        part = {**fields, "topology.network_hardware.switch_price": "30.000"}
+        self.assertIn("ambiguous", self.finish("search", fields=part)["message"])
 
     def test_a_problem_names_the_flag_that_caused_it(self) -> None:
         for flag, value in (("tokens", "many"), ("deadline", "soon"), ("setup-time", "long"), ("gpus", "some"),
@@ -496,6 +514,33 @@ class PageTest(ServerCase):
         self.assertEqual(self.rows(), [])
         self.page.value("history.back()")
         eventually(lambda: self.rows() == [best, changed])
+
+    def test_seeded_questions_have_the_figures_of_their_commands(self) -> None:
+        self.begin()
+        pick = random.Random(103).choice
+        for _ in range(30):
+            job, ask = pick(["pretrain", "full", "lora", "qlora"]), pick(["predict", "search"])
+            work = {"tokens": pick(["2B", "300,000,000"])} if job == "pretrain" else {
+                "samples": pick(["5k", "20,000"]), "mean-length": pick(["200", "350"])}
+            flags = {"model": pick(["smollm2-135m", "qwen3-0.6b"]), "topology": pick(["dgx-h100", "a100", "4090"]),
+                     "gpus": pick("124"), "seq-len": pick(["1k", "2048"]), "price": pick(["$2.10", "0.4"]), **work}
+            with self.subTest(job=job, ask=ask, **flags):
+                self.visit(f"{self.origin}/#job={job}&cluster=given&ask={ask}&view=plan&{urlencode(flags)}")
+                typed = [f"--{name}='{value}'" for name, value in flags.items()] + [f"--{job}"] * job.endswith("lora")
+                direct = json.loads(self.shell(f"stepcast {ask} {' '.join(typed)} --json"))
+                best, pasted = direct.get("plans", [direct])[0], self.terminal_answer()
+                self.assertIn(step_text(best), self.text("#headline"))
+                self.assertEqual((pasted["step_time_s"], pasted["run"]["rent_usd"]),
+                                 (best["step_time_s"], best.get("run_rent_usd") or best["run"]["rent_usd"]))
+
+    def test_a_served_plan_with_dp_is_edited_and_an_owned_cluster_has_a_cost(self) -> None:
+        job = {"model": "gpt2-small", "topology": "dgx-h100", "stack": "megatron-core", "plan": {},
+               "training": {"global_batch_size": 8, "seq_len": 1024}, "run": {"tokens": "10B"}}
+        self.begin(json.dumps(job), "--set", "plan.dp=8", "--set", "topology.price_per_gpu_hour=null")
+        self.fill({"plan.tp": "2"})
+        edited = self.terminal_answer()
+        self.assertEqual((edited["tp"], edited["dp"]), (2, 4))
+        self.assertEqual(plain(self.rows()[-1][-1]).strip(), f"{edited['run']['owned_cost_usd']:.3g} USD")
 
     def test_an_uploaded_model_is_fine_tuned(self) -> None:
         self.begin()

@@ -1,0 +1,204 @@
+"""Aims every output of every command at each input, a link, a protected file and a stream, and compares the folder."""
+import json
+import os
+import pathlib
+import re
+import resource
+import shlex
+import shutil
+import subprocess
+import tempfile
+import unittest
+from typing import Any, Iterator
+
+PROGRAM = os.path.abspath(os.environ["STEPCAST_BINARY"])
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+NOBODY = 65534
+JOB = {"model": "model.json", "topology": "cluster.json", "num_gpus": 2, "stack": "megatron-core", "plan": {},
+       "training": {"global_batch_size": 4, "seq_len": 32}}
+FILES = {
+    "model.json": {"name": "tiny", "num_layers": 2, "hidden_size": 64, "num_heads": 2, "vocab_size": 256,
+                   "max_positions": 32},
+    "cluster.json": {"name": "lab", "like": "dgx-h100"}, "job.json": JOB,
+    "timed.json": {**JOB, "measured": {"step_time": "20 ms"}},
+    "tune.json": {**JOB, "model": "smollm2-135m", "stack": "transformers", "num_gpus": 1},
+    "study.json": {"scenario": "job.json", "vary": {"num_gpus": [1, 2]}},
+    "jobs.json": {"topology": "cluster.json", "jobs": [{"name": "a", "scenario": "job.json", "first_gpu": 0}]},
+    "live.json": json.loads((ROOT / "scenarios/live-tiny-1.json").read_text()),
+    "methods.json": {"train": "live.json", "predict": "job.json", "methods": [{"name": "plain"}]},
+    "data.jsonl": '{"text": "a sample"}\n' * 200, "quotes.csv": "gpu,price\nH100,2.10\n",
+    "run.sh": "torchrun --nproc_per_node 8 train.py --num-layers 2 --hidden-size 64 --num-attention-heads 2 "
+              "--seq-length 16 --max-position-embeddings 16 --micro-batch-size 1 --vocab-size 128\n",
+    "runs.csv": "id,framework,cluster,n_gpus,model,tp,pp,micro_batch_size,global_batch_size,seq_len,precision,"
+                "step_time_s\nrun-1,megatron-core,dgx-h100,16,llama3.2-1b,1,1,1,16,1024,bf16,0.12\n",
+    "nccl.log": "".join(f"{size} {size // 4} float sum -1 {40 + size / 2e5} 1 1 0\n" for size in (4096, 2**20, 2**30)),
+    "kineto.json": (ROOT / "tests/fuzz/seeds/trace/gpu.json").read_text(), "train.py": "print('training')\n"}
+# The files that another one refers to, or that a word of a command stands for.
+REFERENCES = {"job.json": "model.json cluster.json", "timed.json": "model.json", "study.json": "job.json",
+              "jobs.json": "job.json", "methods.json": "job.json live.json", "ddp.json": "ddp.capture.gz",
+              "step": "step.1.et step.groups.json"}
+OF_A_STEP = "--report --output --csv --trace --freeze"
+FIT = "fit runs.csv --stack megatron-core --leave-out none --parameters "
+FILE_OUTPUTS = {
+    "predict job.json": OF_A_STEP, "search job.json": OF_A_STEP, "predict ddp.json": "--output",
+    "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
+    "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
+    "search study.json": "--csv --store", "explain job.json": "--report",
+    "import auto run.sh --topology cluster.json": "--output", "export simgrid-platform cluster.json --gpus 8": "--output",
+    "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
+    "prune model.json --layers 1": "--output", "topology cluster.json --gpus 16": "--svg --report --csv",
+    "jobs jobs.json": "--trace", "replay step --topology cluster.json": "--report",
+    "diagnose kineto.json --scenario job.json": "--report --write-points --write-profile --write-stack",
+    "fit": "--template", FIT + "gemm_efficiency": "--output", "validate timed.json": "--report",
+    "calibrate-network nccl.log --topology cluster.json --op all_reduce --gpus 16 --nodes 2": "--output",
+    "compare trace.json trace.json": "--timeline --report",
+    "tune job.json --vary topology.node.nic_bandwidth=100Gb/s,400Gb/s": "--report",
+    "profile --transfer-from h200 --to B200-SXM-180GB": "--output",
+    "collective --live --ranks 2 --min 1K --max 1K --rounds 2": "--write-profile",
+    "live live.json --steps 1 --text data.jsonl": "--trace --report --loss-csv --save",
+    "methods methods.json --steps 2": "--csv --svg --report"}
+# Each of these commands writes the listed file, whose name the user has not typed, or a new name if there is none.
+DERIVED_OUTPUTS = {
+    "predict job.json --tensorboard": "", "search job.json --tensorboard": "",
+    "live live.json --steps 1 --tensorboard": "", "probe job.json --output": "out/run.sh",
+    "validate runs.csv --write-scenarios": "out/run-1.json", "export chakra job.json --output": "out.1.et",
+    FIT + "inter_efficiency --output": "out-nccl-ib.json"}
+# These commands need PyTorch or many runs, so only their refusals are tested here.
+SLOW_DERIVED_OUTPUTS = {"capture train.py --topology cluster.json --output": "out.capture.gz",
+                        "fit runs.csv --first-errors quotes.csv --evidence": "out/scales.json"}
+
+
+class FolderCase(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.folder)
+        for name, contents in FILES.items():
+            (self.folder / name).write_text(contents if isinstance(contents, str) else json.dumps(contents))
+        for record in ROOT.glob("tests/capture/records/ddp.*"):
+            shutil.copy(record, self.folder)
+        self.shell("$S predict job.json --trace trace.json && $S export chakra job.json -o step", check=True)
+
+    def shell(self, line: str, **options: Any) -> Any:
+        return subprocess.run(line, shell=True, cwd=self.folder, capture_output=True, text=True, errors="replace",
+                              env={**os.environ, "S": PROGRAM}, **options)
+
+    def state(self) -> dict[str, object]:
+        return {str(path.relative_to(self.folder)):
+                os.readlink(path) if path.is_symlink() else (path.stat().st_mode, path.read_bytes())
+                for path in self.folder.rglob("*") if not path.is_dir()}
+
+    def changes(self, words: str, *codes: int, **options: Any) -> set[str]:
+        """Runs stepcast, which must exit with one of `codes`, and returns the files that it has changed."""
+        before = self.state()
+        self.done = self.shell("$S " + words, **options)
+        self.assertIn(self.done.returncode, codes, f"{words}: {self.done.stderr}")
+        return {name for name, _ in before.items() ^ self.state().items()}
+
+
+def file_outputs() -> Iterator[str]:
+    return (f"{command} {flag}" for command, flags in FILE_OUTPUTS.items() for flag in flags.split())
+
+
+class EveryOutput(FolderCase):
+    def test_is_covered(self) -> None:
+        commands = re.findall(r"^  ([a-z][a-z-]+)  ", self.shell("$S --help-all").stdout, re.M)
+        # The help shows a declared output as FILE or FOLDER. The verbs find one that lacks its declaration.
+        output = r"^  (?:-\w,)?(--[\w-]+)\S* (?:FILE|FOLDER|VALUE\s+(?:also )?(?:write|save|draw|plot|append) )"
+        declared = {(command, flag) for command in commands
+                    for flag in re.findall(output, self.shell(f"$S {command} --help-all").stdout, re.M)}
+        lines = *file_outputs(), *DERIVED_OUTPUTS, *SLOW_DERIVED_OUTPUTS
+        self.assertEqual(declared, {(line.split()[0], line.split()[-1]) for line in lines})
+
+    def test_keeps_each_input_even_behind_a_link(self) -> None:
+        for line in (*file_outputs(), next(iter(SLOW_DERIVED_OUTPUTS))):
+            names = [name for word in line.split() for name in (word, *REFERENCES.get(word, "").split())]
+            for name in filter(self.state().__contains__, names):
+                self.shell(f"ln -sf {name} link")
+                with self.subTest(f"{line} {name}"):
+                    self.assertEqual(self.changes(f"{line} {name}", 2) | self.changes(f"{line} link", 2), set())
+
+    def test_keeps_a_protected_file(self) -> None:
+        self.shell("touch kept && chmod 444 kept")
+        for line in (*file_outputs(), next(iter(SLOW_DERIVED_OUTPUTS))):
+            with self.subTest(line):
+                self.assertEqual(self.changes(f"{line} kept", 5), set())
+
+    def test_follows_a_link_and_is_named(self) -> None:
+        self.shell("mkdir archive && ln -s archive/new latest")
+        for line in file_outputs():
+            self.shell("rm -f archive/new")
+            with self.subTest(line):
+                self.assertEqual(self.changes(f"{line} latest", 0), {"archive/new"})
+                self.assertIn("latest", self.done.stderr)
+
+    def test_appends_to_a_stream(self) -> None:
+        for line in file_outputs():
+            with self.subTest(line):
+                if line.endswith("--store"):
+                    self.assertEqual(self.changes(f"{line} -", 2), set())
+                    continue
+                self.assertEqual(self.changes(f"{line} -", 0), set())
+                alone = self.done.stdout
+                self.shell("echo earlier > log")
+                self.assertEqual(self.changes(f"{line} /dev/fd/3 3>> log", 0), {"log"})
+                earlier, *appended = (self.folder / "log").read_text(errors="replace").splitlines()
+                # Times differ between live runs, but an answer mixed into the file would be at one of its ends.
+                ends = [[text[:1] for text in (lines[0], lines[-1])] for lines in (appended, alone.splitlines())]
+                self.assertEqual((earlier, ends[0]), ("earlier", ends[1]))
+
+    def test_replaces_only_its_own_files_under_derived_names(self) -> None:
+        for line, derived in {**DERIVED_OUTPUTS, **SLOW_DERIVED_OUTPUTS}.items():
+            self.shell("rm -rf out*")
+            with self.subTest(line):
+                self.assertEqual(self.changes(f"{line} -", 2), set())
+                if line in DERIVED_OUTPUTS:
+                    written = self.changes(f"{line} out", 0) | self.changes(f"{line} out", 0)
+                    self.assertEqual({name[:3] for name in written}, {"out"})
+                    self.assertRegex(self.done.stderr, r" out\b")
+                if derived:
+                    self.shell(f"mkdir -p $(dirname {derived}) && echo '{{}}' > {derived}")
+                    self.assertEqual(self.changes(f"{line} out", 2), set())
+
+
+class OneOutput(FolderCase):
+    def test_standard_output_has_the_file_alone_under_each_of_its_names(self) -> None:
+        self.changes("predict job.json --csv alone", 0)
+        answer, rows = self.done.stdout, (self.folder / "alone").read_text()
+        for count, name in enumerate(("-", "/dev/stdout", "/proc/self/fd/1", "log"), 1):
+            self.changes(f"predict job.json --csv {name} >> log", 0)
+            self.assertEqual(((self.folder / "log").read_text(), self.done.stderr), (count * rows, answer))
+        for two in ("-o - --launch", "--csv - --freeze /dev/stdout"):
+            self.assertEqual((self.changes(f"predict job.json {two}", 2), self.done.stdout), (set(), ""))
+
+    def test_a_fit_of_the_stack_alone_writes_no_network(self) -> None:
+        self.shell("echo calibrated > lab-nccl-ib.json")
+        self.assertEqual(self.changes("fit timed.json -o lab.json", 0), {"lab.json"})
+
+    def test_a_failed_write_leaves_the_old_file_and_no_other(self) -> None:
+        def limit() -> None:
+            resource.setrlimit(resource.RLIMIT_FSIZE, (100, 100))
+        self.shell("echo old > page")
+        before = self.state()
+        self.assertEqual(self.shell("trap '' XFSZ; $S predict job.json --report page", preexec_fn=limit).returncode, 5)
+        self.assertEqual(self.state(), before)
+
+    def test_the_owner_and_the_mode_stay(self) -> None:
+        # Only root can give a file to another user.
+        owner = (NOBODY, NOBODY) if os.geteuid() == 0 else (os.geteuid(), os.getegid())
+        file = self.folder / ("long" * 63)
+        file.touch(0o640)
+        os.chown(file, *owner)
+        before = file.stat().st_mode
+        self.assertEqual(self.changes(f"predict job.json -o {file.name}", 0), {file.name})
+        self.assertEqual((file.stat().st_uid, file.stat().st_gid, file.stat().st_mode), (*owner, before))
+
+    def test_a_suggested_output_does_not_exist(self) -> None:
+        for line in ("predict job.json", "search job.json", "explain job.json", "import auto train.py -o run.json"):
+            for _ in range(2):
+                name = re.findall(r"(?:-o|--report) ([\w-]+\.\w+)", self.shell(f"$S {line} 2>&1").stdout)[0]
+                self.assertNotIn(name, [*self.state(), *shlex.split(line)])
+                (self.folder / name).touch()
+
+
+if __name__ == "__main__":
+    unittest.main()
