@@ -16,6 +16,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 NOBODY = 65534
 JOB = {"model": "model.json", "topology": "cluster.json", "num_gpus": 2, "stack": "megatron-core", "plan": {},
        "training": {"global_batch_size": 4, "seq_len": 32}}
+GEMM = {"External id": 1, "Input Dims": [[4096, 4096]] * 2, "Input type": ["c10::BFloat16"] * 2}
+EVENTS = [{"ph": "X", "cat": kind, "name": name, "pid": 1, "tid": 1, "ts": start, "dur": time, "args": facts}
+          for kind, name, start, time, facts in (
+              ("user_annotation", "ProfilerStep#1", 0, 5000, {}), ("cpu_op", "aten::mm", 10, 20, GEMM),
+              ("kernel", "nvjet_tst_128x256", 50, 300, {"External id": 1, "stream": 7}))]
 FILES = {
     "model.json": {"name": "tiny", "num_layers": 2, "hidden_size": 64, "num_heads": 2, "vocab_size": 256,
                    "max_positions": 32},
@@ -32,7 +37,8 @@ FILES = {
     "runs.csv": "id,framework,cluster,n_gpus,model,tp,pp,micro_batch_size,global_batch_size,seq_len,precision,"
                 "step_time_s\nrun-1,megatron-core,dgx-h100,16,llama3.2-1b,1,1,1,16,1024,bf16,0.12\n",
     "nccl.log": "".join(f"{size} {size // 4} float sum -1 {40 + size / 2e5} 1 1 0\n" for size in (4096, 2**20, 2**30)),
-    "kineto.json": (ROOT / "tests/fuzz/seeds/trace/gpu.json").read_text(), "train.py": "print('training')\n"}
+    "kineto.json": {"deviceProperties": [{"id": 0, "name": "NVIDIA H100"}], "traceEvents": EVENTS},
+    "train.py": "print('training')\n"}
 # The files that another one refers to, or that a word of a command stands for.
 REFERENCES = {"job.json": "model.json cluster.json", "timed.json": "model.json", "study.json": "job.json",
               "jobs.json": "job.json", "methods.json": "job.json live.json", "ddp.json": "ddp.capture.gz",
@@ -44,7 +50,8 @@ FILE_OUTPUTS = {
     "search job.json --tokens 1M --gpus 2 --offers quotes.csv": "--report --output --csv",
     "search job.json --vary nic_bandwidth=100Gb/s,400Gb/s": "--report --output --csv",
     "search study.json": "--csv --store", "explain job.json": "--report",
-    "import auto run.sh --topology cluster.json": "--output", "export simgrid-platform cluster.json --gpus 8": "--output",
+    "import auto run.sh --topology cluster.json": "--output",
+    "export simgrid-platform cluster.json --gpus 8": "--output",
     "export launch tune.json --checkpoint a/b --dataset data.jsonl": "--output",
     "prune model.json --layers 1": "--output", "topology cluster.json --gpus 16": "--svg --report --csv",
     "jobs jobs.json": "--trace", "replay step --topology cluster.json": "--report",
@@ -52,7 +59,7 @@ FILE_OUTPUTS = {
     "fit": "--template", FIT + "gemm_efficiency": "--output", "validate timed.json": "--report",
     "calibrate-network nccl.log --topology cluster.json --op all_reduce --gpus 16 --nodes 2": "--output",
     "compare trace.json trace.json": "--timeline --report",
-    "tune job.json --vary topology.node.nic_bandwidth=100Gb/s,400Gb/s": "--report",
+    "tune job.json --set num_gpus=16 training.global_batch_size=16 --vary nic_bandwidth=1Gb/s,2Gb/s": "--report",
     "profile --transfer-from h200 --to B200-SXM-180GB": "--output",
     "collective --live --ranks 2 --min 1K --max 1K --rounds 2": "--write-profile",
     "live live.json --steps 1 --text data.jsonl": "--trace --report --loss-csv --save",
@@ -101,7 +108,7 @@ def file_outputs() -> Iterator[str]:
 
 class EveryOutput(FolderCase):
     def test_is_covered(self) -> None:
-        commands = re.findall(r"^  ([a-z][a-z-]+)  ", self.shell("$S --help-all").stdout, re.M)
+        commands = re.findall(r"^  (?!stepcast)([a-z][a-z-]+)\s", self.shell("$S --help-all").stdout, re.M)
         # The help shows a declared output as FILE or FOLDER. The verbs find one that lacks its declaration.
         output = r"^  (?:-\w,)?(--[\w-]+)\S* (?:FILE|FOLDER|VALUE\s+(?:also )?(?:write|save|draw|plot|append) )"
         declared = {(command, flag) for command in commands
@@ -115,7 +122,8 @@ class EveryOutput(FolderCase):
             for name in filter(self.state().__contains__, names):
                 self.shell(f"ln -sf {name} link")
                 with self.subTest(f"{line} {name}"):
-                    self.assertEqual(self.changes(f"{line} {name}", 2) | self.changes(f"{line} link", 2), set())
+                    code = 5 if line.endswith("--store") else 2  # A store is read first, and the input is none.
+                    self.assertEqual(self.changes(f"{line} {name}", code) | self.changes(f"{line} link", code), set())
 
     def test_keeps_a_protected_file(self) -> None:
         self.shell("touch kept && chmod 444 kept")

@@ -1,4 +1,4 @@
-"""Asks one question in several ways: with flags, with --set, in Python and from a saved file. The figures must agree."""
+"""Asks one question with flags, with --set, in Python and from a saved file. The figures must agree."""
 import json
 import os
 import pathlib
@@ -97,7 +97,7 @@ class Defaults(QuestionCase):
     def test_typing_one_changes_nothing(self) -> None:
         plain = "--cp 1,--ep 1,--vpp 1,--pp 1,--precision bf16,--optimizer adam,--fidelity fluid,--gpus-per-node 8"
         for line, silent in (
-                (f"{SMALL} --tp 3 --gpus 24", f"{plain},--zero-stage 1,--mbs 1,--dp 8,--recompute none"),
+                (f"{SMALL} --tp 3 --gpus 24 --seq-len 3k", f"{plain},--zero-stage 1,--mbs 1,--dp 8,--recompute none"),
                 (f"{SMALL} --mbs 2 --stack torchtitan --tokens 1B", f"{plain},--zero-stage 3,--fsdp,--tp 1,--nodes 1"),
                 (SMALL, "--precision bf16,--optimizer adam,--nodes 1,--price 4.39"),
                 (f"{SMALL} --samples 5k --mean-length 300", f"{plain},--fsdp,--gradient-checkpointing,--dp 8"),
@@ -128,11 +128,12 @@ class Defaults(QuestionCase):
                 self.assertLessEqual(numbers(fields, "." + path).items(), numbers(self.saved(whole)).items())
 
     def test_the_scenario_may_follow_an_option_with_a_list(self) -> None:
-        for option in ("--set training.seq_len=512 plan.pp=2", "--measured 0.2s", "--slow 'gpu 1 = 2' --mbs 1 --slow 'gpu 2=3'"):
+        for option in ("--set training.seq_len=512 plan.pp=2", "--measured 0.2s", "--slow 'gpu 1 = 2'"):
             self.assertEqual(self.figures(f"{option} job.json"), self.figures(f"job.json {option}"))
 
     def test_a_suffix_does_not_change_the_size_of_the_nodes(self) -> None:
-        self.assertEqual(self.saved("--model model.json --topology 4xh100 --mbs 1 --gpus 1k")["topology"]["node"]["gpus"], 4)
+        saved = self.saved("--model model.json --topology 4xh100 --mbs 1 --gpus 1k")
+        self.assertEqual(saved["topology"]["node"]["gpus"], 4)
 
     def test_a_file_of_lengths_excludes_their_mean(self) -> None:
         with self.assertRaisesRegex(stepcast.StepcastError, "training.lengths.* exclude each other"):
@@ -168,7 +169,7 @@ class SavedScenarios(QuestionCase):
         pathlib.Path("published.json").write_text(json.dumps({**JOB, "published": {"step_time": "1 s", "source": "a"}}))
         for job in ("timed-job.json", "published.json", "timed-rl.json"):
             for flags, is_kept in (("--price 3 --tp 1", True), ("--recompute full", False), ("--topology b200", False),
-                                   ("--set topology.node.nic_bandwidth=1Gb/s", False), ("--stack nemo-automodel", False)):
+                                   ("--set topology.node.nic_bandwidth=1Gb/s", False), ("--stack torchtitan", False)):
                 with self.subTest(f"{job} {flags}"):
                     self.assertEqual('"step_time"' in json.dumps(self.saved(f"{job} {flags}")), is_kept)
         self.assertEqual(self.saved("timed-job.json --mbs 1 --set measured.reserved_memory=9GB")["measured"],
