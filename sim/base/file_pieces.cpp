@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <climits>
+#include <csignal>
 #include <filesystem>
 #include <random>
 #include <system_error>
@@ -74,6 +75,21 @@ void sync_folder_of(const std::string& path) {
   if (file.is_open()) ::fsync(file.number());
 }
 
+/// Delays this thread's signals while it exists.
+class HeldSignals {
+ public:
+  HeldSignals() {
+    sigset_t all;
+    ::sigfillset(&all);
+    ::pthread_sigmask(SIG_BLOCK, &all, &before_);
+  }
+  ~HeldSignals() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+  HeldSignals(const HeldSignals&) = delete;
+
+ private:
+  sigset_t before_{};
+};
+
 std::string temporary_name_beside(const std::string& target) {
   std::random_device random;
   return std::filesystem::path(target).replace_filename(
@@ -128,6 +144,7 @@ void ReplacingFile::write(std::string_view bytes) {
 }
 
 void ReplacingFile::commit() {
+  const HeldSignals until_whole;
   if (target_.empty() || !copy_permissions(file_, target_)) {
     if (!(target_.empty() ? file_.close() : copy_in_place(file_, target_)))
       fail(path_, "cannot write", errno);

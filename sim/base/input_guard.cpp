@@ -88,11 +88,9 @@ void announce_output(const std::string& path) {
   if (guarded_files != nullptr) guarded_files->outputs.insert(path);
 }
 
-bool is_announced_output(const std::string& path) {
+std::set<std::string> announced_outputs() {
   const std::scoped_lock lock(guard_mutex);
-  return guarded_files != nullptr &&
-         std::ranges::any_of(guarded_files->outputs,
-                             [&](const std::string& output) { return is_same_file(path, output); });
+  return guarded_files != nullptr ? guarded_files->outputs : std::set<std::string>();
 }
 
 void allow_update(const std::string& path) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <stdexcept>
 #include <string>
 
@@ -47,7 +48,7 @@ void require_not_an_input(const std::string& path);
 /// Records that the command will write `path`. Throws OutputIsInput if the command has read it;
 /// a later attempt to read it throws as well.
 void announce_output(const std::string& path);
-bool is_announced_output(const std::string& path);
+std::set<std::string> announced_outputs();
 
 /// Allows the running command to overwrite the input file `path`, which it reads in order to update
 /// it (a checkpoint, for example).

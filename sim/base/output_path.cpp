@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <system_error>
@@ -99,8 +100,8 @@ void check_derived_output(const std::string& path,
   }
   throw Error(ErrorKind::kUsage,
               path +
-                  ": would be replaced, but is not an earlier output of this command; move it, "
-                  "or choose another name for the output");
+                  ": would be replaced, but is not as an earlier run of this command left it; move "
+                  "it, or choose another name for the output");
 }
 
 void check_derived_output(const std::string& path, std::string_view mark) {
@@ -108,9 +109,19 @@ void check_derived_output(const std::string& path, std::string_view mark) {
       path, [&](std::string_view start) { return start.find(mark) != std::string_view::npos; });
 }
 
+std::string derived_name(const std::string& output, const std::string& suffix) {
+  return output.substr(0, output.ends_with(".json") ? output.rfind('.') : output.size()) + suffix;
+}
+
+std::string name_for_contents(const std::string& output) {
+  return is_stream(output) ? "unnamed" : std::filesystem::path(output).stem().string();
+}
+
 std::string unused_file_name(const std::string& stem, const std::string& extension) {
   std::string name = stem + extension;
-  for (int number = 2; is_taken_name(name) || is_announced_output(name); ++number)
+  const auto has_name = [&](const std::string& output) { return is_same_file(name, output); };
+  for (int number = 2; is_taken_name(name) || std::ranges::any_of(announced_outputs(), has_name);
+       ++number)
     name = stem + "-" + std::to_string(number) + extension;
   return name;
 }

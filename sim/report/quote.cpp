@@ -110,14 +110,20 @@ std::string quote_remark(const std::string& name_or_path, const Library& library
   const auto value =
       open_own_or_named(name_or_path, library, &Library::scenario_file).root().member("quote");
   if (!value) return "";
-  const Quote quote = read_quote(*value);
+  Quote quote = read_quote(*value);
+  const InlinedScenario today = write_out(name_or_path, library, changes);
+  // The snapshot has no copy of a capture's record, so that file is still one of its inputs.
+  bool same_inputs = print_of(fingerprint(today.text)) == quote.inputs;
+  for (const UsedFile& used : today.files)
+    same_inputs &= std::erase_if(quote.files, [&](const auto& known) {
+                     return known.file == name_in(library, used.file) &&
+                            known.print != print_of(used.fingerprint);
+                   }) == 0;
   const double change = step_time / quote.step_time - 1;
   std::string text = "quoted " + to_text(quote.step_time) + " by stepcast " + quote.version;
   if (std::abs(change) <= kSame) {
     text += ": the same today.";
   } else {
-    const bool same_inputs =
-        print_of(fingerprint(write_out(name_or_path, library, changes).text)) == quote.inputs;
     text += printed(", today %+.3g %%: ", 100 * change);
     text += same_inputs ? "the inputs are the same, so the program changed (it is " +
                               std::string(stepcast_version()) + " now)."

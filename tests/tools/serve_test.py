@@ -331,6 +331,7 @@ class PageTest(ServerCase):
         self.wait()
 
     def wait(self) -> None:
+        eventually(lambda: self.on("input[aria-busy]", "!node"))
         eventually(lambda: self.on("#answer", "node.ariaBusy") == "false" or "Uncaught" in self.page.errors)
         self.assertNotIn("Uncaught", self.page.errors)
 

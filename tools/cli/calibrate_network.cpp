@@ -106,9 +106,8 @@ int calibrate_machine(const CalibrateArguments& arguments) {
     else
       add_nccl_log(file, hints_of(arguments), topology, library, set, notes);
   }
-  const std::string name = arguments.output.empty()
-                               ? topology.name + "-network"
-                               : std::filesystem::path(arguments.output).stem().string();
+  const std::string name =
+      arguments.output.empty() ? topology.name + "-network" : name_for_contents(arguments.output);
   const Calibration calibration = calibrate_to_all(set, base, name);
   print(arguments.json ? to_json(calibration) : to_table(calibration));
   for (const Note& warning : calibration.warnings) notes.add(warning);

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "sim/base/copy_json.h"
+#include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/diagnosis/diagnosis_report.h"
 #include "sim/diagnosis/measured_costs.h"
@@ -81,7 +82,7 @@ DeviceProfile write_profile(const TracedRun& run, const Hardware& hardware,
   DeviceProfile profile = with_points(hardware.device_profile(), reported_points(run, false));
   const std::string source = profile.name + ", with the kernel times of the trace " +
                              std::filesystem::path(first.process.file).filename().string();
-  profile.name = std::filesystem::path(file).stem().string();
+  profile.name = name_for_contents(file);
   JsonWriter json;
   write_device_profile(json, profile, source);
   write_output(file, json.text());

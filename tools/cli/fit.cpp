@@ -52,7 +52,7 @@ std::string source_of(const FitArguments& arguments, const StackFit& fit) {
 std::string fitted_stack_json(const FitArguments& arguments, const Library& library,
                               const StackFit& fit) {
   StackProfile profile = fit.stack;
-  profile.name = std::filesystem::path(arguments.output).stem().string();
+  profile.name = name_for_contents(arguments.output);
   std::vector<Observation> runs;
   if (arguments.options.stack_only && fit.rows.size() <= kMostOwnRuns)
     for (const FittedRow& row : fit.rows) runs.push_back(row.observation);
@@ -62,7 +62,7 @@ std::string fitted_stack_json(const FitArguments& arguments, const Library& libr
 
 /// "out/mine.json" and "nccl-ib" -> "out/mine-nccl-ib.json": beside the stack.
 std::filesystem::path network_file(const std::filesystem::path& stack, const std::string& network) {
-  return stack.parent_path() / (stack.stem().string() + "-" + network + ".json");
+  return derived_name(stack, "-" + network + ".json");
 }
 
 /// Writes the stack, and the network profiles if any of their parameters was fitted.
@@ -75,7 +75,10 @@ void write_fit(const FitArguments& arguments, const Library& library, StackFit f
     throw Error(ErrorKind::kUsage,
                 "--output needs a file, since the fitted network profiles are written beside it");
   for (const auto& [name, profile] : fit.networks)
-    check_derived_output(network_file(arguments.output, name), kFittedCostsMark);
+    check_derived_output(network_file(arguments.output, name), [](std::string_view old) {
+      // A fitted stack has the same mark, in its costs.
+      return old.find(kFittedCostsMark) < old.find("\"costs\"");
+    });
   write_output(arguments.output, fitted_stack_json(arguments, library, fit), "fitted stack:");
   for (auto& [name, profile] : fit.networks) {
     const std::filesystem::path file = network_file(arguments.output, name);

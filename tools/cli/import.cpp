@@ -13,6 +13,7 @@
 #include "sim/interop/importers/versions/unused_versions.h"
 #include "sim/interop/verl/verl_import.h"
 #include "sim/model/huggingface/quantization.h"
+#include "sim/scenario/resolve.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/progress.h"
@@ -235,20 +236,21 @@ void recognize_files(ImportArguments& arguments) {
     input.add_log(read_log_aloud(arguments.log_file));
 }
 
-/// Returns `model` as the scenario `output` must name it. A scenario's paths are relative to its
-/// own folder, whereas --model is relative to the working directory.
-std::string model_for_output(const std::string& model, const std::string& output) {
+/// Returns the model or topology `name` as the scenario `output` must name it. A scenario's paths
+/// are relative to its own folder, whereas a flag's are relative to the working directory.
+std::string name_for_output(const std::string& name, const std::string& output) {
   namespace fs = std::filesystem;
   std::error_code failed;
-  const fs::path folder = fs::path(output).parent_path();
-  if (folder.empty() || !model.ends_with(".json") || !fs::is_regular_file(model, failed) ||
-      fs::equivalent(model, folder / model, failed))
-    return model;
-  return fs::absolute(model);
+  if (!is_path(name) || !fs::is_regular_file(name, failed) ||
+      (!fs::is_symlink(output, failed) &&
+       fs::equivalent(name, fs::path(output).parent_path() / name, failed)))
+    return name;
+  return fs::absolute(name);
 }
 
 int import_files(ImportArguments arguments, const Options& options) {
-  arguments.input.options.model = model_for_output(arguments.input.options.model, arguments.output);
+  for (std::string* name : {&arguments.input.options.model, &arguments.input.options.topology})
+    *name = name_for_output(*name, arguments.output);
   recognize_files(arguments);
   const Format format = find_format(arguments.input.format);
   refuse_useless_options(format, options);

@@ -54,7 +54,7 @@ void write_probe_files(const std::filesystem::path& folder, const std::vector<Jo
       std::filesystem::permissions(path, std::filesystem::perms::owner_exec,
                                    std::filesystem::perm_options::add);
   }
-  name_output(folder, "wrote " + counted(std::ssize(files), "file") + " to");
+  name_output(folder, "the probes are in");
 }
 
 /// Returns whether the environment variable `word` (NAME=VALUE) is safe to write to the probe's

@@ -5,8 +5,10 @@
 #include <filesystem>
 #include <memory>
 
+#include "sim/base/fingerprint.h"
 #include "sim/base/output_path.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/base/words.h"
 #include "sim/html/pages/verdict_page.h"
@@ -64,6 +66,14 @@ void warn_of_mistakes(const Validation& validation, const std::string& file) {
       std::fprintf(stderr, "left out: %s\n", row.skipped.c_str());
 }
 
+/// Adds a first member to a scenario, which shows later that the user has not edited the file.
+std::string with_checksum(const std::string& scenario) {
+  return printed(
+             "{\n  \"comment\": \"stepcast validate wrote this row with the checksum %016llx\",",
+             static_cast<unsigned long long>(fingerprint(scenario))) +
+         scenario.substr(1);
+}
+
 void write_scenarios(const ValidateArguments& arguments, const Validation& validation) {
   if (!is_one_of(validation.kind, {"step_times", "finetune", "data_parallel"}))
     throw Error(ErrorKind::kUsage,
@@ -72,16 +82,15 @@ void write_scenarios(const ValidateArguments& arguments, const Validation& valid
                     arguments.ledger + " holds " + validation.kind + "; remove the option");
   const std::vector<ScenarioFile> files = scenario_files(validation.answers);
   const std::filesystem::path folder(arguments.scenarios);
-  const std::string start =
-      "{\n  \"comment\": \"stepcast validate --write-scenarios replaces this file\",";
   for (const ScenarioFile& file : files)
     check_derived_output(folder / file.name, [&](std::string_view old) {
-      return old.starts_with(start) || old == file.text;
+      return old == file.text ||
+             old == with_checksum("{" + std::string(old.substr(old.find(',') + 1)));
     });
   std::error_code ignored;  // Writing the first file reports a folder that is missing.
   std::filesystem::create_directories(folder, ignored);
   for (const ScenarioFile& file : files)
-    write_output(folder / file.name, start + file.text.substr(1), "");
+    write_output(folder / file.name, with_checksum(file.text), "");
   name_output(folder, "wrote " + counted(std::ssize(files), "scenario") + " to");
 }
 

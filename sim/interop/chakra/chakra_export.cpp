@@ -184,17 +184,17 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
         next +
             " already exists and would be mistaken for a rank of the new trace; remove the older "
             "trace, or choose another name");
-  // Other producers of traces write no file of groups, so an earlier export has both kinds of file.
-  const std::string groups = groups_json(job);
-  check_derived_output(groups_file, [&](std::string_view old) {
-    return old == groups || std::filesystem::exists(chakra_file_name(prefix, 0));
+  check_derived_output(groups_file, [](std::string_view old) {
+    return old.starts_with('{') &&
+           old.find_first_not_of("0123456789{}[]\":, \n") == std::string_view::npos;
   });
+  // Other producers of traces write no file of groups.
   for (Rank rank = 0; rank < job.ranks.size(); ++rank)
     check_derived_output(chakra_file_name(prefix, rank), [&](std::string_view old) {
       return old.starts_with(chakra_bytes({})) && std::filesystem::exists(groups_file);
     });
   const std::vector<CostModel> costs = cost_models(scenario);
-  write_text_file_atomically(groups_file, groups);
+  write_text_file_atomically(groups_file, groups_json(job));
   for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
     write_text_file_atomically(chakra_file_name(prefix, rank),
                                chakra_bytes(RankTracer(job, rank, costs).trace()));

@@ -44,7 +44,9 @@ std::string captured_scenario(const CaptureArguments& arguments,
   json.begin_object();
   json.key("capture");
   json.begin_object(JsonWriter::Layout::kOneLine);
-  json.member("file", record.filename().string());
+  // A scenario behind a link is read from two folders, so its paths cannot be relative.
+  const bool is_linked = std::filesystem::is_symlink(arguments.output);
+  json.member("file", (is_linked ? std::filesystem::absolute(record) : record.filename()).string());
   for (const auto& [key, count] : {std::pair{"tokens_per_step", arguments.tokens_per_step},
                                    {"samples_per_step", arguments.samples_per_step}})
     if (count > 0) json.member(key, count);
@@ -54,6 +56,8 @@ std::string captured_scenario(const CaptureArguments& arguments,
   json.key("topology");
   if (topology.starts_with('{'))
     copy_json(json, parse_json(topology, "--topology").root());
+  else if (is_linked && is_path(topology))
+    json.value(std::filesystem::absolute(topology).string());
   else
     json.value(is_path(topology) ? ("." / std::filesystem::relative(topology, folder)).string()
                                  : topology);
@@ -133,8 +137,7 @@ int capture_command(CaptureArguments arguments) {
   arguments.topology = with_gpus_per_node(arguments.topology, arguments.gpus_per_node, library);
   const Topology topology =
       named_by("--topology", [&] { return load_topology(arguments.topology, library); });
-  const std::filesystem::path record =
-      std::filesystem::path(arguments.output).replace_extension(".capture.gz");
+  const std::filesystem::path record = derived_name(arguments.output, ".capture.gz");
   check_derived_output(record, "stepcast-capture ");
   CaptureRecipe recipe = recipe_of(arguments, library);
   require_other_output(arguments.output, recipe.command.words);

@@ -241,9 +241,8 @@ int profile_record(const RecordProfileArguments& arguments) {
   profile.provenance = shared_conditions(texts_by_key(conditions), profile);
   profile.provenance.insert(profile.provenance.end(), settings.begin(), settings.end());
   for (const auto& [key, timed] : review.timed) profile.operators[key] = timed;
-  const std::string base =
-      std::exchange(profile.name, std::filesystem::path(arguments.output).stem());
-  if (profile.name.empty()) profile.name = "profile";
+  const std::string base = std::exchange(
+      profile.name, arguments.output.empty() ? "profile" : name_for_contents(arguments.output));
   profile.device = device;
   profile.same_as = profile.also_for = {};
   JsonWriter json;

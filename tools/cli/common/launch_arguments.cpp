@@ -21,16 +21,25 @@ std::string absolute_if_local(const std::string& name) {
   return exists ? std::filesystem::absolute(name).lexically_normal().string() : name;
 }
 
+constexpr std::string_view kCheckpointFiles =
+    "*config.json *.index.json tokenizer* vocab* merges.txt *_tokens.json *_map.json *.jinja *.bin "
+    "*.distcp *.pt *.pth *.safetensors";
+constexpr std::string_view kDataFiles =
+    "*.arrow *.bin *.csv *.gz *.idx *.json *.jsonl *.parquet *.txt *.zst";
+
 /// Protects the files that a script will read from the outputs of this command. `name` is a file,
-/// the prefix of a Megatron-LM data set, or a folder of weights or samples.
-void note_script_input(const std::string& name) {
+/// the prefix of a Megatron-LM data set, or a folder, of which it reads the `files` at any depth.
+void note_script_input(const std::string& name, std::string_view files) {
+  namespace fs = std::filesystem;
   if (name.empty()) return;
   for (const char* extension : {"", ".bin", ".idx"}) note_input(name + extension);
   std::error_code error;
-  for (const auto& entry : std::filesystem::directory_iterator(name, error))
-    if (is_listed(entry.path().extension().string(),
-                  ".arrow .bin .csv .gz .idx .json .jsonl .model .parquet .pt .safetensors .txt"))
-      note_input(entry.path());
+  for (const std::string& output : announced_outputs())
+    for (const fs::path& file :
+         {fs::absolute(output).lexically_normal(), fs::canonical(output, error)})
+      for (fs::path folder = file; folder.has_relative_path(); folder = folder.parent_path())
+        if (is_listed(file.filename().string(), files) && fs::equivalent(folder, name, error))
+          note_input(output);
 }
 
 bool has_weights(const std::filesystem::path& folder) {
@@ -84,8 +93,8 @@ void LaunchArguments::declare(Options& options) {
 
 LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Library& library,
                                        Framework framework) const {
-  note_script_input(given_.checkpoint);
-  note_script_input(given_.dataset);
+  note_script_input(given_.checkpoint, kCheckpointFiles);
+  note_script_input(given_.dataset, kDataFiles);
   LaunchOptions options = given_;
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);
@@ -100,6 +109,7 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   }
   if (options.checkpoint.empty()) options.checkpoint = source.checkpoint;
   if (options.checkpoint.empty()) use_model_file(source, library, options);
+  note_script_input(options.checkpoint, kCheckpointFiles);
   if (options.dataset.empty() && !options.checkpoint.empty())
     options.dataset = absolute_if_local(source.data_set);
   return options;

@@ -31,8 +31,10 @@ std::string output_of(const Option& option) {
   if (option.output == Option::Output::kNone) return "";
   if (option.is_flag()) return option.given ? "-" : "";
   std::string& path = *std::get<std::string*>(option.target);
-  if (output_target(path).descriptor == STDOUT_FILENO) path = "-";
-  return path;
+  if (path == "-" || output_target(path).descriptor != STDOUT_FILENO) return path;
+  announce_output(path);
+  if (!path.ends_with(".gz")) path = "-";  // That extension asks for compression.
+  return "-";
 }
 
 }  // namespace

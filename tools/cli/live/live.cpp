@@ -13,6 +13,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/input_guard.h"
+#include "sim/base/output_path.h"
 #include "sim/base/quantity_text.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/step_flops.h"
@@ -134,8 +135,9 @@ std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run)
   for (const RankRecords& rank : run.outcome.ranks)
     for (const std::string& why : rank.not_written)
       attempt([&] { throw Error(ErrorKind::kIo, why); });
-  if (!first && run.outcome.failure.empty() && !arguments.training.save.empty())
-    name_output(arguments.training.save);
+  if (!first && is_existing_file(arguments.training.save) &&
+      (run.outcome.failure.empty() || arguments.training.save_every > 0))
+    name_output(arguments.training.save, "checkpoint:");
   return first;
 }
 
@@ -296,6 +298,9 @@ void check_fit(const LocalScenario& local, const Job& job) {
 /// a missing folder. Under mpirun, write access is not checked, because the folder may be on
 /// another machine.
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
+  if (arguments.training.save_every > 0 && output_target(arguments.training.save).descriptor)
+    throw Error(ErrorKind::kUsage,
+                "--save-every replaces the checkpoint each time, so --save needs a file");
   if (is_same_file(arguments.training.resume, arguments.training.save))
     allow_update(arguments.training.save);
   for (const std::string& file :

@@ -1,7 +1,6 @@
 #include "tools/cli/live/live_network_profile.h"
 
 #include <cstdio>
-#include <filesystem>
 
 #include "kernels/profiler/machine.h"
 #include "kernels/runtime/ranks/communicator_bench.h"
@@ -61,7 +60,7 @@ std::string write_live_network_profile(const LiveSweep& sweep, const std::vector
                                        const std::string& file) {
   allow_update(file);
   NetworkProfile profile = profile_to_start_from(file);
-  profile.name = std::filesystem::path(file).stem().string();
+  profile.name = name_for_contents(file);
   profile.grade = Grade::kMeasured;
   std::vector<CommunicatorBenchSettings> runs;
   for (const BenchOpInfo& info : bench_ops())

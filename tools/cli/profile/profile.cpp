@@ -43,7 +43,7 @@ struct ProfileArguments : RecordProfileArguments {
 };
 
 std::string profile_name(const ProfileArguments& arguments) {
-  return std::filesystem::path(arguments.output).stem().string();
+  return name_for_contents(arguments.output);
 }
 
 void write_profile(const ProfileArguments& arguments, const DeviceProfile& profile,

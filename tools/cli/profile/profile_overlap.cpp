@@ -1,13 +1,13 @@
 #include "tools/cli/profile/profile_overlap.h"
 
 #include <cstdio>
-#include <filesystem>
 #include <set>
 
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/gpu_profiler/overlap_bench.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
+#include "sim/base/output_path.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/stack_file.h"
 
@@ -102,7 +102,7 @@ std::string document(const OverlapRun& run, const GpuFacts& gpu, const StackProf
 
 void write_stack(const OverlapArguments& arguments, const std::string& output, StackProfile stack,
                  const GpuFacts& gpu, const Library& library) {
-  stack.name = std::filesystem::path(output).stem().string();
+  stack.name = name_for_contents(output);
   const std::string source = "costs of " + arguments.stack +
                              ", slowdowns measured by stepcast profile --overlap on " + gpu.name;
   write_output(output, stack_file_text(arguments.stack, stack, source, library),

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/html/pages/offers_page.h"
 #include "sim/offers/offer_files.h"
@@ -32,7 +33,8 @@ Offer offer_at_price(Offer offer, const JsonValue& price) {
   }
   // Record quotes.csv as the price's source, so that the result matches a new search from the web
   // page, which passes its prices in a file of that name.
-  set_quoted_price(offer, DollarsPerHour(quoted_price(offer.name, price)), "quotes.csv");
+  set_quoted_price(offer, DollarsPerHour(quoted_price(offer.name, json_or_text(price))),
+                   "quotes.csv");
   return offer;
 }
 

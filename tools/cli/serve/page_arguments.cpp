@@ -140,11 +140,12 @@ std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library&
   return arguments;
 }
 
-double quoted_price(const std::string& cluster, const JsonValue& quote) {
-  const double price = hourly_price(json_or_text(quote)).value_or(0);
+double quoted_price(const std::string& cluster, const std::string& quote) {
+  const double price = hourly_price(quote).value_or(0);
   if (price > 0 && price < 1e6) return price;
-  throw Error(ErrorKind::kInput, "The price of " + cluster + " is " + quote.excerpt() +
-                                     ". Enter a price above 0 in USD per GPU hour, such as 2.10.");
+  throw Error(ErrorKind::kInput,
+              "The price of " + cluster + " is \"" + quote +
+                  "\". Enter a price above 0 in USD per GPU hour, such as 2.10.");
 }
 
 std::string quotes_table(const JsonValue& quotes, const Library& library) {
@@ -153,7 +154,7 @@ std::string quotes_table(const JsonValue& quotes, const Library& library) {
   for (const std::string& name : quotes.keys()) {
     if (name.find(',') != std::string::npos || !is_library_name(name))
       throw Error(ErrorKind::kInput, name + " must be a name from `stepcast list`");
-    const double price = quoted_price(name, *quotes.member(name));
+    const double price = quoted_price(name, json_or_text(*quotes.member(name)));
     const std::int64_t most = load_topology(name, library).price_facts.rented_up_to.value_or(0);
     table += name + "," + name + ",on_demand," + number_text(price) + "," +
              (most > 0 ? std::to_string(most) : "") + "\n";

@@ -26,7 +26,7 @@ std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library&
 
 /// Returns the price in USD per GPU hour that the user has typed for `cluster`. Throws
 /// Error(kInput).
-double quoted_price(const std::string& cluster, const JsonValue& quote);
+double quoted_price(const std::string& cluster, const std::string& quote);
 
 /// Converts prices by cluster, such as {"dgx-h100": "$2.10"}, to the CSV text for --offers. Each
 /// offer is capped at the largest GPU count that providers rent out for that cluster. Throws

@@ -120,6 +120,8 @@ std::string PageSession::respond(const std::string& request) {
       response.member("description", named_model(fields.text("name"), library_).description);
     } else if (name == "topology") {
       response.member("description", named_cluster_text(fields.text("name"), library_));
+    } else if (name == "price") {
+      response.member("price", quoted_price(fields.text("name"), fields.text("quote")));
     } else if (name == "setup") {
       response.member("scenario", served_.name);
       write_page_menus(response, library_);

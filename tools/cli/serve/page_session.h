@@ -2,13 +2,13 @@
 //
 //   {"do": "setup"}       -> {"scenario": the served scenario, or ""} and the menus (page_menus.h)
 //   {"do": "model" | "topology", "name"}    -> {"description"}, which is "" for an unknown name
+//   {"do": "price", "name", "quote"}        -> {"price"}, the cluster's quote as a number
 //   {"do": "upload", "id", "name", "data"}  -> {}, after appending to a file (uploads.h)
 //   {"do": an action of kPageActions, ...}  -> {"job": 7, "command": "stepcast ..."}
 //   {"do": "poll" | "cancel", "job": 7}     -> {"progress": "..."} while the job runs, and then the
 //       response of `stepcast worker` with "messages" (standard error), "report" and "scenario"
 //   {"do": "repair", "job": 7, "fields"}    -> {"followed", "dp", "idle_fields"} (plan_repair.h)
-//   for
-//       these edits of the scenario that the job has written
+//       for these edits of the scenario that the job has written
 //   {"do": "reprice", "job": 7, "prices"}   -> {"output", "report"} of the job's comparison of
 //       clusters at these prices (search/last_comparison.h), or {} if its process has ended
 //

@@ -192,7 +192,7 @@ question.oninput = () => {
 };
 question.onsubmit = async (event) => {
   event.preventDefault();
-  await Promise.all(pickers.map((picker) => picker.settle()));
+  await Promise.all([typedQuotes, ...pickers.map((picker) => picker.settle())]);
   if (!question.reportValidity()) return;
   const ask = event.submitter.value, state = currentState(), values = questionValues();
   const hasRecommendation = state.get("ask") === "search" && byId("stale").hidden && !byId("views").hidden;

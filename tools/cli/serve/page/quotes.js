@@ -7,14 +7,27 @@ const quotesIn = (state, key) => new Map(state.getAll(key).map((quote) => quote.
 const quoteTexts = () => [...quotes].map((quote) => quote.join("="));
 const priceInputs = () => [...document.querySelectorAll("[data-cluster]")];
 
+let typedQuotes = Promise.resolve();  // settles when the server has judged all prices typed so far
+
 // Handles typing in a price field. Clearing the field restores the cluster's list price.
 function takeQuote(event) {
   event.stopPropagation();  // Keep the form's input handler from marking the results as stale.
-  const { cluster } = event.target.dataset, text = event.target.value.trim();
+  const field = event.target;
+  field.ariaBusy = "true";
+  typedQuotes = typedQuotes.then(() => acceptQuote(field));
+}
+
+// Uses the price in `field` if the server can read it. Otherwise marks the field, and keeps the last valid price.
+async function acceptQuote(field) {
+  const { cluster } = field.dataset, text = field.value.trim();
+  const error = text && await post({ do: "price", name: cluster, quote: text }).then(() => "", ({ message }) => message);
+  if (field.value.trim() !== text || !field.ariaBusy) return;  // Another call handles the latest text.
+  field.ariaBusy = null;
   for (const input of priceInputs().filter(({ dataset }) => dataset.cluster === cluster)) {
-    if (input !== event.target) input.value = text;
-    input.setCustomValidity("");
+    if (input !== field) input.value = text;
+    input.setCustomValidity(error);
   }
+  if (error) return;
   if (text) quotes.set(cluster, text);
   else quotes.delete(cluster);
   // If the results have no row for this cluster, mark them as stale, since only a new search can rank the cluster.

@@ -37,16 +37,10 @@ async function atQuotes(search) {
 async function showPrices() {
   const signal = restartWork();
   byId("answer").ariaBusy = "true";
-  const result = await atQuotes(shownOffers.search).catch((error) => ({ error }));
+  const result = await atQuotes(shownOffers.search).catch(() => null);
   if (signal.aborted) return;
-  const typing = document.activeElement;
-  if (result?.error && priceInputs().includes(typing)) {
-    typing.setCustomValidity(result.error.message);
-    return setBusy(false, result.error.message);
-  }
-  if (!result || result.error) return refresh();
-  for (const input of priceInputs()) input.setCustomValidity("");
-  const top = typing.getBoundingClientRect().top;
+  if (!result) return refresh();
+  const typing = document.activeElement, top = typing.getBoundingClientRect().top;
   fillReport(byId("report"), result);
   fitTables();
   typing.focus({ preventScroll: true });
