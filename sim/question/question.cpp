@@ -7,6 +7,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/load/other_releases.h"
@@ -82,10 +83,36 @@ void warn_of_kept_lengths(const ScenarioSource& source, const Library& library, 
                {{"tokens", std::to_string(*mean)}});
 }
 
+/// Returns the value of the field `path` in the question's --set or, if that lacks its section, in
+/// the scenario.
+std::optional<std::string> stated_by(const Question& question, const std::string& path,
+                                     const Library& library) {
+  if (question.scenario.empty() || value_set(question.sets, path.substr(0, path.find('.'))))
+    return value_set(question.sets, path);
+  const auto value = member_at(
+      open_own_or_named(question.scenario, library, &Library::scenario_file).root(), path);
+  return value ? std::optional(json_or_text(*value)) : std::nullopt;
+}
+
+/// Returns the overrides of the flags, and then those of --set. What a flag only implies is omitted
+/// if the flag repeats a value that the job has anyway.
+Changes given_changes(const Question& question, const Library& library) {
+  Changes given = spelled_out(question.flags);
+  // Other schedules than the interleaved one have virtual stages too.
+  if (const auto stages = value_set(given, "plan.virtual_stages");
+      stages && stages == stated_by(question, "plan.virtual_stages", library) &&
+      stated_by(question, "plan.schedule", library))
+    std::erase(given, "plan.schedule=interleaved");
+  std::ranges::move(spelled_out(question.sets), std::back_inserter(given));
+  // One epoch is the default, also of a run that has no data set.
+  if (value_set(given, "run.epochs") == "1" && !sets_within(given, "run.samples") &&
+      stated_by(question, "run.epochs", library).value_or("1") == "1")
+    std::erase_if(given, overrides_within("run.epochs"));
+  return given;
+}
+
 ScenarioSource source_without_runs(const Question& question, const Library& library, Notes& notes) {
-  const Changes flags = spelled_out(question.flags), sets = spelled_out(question.sets);
-  Changes given = flags;
-  given.insert(given.end(), sets.begin(), sets.end());
+  Changes given = given_changes(question, library);
   const auto model = value_set(given, "model");
   if (question.scenario.empty() && (!model || !value_set(given, "topology")))
     throw Error(ErrorKind::kUsage,
@@ -93,12 +120,17 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
                 "as in --model llama3-8b --topology h100");
   if (is_listed(value_set(given, "training.objective").value_or(""), kRlMethods))
     throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
+  for (const std::string path : {"run.tokens", "run.samples"})
+    if (question.tokens > 0 && sets_within(given, path) &&
+        value_set(given, path) != number_text(question.tokens, 17))
+      notes.leave_out("other_run_length", path + ", because --tokens gives the length of the run",
+                      {{"path", path}});
   const UserFiles files = resolve_user_files(std::move(given), question, library, notes);
   if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};
   auto [all, note, values] =
-      defaults_for({question.scenario, flags, files.changes, question.needs_plan, question.num_gpus,
-                    question.accumulation_steps, question.open_size, question.tokens,
-                    number_set(files.defaults, "run.samples", 0)},
+      defaults_for({question.scenario, question.flags, files.changes, question.needs_plan,
+                    question.num_gpus, question.accumulation_steps, question.open_size,
+                    question.tokens, number_set(files.defaults, "run.samples", 0)},
                    library);
   if (!note.empty()) notes.assume("default_values", std::move(note), std::move(values));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());
@@ -166,17 +198,21 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
   if (changes.empty()) return {scenario, {}};
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
   // In an RL scenario, rl.steps takes precedence over run.samples, and rl.token_budget over
-  // plan.micro_batch_size. They must be cleared for the user's override to take effect.
+  // plan.micro_batch_size. They must be cleared for the user's override to take effect. A search
+  // writes the microbatch size into its plan even if the budget decides.
+  const bool is_found_plan = value_set(changes, "plan.dp") && !overrides_any(changes, "plan.dp");
   for (const auto& [path, stronger] : {std::pair{"run.samples", std::string("rl.steps")},
                                        {"plan.micro_batch_size", "rl.token_budget"}})
-    if (overrides_any(changes, path) && !value_set(changes, stronger) && member_at(root, stronger))
+    if ((is_found_plan ? overrides_any(changes, path) : sets_within(changes, path)) &&
+        !value_set(changes, stronger) && member_at(root, stronger))
       changes.push_back(stronger + "=null");
-  changes = without_restated_run(spelled_out(std::move(changes)), root);
-  // A whole plan among the changes is meant for their number of GPUs.
+  changes = without_restated_run(spelled_out(std::move(changes)), root, library);
+  // Without a scenario, the number of GPUs may be a default, which must not change a given plan.
   const bool has_outdated_dp =
-      value_set(changes, "plan")
-          ? value_set(changes, "plan.dp") && overrides_any(changes, "plan.tp plan.pp plan.cp")
-          : member_at(root, "plan.dp") && overrides_any(changes, kPathsThatDecideDp);
+      (value_set(changes, "plan") ? sets_within(changes, "plan.dp")
+                                  : member_at(root, "plan.dp").has_value()) &&
+      (overrides_any(changes, "plan.tp plan.pp plan.cp") ||
+       (overrides_any(changes, "num_gpus") && root.member("plan")));
   const bool has_gpus =
       value_set(changes, "num_gpus").value_or(root.member("num_gpus") ? "" : "null") != "null";
   if (has_outdated_dp && has_gpus && !overrides_any(changes, "plan.dp"))

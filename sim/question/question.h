@@ -101,7 +101,7 @@ ScenarioSource resolve(const Question& question, const Library& library);
 /// Combines `scenario` and `changes` into a ScenarioSource, and clears fields that would conflict
 /// with the changes. If they set num_gpus, tp, pp or cp but not dp, plan.dp is cleared so that it
 /// is derived again. RL fields that would take precedence over a change, such as `rl.steps`, are
-/// also cleared. Changes that only repeat the scenario's run are dropped.
+/// also cleared. Changes that only repeat a measured run are dropped.
 ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
 }  // namespace stepcast

@@ -82,9 +82,12 @@ class RlDefaults : AssumedValues {
       --minibatches;
     assume("--minibatches", "rl.minibatches", minibatches);
     const std::int64_t prompt = assume("--prompt-length", "rl.prompt_lengths.mean", 200);
-    const std::int64_t limit = number_set(given_, "rl.response_lengths.max", 4000);
-    const std::int64_t response = assume("--response-length", "rl.response_lengths.mean",
-                                         std::max<std::int64_t>(limit / 4, 1));
+    constexpr std::int64_t kUsualResponse = 1000;
+    const std::int64_t usual_limit = power_of_two(4 * kUsualResponse);
+    const std::int64_t limit = number_set(given_, "rl.response_lengths.max", usual_limit);
+    const std::int64_t response =
+        assume("--response-length", "rl.response_lengths.mean",
+               limit == usual_limit ? kUsualResponse : std::max<std::int64_t>(limit / 4, 1));
     return assume("--max-prompt-length", "rl.prompt_lengths.max", power_of_two(4 * prompt)) +
            assume("--max-response-length", "rl.response_lengths.max", power_of_two(4 * response));
   }

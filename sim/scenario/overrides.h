@@ -46,7 +46,6 @@ bool sets_within(const Changes& changes, const std::string& path);
 /// Returns whether an override has one of `paths` as its own path. They are separated by spaces,
 /// and a "*" in one matches any text.
 bool overrides_any(const Changes& changes, std::string_view paths);
-inline constexpr std::string_view kPathsThatDecideDp = "num_gpus plan.tp plan.pp plan.cp";
 /// Makes `changes` give `path` the `value`, in the place of their own override if they have one.
 void replace_value(Changes& changes, const std::string& path, const std::string& value);
 

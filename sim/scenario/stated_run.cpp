@@ -4,10 +4,13 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/plan/listed_schedule.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/scenario_reader.h"
+#include "sim/scenario/spellings.h"
 #include "sim/scenario/stack.h"
 
 namespace stepcast {
@@ -42,31 +45,50 @@ std::string fixed_default(FieldTable<Owner> table, const std::string& key) {
   return value == FieldValue() ? "null" : value_text(row->spec, value);
 }
 
-bool is_restated(const std::string& change, const JsonValue& root) {
-  const Override one(change);
-  const auto section = root.member(one.section());
-  // A field of a named model, topology or stack is in another file.
-  if (!section || (one.path != one.section() && !section->is_object()) || section->member("like"))
-    return false;
-  const std::string value = value_set({change}, one.path).value_or("");
-  // The same path may lead to another file, since the scenario's paths begin in its own folder.
-  if (value.find_first_of("./") != std::string::npos && !parse_json_or_text(value).is_number())
-    return false;
-  if (const auto stated = member_at(root, one.path))
-    return value == value_set({one.path + "=" + json_or_text(*stated)}, one.path);
+/// Returns the value of the field `path` in the scenario `root`, whether stated or implied. Returns
+/// "null" if that is not known, as for a field inside a named file.
+std::string stated_value(const std::string& path, const JsonValue& root) {
+  const auto stated = [&](const std::string& field) {
+    const auto value = member_at(root, field);
+    return value ? Changes{field + "=" + json_or_text(*value)} : Changes();
+  };
+  if (const auto value = value_set(stated(path), path)) return *value;
   // An RL step has other defaults, and a plan without `recompute` leaves it to the software.
-  if (value == "null" || root.member("rl") || one.path == "plan.recompute") return false;
-  const std::string key = one.path.substr(one.section().size() + 1);
-  return one.section() == "plan" ? value == fixed_default(plan_fields(), key)
-                                 : is_listed(one.path, "training.precision training.optimizer") &&
-                                       value == fixed_default(training_fields(), key);
+  if (!root.member("plan") || root.member("rl") || path == "plan.recompute") return "null";
+  const auto count = [&](const std::string& field) {
+    return static_cast<double>(number_set(stated(field), field, 1));
+  };
+  const double replica = count("plan.tp") * count("plan.pp") * count("plan.cp");
+  if (path == "num_gpus") return number_text(replica * count("plan.dp"));
+  if (path == "plan.dp") return number_text(std::max(count("num_gpus") / replica, 1.0));
+  const std::string key = path.substr(path.find('.') + 1);
+  if (path.starts_with("plan.")) return fixed_default(plan_fields(), key);
+  return is_listed(path, "training.precision training.optimizer")
+             ? fixed_default(training_fields(), key)
+             : "null";
+}
+
+bool is_restated(const std::string& change, const JsonValue& root, const Library& library) {
+  const std::string path = Override(change).path, value = value_set({change}, path).value_or("");
+  // The same path may lead to another file, since the scenario's paths begin in its own folder.
+  if (value == "null" || value.starts_with('{') || is_path(value) || is_schedule_file(value) ||
+      is_listed(path, "capture.file training.lengths training.expert_load"))
+    return false;
+  const auto meant = [&](const std::string& text) {
+    return path == "topology" && !text.starts_with('{')
+               ? library_name(text, library, &Library::topology_file)
+               : text;
+  };
+  return meant(value) == meant(stated_value(path, root));
 }
 
 }  // namespace
 
-Changes without_restated_run(Changes changes, const JsonValue& root) {
+Changes without_restated_run(Changes changes, const JsonValue& root, const Library& library) {
+  if (!root.member("measured") && !root.member("published") && !member_at(root, "rl.measured"))
+    return changes;
   if (std::ranges::all_of(changes, [&](const std::string& change) {
-        return is_beside_the_run(change) || is_restated(change, root);
+        return is_beside_the_run(change) || is_restated(change, root, library);
       }))
     std::erase_if(changes, [](const std::string& change) { return !is_beside_the_run(change); });
   return changes;

@@ -8,9 +8,9 @@
 
 namespace stepcast {
 
-/// Returns `changes` without their overrides of the run, if all of those only repeat the values
-/// that the scenario `root` states or has by default. Otherwise returns them unchanged.
-Changes without_restated_run(Changes changes, const JsonValue& root);
+/// If the overrides of the run only repeat values that the scenario `root` states or implies,
+/// returns `changes` without them, so that its measurements stay. Otherwise returns them unchanged.
+Changes without_restated_run(Changes changes, const JsonValue& root, const Library& library);
 
 /// If `changes` describe another run than `root`, adds an override that removes its measurements
 /// at `path`, such as "measured". Figures that `changes` themselves give there remain.

@@ -17,6 +17,7 @@
 #include "sim/scenario/lengths_file.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/stated_run.h"
 #include "sim/topology/device_naming.h"
 #include "sim/topology/inherited_keys.h"
@@ -224,7 +225,9 @@ class Copy {
         add(key, value->member(key), change_of(key));
     if (changes)
       for (const FieldChanges& change : changes->below)
-        if (std::ranges::find(keys, change.key) == keys.end() && !change.only_removes())
+        if (std::ranges::find(keys, change.key) == keys.end() &&
+            !(part == Part::kScenario && find_field(scenario_fields(), change.key) &&
+              change.only_removes()))
           add(change.key, std::nullopt, &change);
     if (schedule) add_schedule_rows(*schedule, members);
     return joined('{', members, '}', depth);
@@ -319,12 +322,13 @@ class Copy {
 
   /// Throws if `changes` give a field both a value without members, and a member.
   static void require_object(const JsonValue& value, const FieldChanges& changes) {
-    if (!changes.value || value.is_object()) return;
-    for (const FieldChanges& inner : changes.below)
-      if (!value.is_array() || !number_of<std::size_t>(inner.key))
-        throw Error(ErrorKind::kUsage, changes.path + " = " + value.excerpt() + " and " +
-                                           changes.path + "." + inner.key +
-                                           " exclude each other; give one of them");
+    if (!changes.value || changes.below.empty() || value.is_object()) return;
+    // The defaults come first, so the last member is one that the user has given.
+    if (const FieldChanges& inner = changes.below.back();
+        !value.is_array() || !number_of<std::size_t>(inner.key))
+      throw Error(ErrorKind::kUsage, changes.path + " = " + value.excerpt() + " and " +
+                                         changes.path + "." + inner.key +
+                                         " exclude each other; give one of them");
   }
 
   /// Adds an explicit name to a scenario or Hugging Face config that has none. The name defaults to
