@@ -182,6 +182,24 @@ class OneOutput(FolderCase):
         self.shell("echo calibrated > lab-nccl-ib.json")
         self.assertEqual(self.changes("fit timed.json -o lab.json", 0), {"lab.json"})
 
+    def test_the_files_of_a_checkpoint_and_a_data_set_are_inputs(self) -> None:
+        self.shell("mkdir -p hf set/data && touch hf/model.safetensors hf/plan.json set/data/train.jsonl")
+        line = "predict tune.json --launch --checkpoint hf --dataset set -o "
+        for name in ("hf/model.safetensors", "set/data/train.jsonl"):
+            self.assertEqual(self.changes(line + name, 2), set())
+        self.assertEqual(self.changes(line + "hf/plan.json", 0), {"hf/plan.json"})
+        self.assertEqual(self.changes("predict job.json -o /dev/stdout >> job.json", 2), set())
+
+    def test_an_edited_scenario_of_a_table_is_kept(self) -> None:
+        self.shell("$S validate runs.csv --write-scenarios out && sed -i s/1024/2048/ runs.csv", check=True)
+        self.assertEqual(self.changes("validate runs.csv --write-scenarios out", 0), {"out/run-1.json"})
+        self.shell("sed -i s/2048/512/ out/run-1.json")
+        self.assertEqual(self.changes("validate runs.csv --write-scenarios out", 2), set())
+
+    def test_an_import_into_another_folder_finds_its_topology(self) -> None:
+        self.shell("mkdir far && echo '{}' > far/cluster.json")
+        self.changes("import auto run.sh --topology cluster.json -o far/job.json && $S predict far/job.json", 0)
+
     def test_a_failed_write_leaves_the_old_file_and_no_other(self) -> None:
         def limit() -> None:
             resource.setrlimit(resource.RLIMIT_FSIZE, (100, 100))

@@ -27,6 +27,9 @@ MORE_FILES = {"model.json": MODEL, "lengths.txt": "100\n900\n" * 200, "d/model.j
               "d/cluster.json": {"name": "lab", "like": "dgx-h100", "node": {"nic_bandwidth": "100 Gb/s"}},
               "d/stack.json": {"like": "megatron-core", "costs": {"gemm_efficiency": 0.7}},
               "d/lengths.txt": "300\n500\n" * 200, "d/passes.csv": "\n".join(ROWS), "d/scheduled.json": SCHEDULED,
+              "v.json": {**JOB, "model": "llama3.2-1b", "measured": {"step_time": "2 s"},
+                         "plan": {"pp": 2, "virtual_stages": 2, "schedule": "zb_v"}},
+              "inline.json": {**JOB, "topology": {"name": "lab", "like": "h100", "node": {"nic_bandwidth": "1 Gb/s"}}},
               "d/job.json": {**JOB, "model": "model.json", "topology": "cluster.json", "stack": "stack.json",
                              "training": {**JOB["training"], "lengths": "lengths.txt"},
                              "prices": {"price_per_gpu_hour": "1 USD/h"}, "measured": {"step_time": "90 ms"}}}
@@ -36,7 +39,7 @@ def numbers(value: Any, path: str = "") -> dict[str, float]:
     if isinstance(value, (dict, list)):
         members = value.items() if isinstance(value, dict) else enumerate(value)
         return {name: one for key, member in members for name, one in numbers(member, f"{path}.{key}").items()}
-    return {path: value} if isinstance(value, (int, float)) else {}
+    return {path: value} if type(value) in (int, float) else {}
 
 
 class QuestionCase(unittest.TestCase):
@@ -92,6 +95,21 @@ class Python(QuestionCase):
                     answered += isinstance(result, dict) and bool(repr(result))
             self.assertGreater(answered, 4)
 
+    def test_dicts_are_merged_below_the_flags(self) -> None:
+        tuning = {"model": "model.json", "topology": "h100", "stack": "transformers", "training": JOB["training"]}
+        for scenario, keywords, line in (
+                ("job.json", {"plan": {"micro_batch_size": 4, "pp": 2}, "mbs": 1}, "job.json --pp 2 --mbs 1"),
+                ("job.json", {"plan": stepcast.Plan(dp=16), "gpus": 8}, "job.json --set plan={} --gpus 8"),
+                ("job.json", {"plan": None, "pp": 2, "samples": None, "training": {}}, "job.json --set plan={} --pp 2"),
+                ("d/job.json", {"stack": "stack.json"}, "d/job.json --stack d/stack.json"),
+                ("inline.json", {"topology": {"like": "dgx-h200"}},
+                 "job.json --topology dgx-h200 --set topology.node.nic_bandwidth=1Gb/s topology.name=lab"),
+                (None, {**tuning, "lora": True, "mbs": 2}, f"{SMALL} --lora --seq-len 8k --global-batch-size 128")):
+            with self.subTest(line):
+                self.assertEqual(numbers(self.worker.predict(scenario, **keywords)), self.figures(line))
+        for wrong in ({"recompute": False}, {"adapters": {}}, {"trainig": {"lengths": None}}):
+            self.assertRaises(stepcast.StepcastError, self.worker.predict, "job.json", **wrong)
+
 
 class Defaults(QuestionCase):
     def test_typing_one_changes_nothing(self) -> None:
@@ -103,12 +121,13 @@ class Defaults(QuestionCase):
                 (f"{SMALL} --samples 5k --mean-length 300", f"{plain},--fsdp,--gradient-checkpointing,--dp 8"),
                 (f"{SMALL} --qlora --samples 1k --mean-length 3000 --packing --gpus 1", "--tp 1,--zero-stage 0"),
                 (f"{SMALL} --lora --dpo --lengths lengths.txt", f"{plain},--dpo-reference adapters_off,--epochs 1"),
-                (f"{SMALL} --lora --precision fp32", "--cp 1"),
+                (f"{SMALL} --lora --precision fp32", "--cp 1,--epochs 1"),
+                ("v.json", "--vpp 2,--model llama3.2-1b,--dp 8,--topology dgx-h100"),
                 (f"{SMALL} --rl --prompts 16", f"{plain},--generation-gpus 0,--zero-stage 3"),
                 ("--model qwen2.5-vl-3b --topology h100 --gpus 1 --lora", "--tp 1"),
                 ("timed-job.json", "--cp 1,--precision bf16,--tp 1,--gpus 16,--seq-len 8k,--mbs 2,--topology h100")):
             expected = self.figures(line)
-            notes = self.worker._response(["predict", *shlex.split(line)], None).notes
+            notes = self.worker._response({"arguments": ["predict", *shlex.split(line)]}, None).notes
             assumed = [flag for note in notes if note.code == "default_values"
                        for flag in re.findall(r"--\S+ \S+", note.text)]
             for typed in (*assumed, " ".join(assumed), *silent.split(",")):

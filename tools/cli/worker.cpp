@@ -16,6 +16,7 @@
 #include "tools/cli/common/output.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/isolation/interrupts.h"
+#include "tools/cli/request_fields.h"
 #include "tools/cli/search/last_comparison.h"
 #include "tools/cli/typed_flags.h"
 
@@ -41,6 +42,8 @@ std::vector<std::string> words_of(const JsonDocument& request) {
   if (words.size() == 1 && problems.empty())
     fields.reject("arguments", "must be an array of strings: [\"predict\", \"mine.json\"]");
   const std::string folder = fields.text("folder", "");
+  // Only the Python module sends "fields", which are not part of the documented protocol.
+  const auto merged = fields.child("fields");
   fields.finish();
   problems.raise_if_any();
   if (std::ranges::find(kApart, words[1]) != kApart.end())
@@ -50,6 +53,7 @@ std::vector<std::string> words_of(const JsonDocument& request) {
   if (!folder.empty()) std::filesystem::current_path(folder, failed);
   if (failed)
     throw Error(ErrorKind::kIo, folder + ": cannot enter this folder: " + failed.message());
+  if (merged) add_request_fields(*merged, words);
   return words;
 }
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from stepcast.answers import Plan
@@ -40,18 +40,13 @@ def to_json(value: Any) -> str:
     return json.dumps(value, default=_plain)
 
 
-def is_definition(keyword: str, value: Any) -> bool:
-    """Returns whether a keyword gives a whole model, topology, stack or profile, and not only some of its fields."""
-    return keyword in NAMED_PARTS and isinstance(value, Mapping) and (
-        bool({"name", "model_type", "like"} & set(value)) or {"traits", "costs"} <= set(value))
-
-
-def _assignments(path: str, value: Any, is_whole: bool = False) -> Iterator[str]:
-    if is_whole or isinstance(value, Plan) or not isinstance(value, Mapping) or any("." in str(key) for key in value):
-        yield f"--set={path}={to_json(value)}"
-    else:
-        for key, inner in value.items():
-            yield from _assignments(f"{path}.{key}", inner)
+def _beside(value: Any, folder: str) -> Any:
+    """Returns `value` with the path of each file that is in the scenario's `folder` and not in the working one."""
+    if isinstance(value, Mapping):
+        return {key: _beside(inner, folder) for key, inner in value.items()}
+    if isinstance(value, str) and "." in value and not os.path.exists(value) and os.path.isfile(f"{folder}/{value}"):
+        return f"{folder}/{value}"
+    return value
 
 
 def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]:
@@ -65,21 +60,36 @@ def _flag_words(keyword: str, value: Any, flags: Mapping[str, str]) -> list[str]
     return [f"{flag}={text}" for text in (texts if flags[flag] == "VALUE..." else [",".join(texts)]) if text]
 
 
-def command_words(keywords: Mapping[str, Any], flags: Mapping[str, str], whole: Container[str]) -> list[str]:
-    """Returns each keyword as its flag, or as --set if no flag takes its value. A dict sets each of its fields, unless
-    its keyword is in `whole`. `flags` has the kind of value of each flag, as --help-all names it."""
-    assignments: list[str] = []
-    words: list[str] = []
+def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
+    """Returns the worker's request for a query. A keyword becomes its flag, or one of the `fields` that the program
+    merges into the scenario if no flag takes its value. `flags` has each flag's kind of value, as in --help-all."""
+    words = [command]
+    fields: dict[str, Any] = {}
+    folder = os.path.dirname(scenario) if isinstance(scenario, (str, os.PathLike)) else ""
     for keyword, given in keywords.items():
         value = given.tolist() if hasattr(given, "tolist") else given
-        removes = value is None and keyword in (*SHORTHANDS, *NAMED_PARTS, "measured")
-        lists_lengths = keyword == "lengths" and isinstance(value, (list, tuple))
-        if flag_of(keyword) in flags and not (removes or lists_lengths or isinstance(value, Mapping)):
+        is_field = keyword in (*SHORTHANDS, *NAMED_PARTS)
+        if folder and (is_field or isinstance(value, Mapping)):
+            value = _beside(value, folder)
+        if isinstance(given, Plan):
+            words.insert(1, f"--set={keyword}={to_json(value)}")
+        elif (flag_of(keyword) not in flags or isinstance(value, Mapping) or (keyword, value) == ("measured", None)
+              or (is_field and (value is None or isinstance(value, (bool, list, tuple))))):
+            fields[f"{SHORTHANDS[keyword]}.{keyword}" if keyword in SHORTHANDS else keyword] = value
+        else:
             words += _flag_words(keyword, value, flags)
-            continue
-        if isinstance(value, Mapping) and not isinstance(value, Plan):
-            # A shorthand wins over the same key in a dict, although the program applies --set after the flags.
-            value = {key: one for key, one in value.items() if key not in keywords or SHORTHANDS.get(key) != keyword}
-        path = f"{SHORTHANDS[keyword]}.{keyword}" if keyword in SHORTHANDS else keyword
-        assignments += _assignments(path, value, keyword in whole)
-    return assignments + words
+    words.append("--json")
+    if scenario is not None:
+        words += ["--", to_json(scenario) if isinstance(scenario, Mapping) else os.fspath(scenario)]
+    return {"arguments": words, **({"fields": fields} if fields else {})}
+
+
+def scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
+    """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do. A flag
+    that describes the job, such as lora=True, asks for the defaults of the command line instead."""
+    keys = {key: value for key, value in keywords.items() if key not in SHORTHANDS
+            and (key in NAMED_PARTS or isinstance(value, Mapping) or flag_of(key) not in flags)}
+    others = set(keywords) - {*keys, *SHORTHANDS, "set", "measured", "measured_as", "fail_if", "tolerance"}
+    is_scenario = ("stack" in keys and {"plan", "training", "rl", "capture"} & set(keys)
+                   and all(flags[flag_of(key)] in ("FILE", "FOLDER") for key in others))
+    return keys if is_scenario else {}

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -16,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from stepcast.answers import Answer, Explanation, Plans, Step, result_of
-from stepcast.flags import NAMED_PARTS, SHORTHANDS, command_words, flag_of, is_definition, to_json
+from stepcast.flags import request_of, scenario_keys, to_json
 from stepcast.program import BUNDLED_PROGRAM
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
@@ -75,15 +76,6 @@ def find_program() -> str:
     return found
 
 
-def _scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
-    """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do."""
-    has_job = any(isinstance(keywords.get(key), Mapping) for key in ("training", "rl", "capture"))
-    if "stack" not in keywords or not has_job:
-        return {}
-    return {key: value for key, value in keywords.items() if value is not None and key not in SHORTHANDS
-            and (key in NAMED_PARTS or isinstance(value, Mapping) or flag_of(key) not in flags)}
-
-
 class Worker:
     """Reuses one process across queries to save startup time. Thread-safe: queries are serialized.
 
@@ -116,6 +108,7 @@ class Worker:
                 # close() flushes any unsent query, which fails if the process has died. The stream is still closed.
                 with contextlib.suppress(BrokenPipeError):
                     stream.close()
+        self._process.terminate()  # A forked child may hold its input open.
         self._process.wait()
         self._messages.close()
 
@@ -137,13 +130,13 @@ class Worker:
     def ask(self, words: Sequence[str], folder: str | None = None) -> str:
         """Runs stepcast with the arguments `words`, and returns its output. Relative paths are resolved against
         `folder` (default: the working directory). Raises StepcastError on failure."""
-        response = self._response(words, folder)
+        response = self._response({"arguments": list(words)}, folder)
         if response.exit_code != 0:
             raise _error_of(response)
         return str(response.output)
 
-    def _response(self, words: Sequence[str], folder: str | None) -> Answer:
-        question = json.dumps({"arguments": list(words), "folder": os.path.abspath(folder or os.getcwd())})
+    def _response(self, request: Mapping[str, Any], folder: str | None) -> Answer:
+        question = to_json({**request, "folder": os.path.abspath(folder or os.getcwd())})
         with self._turn:
             return cast(Answer, json.loads(self._exchange(question), object_hook=Answer))
 
@@ -154,8 +147,9 @@ class Worker:
     def _exchange(self, question: str) -> bytes:
         if self._process.stdin is None or self._process.stdout is None or self._process.stdin.closed:
             raise StepcastError("this worker is closed")
-        # After an interrupted query or a fork, the pipe may hold the response to another question.
-        if self._awaits_response or self._owner != os.getpid():
+        # After an interrupted query or a fork, the pipe may hold the response to another question. Ctrl-C in a
+        # terminal also ends an idle process.
+        if self._awaits_response or self._owner != os.getpid() or self._process.poll() == -signal.SIGINT:
             self._stop()
             self._start()
         self._messages.seek(0)
@@ -188,8 +182,8 @@ class Worker:
                                           if name != "--json"}
         return self._known_flags[command]
 
-    def _run(self, words: Sequence[str]) -> Answer:
-        response = self._response(words, None)
+    def _run(self, request: Mapping[str, Any]) -> Answer:
+        response = self._response(request, None)
         if response.message or not response.get("answer", response.output):
             raise _error_of(response)
         if "answer" in response:
@@ -203,28 +197,18 @@ class Worker:
             raise StepcastError("\n".join(failures) or repr(answer), response.exit_code, answer)
         return answer
 
-    def _query(self, command: str, scenario: Scenario | None, keywords: Mapping[str, Any]) -> Answer:
+    def _query(self, command: str, scenario: Scenario | None, changes: Mapping[str, Any], **options: Any) -> Answer:
         flags = self._flags(command)
-
-        def words(job: Scenario | None, given: Mapping[str, Any], whole: Sequence[str]) -> list[str]:
-            named = [] if job is None else ["--", to_json(job) if isinstance(job, Mapping) else os.fspath(job)]
-            return [command, *command_words(given, flags, whole), "--json", *named]
-
-        # A dict may be complete or not, which only the program can tell. It is first passed as a complete one.
-        definitions = [key for key, value in keywords.items() if is_definition(key, value)]
-        if scenario is not None:
-            complete, partial = words(scenario, keywords, definitions), words(scenario, keywords, ())
-        else:
-            keywords = {key: value for key, value in keywords.items() if value is not None}
-            complete = partial = words(None, keywords, ["model", "topology", *definitions])
-            if keys := _scenario_keys(keywords, flags):
-                complete = words(keys, {key: value for key, value in keywords.items() if key not in keys}, ())
-        try:
-            return self._run(complete)
-        except StepcastError as error:
-            if partial == complete or all(problem.code != "missing" for problem in error.problems):
-                raise
-        return self._run(partial)
+        if scenario is None:
+            changes = {key: value for key, value in changes.items() if value is not None}
+        # Only the program can tell whether the keys are a complete scenario. If they are not, the defaults apply.
+        if scenario is None and (keys := scenario_keys(changes, flags)):
+            try:
+                return self._query(command, keys, {key: changes[key] for key in changes if key not in keys}, **options)
+            except StepcastError as error:
+                if all(problem.code != "missing" for problem in error.problems):
+                    raise
+        return self._run(request_of(command, scenario, {**options, **changes}, flags))
 
     def predict(
         self,
@@ -234,7 +218,7 @@ class Worker:
         ignore_memory: bool = False,
         **changes: Any,
     ) -> Step:
-        return cast(Step, self._query("predict", scenario, dict(changes, tokens=tokens, ignore_memory=ignore_memory)))
+        return cast(Step, self._query("predict", scenario, changes, tokens=tokens, ignore_memory=ignore_memory))
 
     def search(
         self,
@@ -256,7 +240,7 @@ class Worker:
     ) -> Plans:
         options = dict(gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens)
         buying = dict(deadline=deadline, budget=budget, confidence=confidence, topologies=topologies, offers=offers)
-        return cast(Plans, self._query("search", scenario, {**changes, **options, **buying}))
+        return cast(Plans, self._query("search", scenario, changes, **options, **buying))
 
     def explain(self, scenario: Scenario | None = None, **changes: Any) -> Explanation:
         return cast(Explanation, self._query("explain", scenario, changes))
