@@ -136,7 +136,7 @@ include(tools/package/modules.cmake)
 # has at most about 18,000 lines, for which gcc needs up to 2 GB. The units do not depend on whether tests are built, so
 # tools/test reuses the objects of tools/quickstart. `simulator` is all that a prediction needs.
 stepcast_unit(inputs simulator Og
-              "base/(csv|document|fields|input|messages|process|text)/.*|base/(file|quantity)_.*|base/.*statistics"
+              "base/(csv|document|fields|input|messages|output|process|text)/.*|base/(file|quantity)_.*|base/.*statistics"
               "base/(copy_json|error|input_guard|json_(fields|merge|syntax)|nearest_name|version|worker_pool)"
               "topology/(.*_json|parts/.*|chip_name|device_.*|fabric_defaults|generation|inherited_keys|inspect|max_flow)"
               "topology/(names|network_kinds|prices|survey|switchgear|upkeep)" "cost/.*_(json|fields|profile|write)"

@@ -14,7 +14,7 @@
 #include "sim/base/file_pieces.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/input_guard.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {

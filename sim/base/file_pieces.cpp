@@ -16,7 +16,7 @@
 
 #include "sim/base/error.h"
 #include "sim/base/input_guard.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/printed.h"
 
 namespace stepcast {

@@ -39,8 +39,8 @@ class Descriptor {
 };
 
 /// The writer of all output files. It writes to a temporary file, which commit() renames. Symbolic
-/// links are followed, and streams are written in place (output_path.h). Throws the errors of
-/// writable_target(), and Error(kIo) with the system's reason.
+/// links are followed, and streams are written in place (output/output_path.h). Throws the errors
+/// of writable_target(), and Error(kIo) with the system's reason.
 class ReplacingFile {
  public:
   explicit ReplacingFile(const std::string& path);

@@ -10,7 +10,7 @@
 #include <set>
 #include <utility>
 
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 
 namespace stepcast {
 namespace {

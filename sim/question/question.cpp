@@ -18,9 +18,9 @@
 #include "sim/question/user_files.h"
 #include "sim/question/workload.h"
 #include "sim/rl/rl_scenario.h"
+#include "sim/scenario/changes/stated_run.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
-#include "sim/scenario/stated_run.h"
 #include "sim/scenario/written_out.h"
 
 namespace stepcast {

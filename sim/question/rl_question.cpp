@@ -9,7 +9,7 @@
 #include <tuple>
 
 #include "sim/base/named_by.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/quantity_text.h"
 #include "sim/interop/verl/verl_import.h"
 #include "sim/question/assumed_values.h"

@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "sim/base/file_io.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/interop/importers/fine_tuning/fine_tuning_run.h"
 #include "sim/interop/importers/logs/gpu_name.h"
 #include "sim/interop/importers/logs/log_measurement.h"

@@ -14,11 +14,11 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/words.h"
 #include "sim/plan/listed_schedule.h"
+#include "sim/scenario/changes/stated_run.h"
 #include "sim/scenario/lengths_file.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/scenario_fields.h"
-#include "sim/scenario/stated_run.h"
 #include "sim/topology/device_naming.h"
 #include "sim/topology/inherited_keys.h"
 

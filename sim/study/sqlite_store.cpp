@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "sim/base/input_guard.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 
 namespace stepcast {
 namespace fs = std::filesystem;

@@ -13,7 +13,7 @@
 #include "sim/base/words.h"
 #include "sim/offers/cluster_plans.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/training_changes.h"
 #include "sim/stragglers/slow_part.h"

@@ -3,7 +3,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/calibration/collective_calibration.h"
 #include "sim/calibration/collective_fit_text.h"

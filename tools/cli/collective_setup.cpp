@@ -6,7 +6,7 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/written_out.h"
 

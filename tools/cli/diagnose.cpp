@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "sim/base/copy_json.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/diagnosis/diagnosis_report.h"
 #include "sim/diagnosis/measured_costs.h"

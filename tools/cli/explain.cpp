@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "sim/advice/advice_report.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/html/pages/explain_page.h"
 #include "sim/search/against.h"
 #include "sim/workload/recorded_step.h"

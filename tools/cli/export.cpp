@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/interop/chakra/chakra_export.h"
 #include "sim/interop/exporters/accelerate_script.h"
 #include "sim/interop/exporters/launch.h"

@@ -6,7 +6,7 @@
 
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/calibration/shipped/constants_fit.h"
 #include "sim/calibration/shipped/evidence_fit.h"

@@ -7,7 +7,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
 #include "sim/interop/importers/run_import.h"
 #include "sim/interop/importers/versions/unused_versions.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "sim/base/csv/csv_line.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/html/pages/report_page.h"
 #include "sim/html/pages/rl_page.h"
 #include "sim/question/plan_gap.h"

@@ -2,7 +2,7 @@
 // predictions or real training runs.
 #include <memory>
 
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/html/pages/fabrics_page.h"
 #include "sim/report/evidence_report.h"
 #include "sim/study/tuning.h"

@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "sim/base/fingerprint.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/file_extension.h"

@@ -6,7 +6,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/interop/chakra/chakra_file.h"
 #include "sim/interop/chakra/latest_nodes.h"
 #include "sim/predict/length_waits.h"

@@ -5,7 +5,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/file_pieces.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
 #include "sim/interop/importers/deepspeed/deepspeed.h"
 #include "sim/interop/importers/fine_tuning/fine_tuning_run.h"

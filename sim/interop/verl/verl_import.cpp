@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "sim/base/file_io.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text_encoding.h"

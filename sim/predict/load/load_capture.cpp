@@ -6,7 +6,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_fields.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/capture/captured_step.h"
 #include "sim/capture/other_replicas.h"

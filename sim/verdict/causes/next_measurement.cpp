@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "sim/base/numerics/portable_math.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/verdict/causes/gpu_samples.h"

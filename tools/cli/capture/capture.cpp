@@ -10,7 +10,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/report/report_document.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"

@@ -6,7 +6,7 @@
 
 #include "sim/base/json_document.h"
 #include "sim/base/json_list.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"

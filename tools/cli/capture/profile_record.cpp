@@ -8,7 +8,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_list.h"
 #include "sim/base/messages/message_json.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"

@@ -10,7 +10,7 @@
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "tools/cli/commands.h"
 
 namespace stepcast::cli {

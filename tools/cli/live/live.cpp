@@ -13,7 +13,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/input_guard.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/quantity_text.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/step_flops.h"

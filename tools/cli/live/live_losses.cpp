@@ -1,7 +1,7 @@
 #include "tools/cli/live/live_losses.h"
 
 #include "sim/base/error.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/printed.h"
 #include "tools/cli/commands.h"
 

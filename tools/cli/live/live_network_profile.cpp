@@ -8,7 +8,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/stepcast.h"

@@ -15,7 +15,7 @@
 #include "kernels/profiler/profile_text.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/capture/profiled_calls.h"

@@ -7,7 +7,7 @@
 #include "kernels/gpu_profiler/overlap_bench.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/stack_file.h"
 

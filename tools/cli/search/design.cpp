@@ -3,7 +3,7 @@
 #include <numeric>
 #include <utility>
 
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/design/design_text.h"

@@ -7,7 +7,7 @@
 #include "sim/html/pages/fabrics_page.h"
 #include "sim/offers/fabric_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/references.h"
 #include "sim/study/varied_networks.h"
 #include "tools/cli/commands.h"

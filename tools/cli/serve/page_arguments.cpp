@@ -9,7 +9,7 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/serve/page_names.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "sim/base/json_document.h"
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

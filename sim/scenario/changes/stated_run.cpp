@@ -1,4 +1,4 @@
-#include "sim/scenario/stated_run.h"
+#include "sim/scenario/changes/stated_run.h"
 
 #include <algorithm>
 

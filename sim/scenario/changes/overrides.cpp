@@ -1,4 +1,4 @@
-#include "sim/scenario/overrides.h"
+#include "sim/scenario/changes/overrides.h"
 
 #include <algorithm>
 #include <limits>

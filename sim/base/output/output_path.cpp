@@ -1,4 +1,4 @@
-#include "sim/base/output_path.h"
+#include "sim/base/output/output_path.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
