@@ -7,7 +7,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
 #include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/load/other_releases.h"
@@ -122,7 +122,7 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
     throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
   for (const std::string path : {"run.tokens", "run.samples"})
     if (question.tokens > 0 && sets_within(given, path) &&
-        value_set(given, path) != number_text(question.tokens, 17))
+        number_of<double>(value_set(given, path).value_or("")) != question.tokens)
       notes.leave_out("other_run_length", path + ", because --tokens gives the length of the run",
                       {{"path", path}});
   const UserFiles files = resolve_user_files(std::move(given), question, library, notes);

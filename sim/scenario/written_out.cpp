@@ -18,7 +18,6 @@
 #include "sim/scenario/lengths_file.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
-#include "sim/scenario/scenario_fields.h"
 #include "sim/topology/device_naming.h"
 #include "sim/topology/inherited_keys.h"
 
@@ -70,10 +69,6 @@ struct FieldChanges {
   std::optional<JsonValue> value{};
   std::string path{};  ///< the override's path, if there is a `value`
   std::vector<FieldChanges> below{};
-
-  bool only_removes() const {
-    return value ? value->is_null() : std::ranges::all_of(below, &FieldChanges::only_removes);
-  }
 
   /// Returns the paths of the overridden keys up to two levels deep, such as "node" and
   /// "node.gpus". Second-level keys that are set to null are omitted.
@@ -137,6 +132,7 @@ class Copy {
       : references_(library, problems_), files_(files), keeps_names_(keeps_names) {}
 
   std::string scenario(const JsonValue& root, const FieldChanges& changes) {
+    folder_ = folder_of(root);
     std::string text = object(root, Part::kScenario, &changes, 0).text;
     problems_.raise_if_any();
     return text + "\n";
@@ -225,9 +221,7 @@ class Copy {
         add(key, value->member(key), change_of(key));
     if (changes)
       for (const FieldChanges& change : changes->below)
-        if (std::ranges::find(keys, change.key) == keys.end() &&
-            !(part == Part::kScenario && find_field(scenario_fields(), change.key) &&
-              change.only_removes()))
+        if (std::ranges::find(keys, change.key) == keys.end())
           add(change.key, std::nullopt, &change);
     if (schedule) add_schedule_rows(*schedule, members);
     return joined('{', members, '}', depth);
@@ -314,10 +308,15 @@ class Copy {
   void add_schedule_rows(const JsonValue& schedule,
                          std::vector<std::pair<std::string, Text>>& members) {
     const std::string key = "\"schedule_rows\": ";
-    if (is_schedule_file(schedule.as_string().value_or("")) &&
-        std::ranges::none_of(members, [&](const auto& member) { return member.first == key; }))
-      members.emplace_back(
-          key, Text{schedule_rows_json(read_schedule_file(noted_path(schedule))), true});
+    const std::string name = schedule.as_string().value_or("");
+    if (!is_schedule_file(name) ||
+        std::ranges::any_of(members, [&](const auto& member) { return member.first == key; }))
+      return;
+    // The file of an override is also looked for beside the scenario first.
+    std::string path = path_from(folder_, name, references_.shipped());
+    if (std::error_code failed; !std::filesystem::exists(path, failed)) path = noted_path(schedule);
+    note(path);
+    members.emplace_back(key, Text{.text = schedule_rows_json(read_schedule_file(path))});
   }
 
   /// Throws if `changes` give a field both a value without members, and a member.
@@ -346,6 +345,7 @@ class Copy {
   References references_;
   std::vector<UsedFile>& files_;
   bool keeps_names_;
+  std::string folder_;  ///< the scenario's folder
 };
 
 }  // namespace

@@ -122,16 +122,32 @@ std::string key_of(const Question& question, const StudyOptions& options,
   return question.changes + printed("%016llx", static_cast<unsigned long long>(print));
 }
 
+/// Returns `question` as the keys of stepcast 0.7.0 and earlier have it.
+Question without_schedule_rows(Question question) {
+  std::string& text = question.scenario;
+  if (const std::size_t rows = text.find("\"schedule_rows\": "); rows != std::string::npos) {
+    const std::size_t comma = text.rfind(',', rows);
+    text.erase(comma, text.find(']', rows) + 1 - comma);
+  }
+  return question;
+}
+
 std::vector<StudyAnswer> matched(const std::vector<Question>& questions,
                                  const StudyOptions& options,
                                  const std::map<std::string, std::string>& known) {
   std::vector<StudyAnswer> answers;
   for (const Question& question : questions) {
     StudyAnswer& answer = answers.emplace_back(StudyAnswer{.number = question.number});
-    auto found = known.find(key_of(question, options));
+    const auto find = [&](std::string_view version) {
+      const auto entry = known.find(key_of(question, options, version));
+      return entry != known.end()
+                 ? entry
+                 : known.find(key_of(without_schedule_rows(question), options, version));
+    };
+    auto found = find(stepcast_version());
     for (const std::string_view version : kEarlierVersions) {
       if (found != known.end()) break;
-      found = known.find(key_of(question, options, version));
+      found = find(version);
       if (found != known.end()) answer.earlier_version = version;
     }
     if (found != known.end()) answer.answer = found->second;

@@ -48,7 +48,7 @@ TEST(QuestionFlags, SayWhatIsAssumedAndWhatIsMissing) {
       run_command({"memory", "--model", "llama3-8b", "--topology", "dgx-h200", "--mbs", "1"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.err,
-            "assuming --stack megatron-core --gpus 8 --global-batch-size 32 --seq-len 4096\n");
+            "assuming --stack megatron-core --gpus 8 --seq-len 4096 --global-batch-size 32\n");
   const ProgramRun half = run_command({"predict", "--model", "llama3-8b"});
   EXPECT_EQ(half.exit_code, 2);
   EXPECT_NE(half.err.find("--model and --topology"), std::string::npos) << half.err;

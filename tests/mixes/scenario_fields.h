@@ -65,6 +65,8 @@ inline std::map<std::string, Texts> examples() {
   return {
       {"model.rope_scaling", {R"({"rope_type":"linear","factor":2})"}},
       {"plan.schedule", schedules},
+      // The rows fit only one pipeline and batch, so found_mixes_test.cpp has them.
+      {"plan.schedule_rows", {}},
       {"plan.recompute", recomputes},
       {"plan.offload_modules", {R"(["core_attn"])", R"(["mlp_norm","expert_fc1","moe_act"])"}},
       {"plan.rank_order", {R"("tp-cp-pp-dp")", R"("dp-pp-cp-tp")"}},

@@ -26,6 +26,7 @@ Texts candidates(const FieldSpec& spec) {
       {"rank_order", R"("dp-pp-cp-tp")"},
       {"pipeline_layout", R"("Et|tL")"},
       {"towers", R"({"vision": 3, "text": 1})"},
+      {"schedule_rows", R"(["0F0,0B0", "1F0,1B0"])"},
       {"graph", "[[1], [2, 3]]"},
       {"expert_load", R"({"tokens": [1, 2.5]})"},
       {"lengths", "[3, 7]"},
@@ -115,7 +116,7 @@ TEST(RoundTrip, OfAPlan) {
                        "between_sites": {"method": "diloco"},
                        "gradient_compression": {"method": "power_sgd"}})",
                    R"({"capacity_factor": 2, "offload_activations": true})",
-                   R"({"dispatcher": "by_node"})",
+                   R"({"dispatcher": "by_node"})", R"({"schedule": "passes.csv"})",
                    R"({"sites": 4, "between_sites": {"pattern": "gossip"}})",
                    R"({"sites": 4, "between_sites": {"pattern": "all_reduce"}})"},
       .not_stored = {"between_sites.method"}}

@@ -102,6 +102,18 @@ TEST(Study, KeepsTheAnswersOfAnEarlierVersion) {
   }
 }
 
+TEST(Study, KeepsAnswersWhoseKeysNameAScheduleFileWithoutItsRows) {
+  const SmallStudy small(R"("plan.schedule": ["passes.csv"])");
+  small.folder.write("passes.csv", "0F0,0B0\n");
+  std::string inputs =
+      write_out(small.study.scenario, kShipped, Changes{"plan.schedule=NAME"}).text;
+  inputs.replace(inputs.find("NAME"), 4, "passes.csv");
+  Memory store;
+  const unsigned long long hash = fingerprint("\n0.7.0\n" + inputs);
+  store.answers[small.study.changes(0).front() + printed("; %016llx", hash)] = "stored";
+  EXPECT_EQ(known_answers(small.study, kShipped, {}, store).front().answer, "stored");
+}
+
 TEST(Study, MistakesAreSaidBeforeAnythingRuns) {
   const SmallStudy wrong(R"("plan.tq": [1, 2])");
   EXPECT_THROW(run_study(wrong.study, kShipped, {}, nullptr), Error);

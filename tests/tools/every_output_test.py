@@ -190,6 +190,11 @@ class OneOutput(FolderCase):
         self.assertEqual(self.changes(line + "hf/plan.json", 0), {"hf/plan.json"})
         self.assertEqual(self.changes("predict job.json -o /dev/stdout >> job.json", 2), set())
 
+    def test_a_derived_file_is_beside_the_target_of_a_link(self) -> None:
+        self.shell("mkdir far && ln -s far/lab.v2 latest.json")
+        self.assertEqual(self.changes(FIT + "inter_efficiency -o latest.json", 0),
+                         {"far/lab.v2", "far/lab.v2-nccl-ib.json"})
+
     def test_an_edited_scenario_of_a_table_is_kept(self) -> None:
         self.shell("$S validate runs.csv --write-scenarios out && sed -i s/1024/2048/ runs.csv", check=True)
         self.assertEqual(self.changes("validate runs.csv --write-scenarios out", 0), {"out/run-1.json"})

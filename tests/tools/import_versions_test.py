@@ -161,7 +161,7 @@ class UnknownWords(Imports):
         self.imported(text, name="run.yml")
         known = self.predicted()
         run = self.run_import(text + "turbo_layers: 3\n", "--accept", "all", name="run.yml")
-        self.assertIn("stepcast capture --topology h100 --gpus 8 -o run.json -- axolotl train run.yml", run.stderr)
+        self.assertIn("stepcast capture --topology h100 --gpus 8 -o run-2.json -- axolotl train run.yml", run.stderr)
         unknown = self.predicted()
         self.assertIn("turbo_layers", self.stepcast("memory", "run.json").stdout)
         for middle, low, high in (("expected_step_time_s", "step_time_low_s", "step_time_high_s"),

@@ -101,6 +101,8 @@ class Python(QuestionCase):
                 ("job.json", {"plan": {"micro_batch_size": 4, "pp": 2}, "mbs": 1}, "job.json --pp 2 --mbs 1"),
                 ("job.json", {"plan": stepcast.Plan(dp=16), "gpus": 8}, "job.json --set plan={} --gpus 8"),
                 ("job.json", {"plan": None, "pp": 2, "samples": None, "training": {}}, "job.json --set plan={} --pp 2"),
+                (None, {**JOB, "price": 2, "gpus": 8}, "job.json --price 2 --gpus 8"),
+                ("job.json", {"qlora": True, "base_weights": "unquantized"}, "job.json --lora"),
                 ("d/job.json", {"stack": "stack.json"}, "d/job.json --stack d/stack.json"),
                 ("inline.json", {"topology": {"like": "dgx-h200"}},
                  "job.json --topology dgx-h200 --set topology.node.nic_bandwidth=1Gb/s topology.name=lab"),
@@ -130,7 +132,7 @@ class Defaults(QuestionCase):
             notes = self.worker._response({"arguments": ["predict", *shlex.split(line)]}, None).notes
             assumed = [flag for note in notes if note.code == "default_values"
                        for flag in re.findall(r"--\S+ \S+", note.text)]
-            for typed in (*assumed, " ".join(assumed), *silent.split(",")):
+            for typed in sampled((" ".join(assumed), *assumed, *silent.split(","))):
                 with self.subTest(f"{line} {typed}"):
                     self.assertEqual(self.figures(f"{line} {typed}"), expected)
 
@@ -161,7 +163,6 @@ class Defaults(QuestionCase):
 
 class SavedScenarios(QuestionCase):
     def test_seeded_questions_predict_the_same_without_their_folder(self) -> None:
-        generator = random.Random(103)
         jobs = [SMALL, f"{SMALL} --lora", f"{SMALL} --qlora --samples 2k", "d/job.json", "timed-job.json",
                 "--model 200m --topology 2x4090", "--model d/model.json --topology d/cluster.json --stack d/stack.json"]
         of_any = [["--tokens 3B"], ["--price 2.5"], ["--seq-len 2k", "--lengths d/lengths.txt", "--mean-length 300"],
@@ -170,7 +171,8 @@ class SavedScenarios(QuestionCase):
         elsewhere = tempfile.mkdtemp()
         self.addCleanup(shutil.rmtree, elsewhere)
         asked = []
-        for number in range(100):
+        for number in sampled(range(100)):
+            generator = random.Random(number)
             job = "d/scheduled.json" if number % 10 == 0 else generator.choice(jobs)
             axes = of_any if number % 10 == 0 else of_any + of_layout
             line = " ".join([job, *(generator.choice(axis) for axis in axes if generator.random() < 0.4)])
@@ -199,6 +201,7 @@ class SavedScenarios(QuestionCase):
         self.assertEqual(self.saved("saved.json")["plan"]["schedule_rows"], ROWS)
         pathlib.Path("passes.csv").write_text("0F0,0F1,0B0,0B1\n1F0,1F1,1B0,1B1\n")
         self.assertNotEqual(self.saved("saved.json --set plan.schedule=passes.csv")["plan"]["schedule_rows"], ROWS)
+        self.assertEqual(self.saved("d/scheduled.json --set plan.schedule=passes.csv")["plan"]["schedule_rows"], ROWS)
         self.assertNotIn("schedule_rows", self.saved("saved.json --set plan.schedule=gpipe")["plan"])
 
     def test_a_snapshot_quotes_the_step_that_it_holds(self) -> None:

@@ -20,6 +20,7 @@ from typing import Any, Callable
 from urllib.parse import urlencode
 
 import browser
+from sweeps import sampled
 
 BINARY = os.path.abspath(os.environ["STEPCAST_BINARY"])
 AXE = os.environ.get("STEPCAST_AXE")  # axe.min.js of the npm package axe-core
@@ -518,8 +519,8 @@ class PageTest(ServerCase):
 
     def test_seeded_questions_have_the_figures_of_their_commands(self) -> None:
         self.begin()
-        pick = random.Random(103).choice
-        for _ in range(30):
+        for seed in sampled(range(30)):
+            pick = random.Random(seed).choice
             job, ask = pick(["pretrain", "full", "lora", "qlora"]), pick(["predict", "search"])
             work = {"tokens": pick(["2B", "300,000,000"])} if job == "pretrain" else {
                 "samples": pick(["5k", "20,000"]), "mean-length": pick(["200", "350"])}

@@ -159,7 +159,7 @@ class Answers(Case):
         self.assertIn("64 in the log, but 32", self.stepcast(f"explain {other}", 2).stderr)
         self.assertIn("64 in the log, but 32", self.stepcast(f"predict {other} --fail-if faster", 8).stderr)
         self.stepcast("predict job.json --measured steps.log --measured-as described", 2)
-        self.assertIn("run.json+1s", self.stepcast("search --model llama3-8b --topology h100 --measured 1s", 2).stderr)
+        self.assertIn("FILE+1s", self.stepcast("search --model llama3-8b --topology h100 --measured 1s", 2).stderr)
 
     def test_another_setting_in_a_log_is_named_beside_the_verdict(self) -> None:
         rows = {"num_layers": 16, "hidden_size": 2048, "micro_batch_size": 2, "global_batch_size": 64,

@@ -110,7 +110,8 @@ void check_derived_output(const std::string& path, std::string_view mark) {
 }
 
 std::string derived_name(const std::string& output, const std::string& suffix) {
-  return output.substr(0, output.ends_with(".json") ? output.rfind('.') : output.size()) + suffix;
+  const std::string file = output_target(output).file;
+  return file.substr(0, file.ends_with(".json") ? file.rfind('.') : file.size()) + suffix;
 }
 
 std::string name_for_contents(const std::string& output) {

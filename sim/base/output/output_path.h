@@ -41,8 +41,8 @@ void check_derived_output(const std::string& path,
 /// Recognizes an earlier output by the text `mark`.
 void check_derived_output(const std::string& path, std::string_view mark);
 
-/// Returns the name of a file beside `output`: "run.json" and ".gz" give "run.gz". Other extensions
-/// stay, so that "lr0.1" and "lr0.3" do not share a file.
+/// Returns the name of a file beside the one that `output` leads to: "run.json" and ".gz" give
+/// "run.gz". Other extensions stay, so that "lr0.1" and "lr0.3" do not share a file.
 std::string derived_name(const std::string& output, const std::string& suffix);
 
 /// Returns the `name` of a profile or a stack that is written to `output`.

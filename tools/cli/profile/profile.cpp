@@ -184,8 +184,7 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
   if (!arguments.output.empty()) {
     require_queued_launches();
     if (!is_stream(arguments.output))
-      choice.estimate_file =
-          std::filesystem::path(arguments.output).replace_extension().string() + "-device.json";
+      choice.estimate_file = derived_name(arguments.output, "-device.json");
   }
   return gpu_target(arguments.scenario, choice, library);
 }

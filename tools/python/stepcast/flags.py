@@ -71,11 +71,12 @@ def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: 
         is_field = keyword in (*SHORTHANDS, *NAMED_PARTS)
         if folder and (is_field or isinstance(value, Mapping)):
             value = _beside(value, folder)
-        if isinstance(given, Plan):
-            words.insert(1, f"--set={keyword}={to_json(value)}")
+        path = f"{SHORTHANDS[keyword]}.{keyword}" if keyword in SHORTHANDS else keyword
+        if isinstance(given, Plan) or (is_field and isinstance(value, str) and flag_of(keyword) not in flags):
+            words.insert(1, f"--set={path}={to_json(value)}")
         elif (flag_of(keyword) not in flags or isinstance(value, Mapping) or (keyword, value) == ("measured", None)
               or (is_field and (value is None or isinstance(value, (bool, list, tuple))))):
-            fields[f"{SHORTHANDS[keyword]}.{keyword}" if keyword in SHORTHANDS else keyword] = value
+            fields[path] = value
         else:
             words += _flag_words(keyword, value, flags)
     words.append("--json")
@@ -85,11 +86,12 @@ def request_of(command: str, scenario: Any, keywords: Mapping[str, Any], flags: 
 
 
 def scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict[str, Any]:
-    """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do. A flag
-    that describes the job, such as lora=True, asks for the defaults of the command line instead."""
+    """Returns the keys of a scenario if the keywords spell one out, as those of predict(**json.load(file)) do. With
+    only one of `plan` and `training`, a flag such as lora=True asks for the defaults of the command line instead."""
     keys = {key: value for key, value in keywords.items() if key not in SHORTHANDS
             and (key in NAMED_PARTS or isinstance(value, Mapping) or flag_of(key) not in flags)}
     others = set(keywords) - {*keys, *SHORTHANDS, "set", "measured", "measured_as", "fail_if", "tolerance"}
-    is_scenario = ("stack" in keys and {"plan", "training", "rl", "capture"} & set(keys)
-                   and all(flags[flag_of(key)] in ("FILE", "FOLDER") for key in others))
+    has_job_flag = any(keywords[key] is not False and flags[flag_of(key)] not in ("FILE", "FOLDER") for key in others)
+    objects = {"plan", "training", "rl", "capture"} & set(keys)
+    is_scenario = "stack" in keys and len(objects) >= (2 if has_job_flag else 1)
     return keys if is_scenario else {}
