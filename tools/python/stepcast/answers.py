@@ -196,8 +196,8 @@ class Plans(_Summary):
         import pandas
 
         plans = [plan for plan in self["plans"] if "plan" in plan]
-        return pandas.DataFrame([{**plan, **(plan.plan if isinstance(plan.plan, Plan) else {}),
-                                  "plan": _plan_text(plan["plan"])} for plan in plans])
+        fields: list[Any] = [row.plan if isinstance(row.plan, Plan) else {} for row in plans]
+        return pandas.DataFrame([{**row, **own, "plan": _plan_text(row.plan)} for row, own in zip(plans, fields)])
 
     _HEADER = ("step time", "vs. best", "tied with best", "GPUs", "plan")
 
