@@ -219,8 +219,8 @@ class FieldCatalog {
     Field& field = at->second;
     if (!is_new) return field;
     field.key = key;
-    // Only a plain stack of layers can have compressed attention.
-    if (name != "model.parts.transformer.layers[].compress_ratio")
+    // Only a plain stack of layers can have compressed attention, and no schedule file is drawn.
+    if (name != "model.parts.transformer.layers[].compress_ratio" && name != "plan.schedule_rows")
       field.predicted[Field::kAnyValue] = 0;
     if (const auto listed = examples_.find(name); listed != examples_.end()) {
       field.values = listed->second;
