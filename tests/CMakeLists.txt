@@ -157,7 +157,7 @@ find_package(Python3 COMPONENTS Interpreter)
 set(partly_skipped "OK \\(skipped=")
 # A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
 set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|every_output|gpu_(check.*|plans)|isolation|live_.*|manual"
-                           "pages_in_browser|pytorch_step|refitting|serve|transformers_.*)$")
+                           "pages_in_browser|pytorch_step|refitting|serve(_page)?|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 list(JOIN rest_of_scripts "|" rest_of_scripts)
 # Registers a Python script, or those of its cases that the remaining arguments name. The COST starts scripts first, so that no

@@ -1,7 +1,6 @@
 """`stepcast explain --check`: its patch is applied with git, captured, and trained for real."""
 import gzip
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -74,6 +73,9 @@ class Patches(InAFolder):
         (self.folder / "guarded.py").write_text(GUARDED)
         self.answer(*"capture --topology l40s -o run.json --".split(), f"PYTHONPATH={library.parent}", PYTHON,
                     "guarded.py")
+        edited = self.folder / "run.captures/1-fused_optimizer.patch"
+        edited.parent.mkdir(exist_ok=True)
+        edited.write_text("--- a\n+++ mine\n")
         advice = self.answer("explain", "run.json", "--check")["advice"]
         (row,), (withdrawn,) = advice["edits"], advice["withdrawn"]
         self.assertEqual(row["change"], "fused=True for optimizer_factory's optimizer")
@@ -81,8 +83,8 @@ class Patches(InAFolder):
                       row["patch"]["diff"])
         self.assertEqual((withdrawn["rule"], withdrawn["line"]), ("compile", 6))
         self.assertRegex(withdrawn["reason"], "^the patched script fails: .*no compiler, please")
-        self.assertEqual([name for name in os.listdir(self.folder / "run.captures") if name.endswith(".patch")],
-                         ["1-fused_optimizer.patch"])
+        self.assertEqual({file.name: file.read_text() for file in edited.parent.glob("*.patch")},
+                         {edited.name: "--- a\n+++ mine\n", "1-fused_optimizer-2.patch": row["patch"]["diff"]})
         header = json.loads(gzip.decompress((self.folder / "run.capture.gz").read_bytes()).splitlines()[1][5:])
         self.assertEqual([group["weights"] for group in header["optimizers"][0]["groups"]], [4 * 4096 ** 2, 4 * 4096])
 

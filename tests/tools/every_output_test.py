@@ -190,6 +190,18 @@ class OneOutput(FolderCase):
         self.assertEqual(self.changes(line + "hf/plan.json", 0), {"hf/plan.json"})
         self.assertEqual(self.changes("predict job.json -o /dev/stdout >> job.json", 2), set())
 
+    def test_the_files_that_an_imported_run_names_are_inputs(self) -> None:
+        self.shell("sed -i 's|$| --vocab-file $HOME/vocab.json --data-path text # import -o job.json|' run.sh"
+                   " && echo {} | tee vocab.json text.bin text.json && ln -s train.py latest && rm job.json")
+        for name, code in (("train.py", 2), ("latest", 2), ("vocab.json", 2), ("text.bin", 2), ("text.json", 0),
+                           ("job.json", 0), ("job.json --name again", 0)):
+            self.assertEqual(self.changes(f"import auto run.sh --topology h100 -o {name}", code),
+                             set() if code else {name.split()[0]})
+
+    def test_a_folder_is_no_prefix_of_traces(self) -> None:
+        for name in ("./", "."):
+            self.assertEqual(self.changes(f"export chakra job.json -o {name}", 2), set())
+
     def test_a_derived_file_is_beside_the_target_of_a_link(self) -> None:
         self.shell("mkdir far && ln -s far/lab.v2 latest.json")
         self.assertEqual(self.changes(FIT + "inter_efficiency -o latest.json", 0),

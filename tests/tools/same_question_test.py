@@ -136,6 +136,23 @@ class Defaults(QuestionCase):
                 with self.subTest(f"{line} {typed}"):
                     self.assertEqual(self.figures(f"{line} {typed}"), expected)
 
+    def test_typing_one_changes_no_other_answer(self) -> None:
+        plan = "--cp 1,--ep 1,--pp 1,--zero-stage 1,--recompute none"
+        for line, silent in (
+                (f"explain {SMALL} --mbs 1", plan), (f"memory {SMALL} --mbs 1", plan),
+                (f"memory {SMALL} --lora --gpus 1", "--tp 1"),
+                (f"search {SMALL} --gpus 2", "--goal time,--effort 1,--price 4.39"),
+                ("search --model model.json --topologies h100,l40s --gpus 2 --samples 5k --lora", "--epochs 1")):
+            response = self.worker._response({"arguments": [*shlex.split(line), "--json"]}, None)
+            assumed = [flag for note in response.notes if note.code == "default_values"
+                       for flag in re.findall(r"--\S+ \S+", note.text)]
+            self.assertTrue(assumed)
+            expected = numbers(self.answer(line))
+            for typed in sampled((" ".join(assumed), *assumed, "--precision bf16", "--optimizer adam",
+                                  *silent.split(","))):
+                with self.subTest(f"{line} {typed}"):
+                    self.assertEqual(numbers(self.answer(f"{line} {typed}")), expected)
+
     def test_an_object_means_its_fields(self) -> None:
         for flags, path, fields in (
                 ("--pp 2", "training", {"seq_len": "1k", "global_batch_size": 8}), ("", "plan", {"zero_stage": 0}),
@@ -203,6 +220,16 @@ class SavedScenarios(QuestionCase):
         self.assertNotEqual(self.saved("saved.json --set plan.schedule=passes.csv")["plan"]["schedule_rows"], ROWS)
         self.assertEqual(self.saved("d/scheduled.json --set plan.schedule=passes.csv")["plan"]["schedule_rows"], ROWS)
         self.assertNotIn("schedule_rows", self.saved("saved.json --set plan.schedule=gpipe")["plan"])
+
+    def test_weights_that_are_not_saved_are_named(self) -> None:
+        pathlib.Path("d/config.json").write_text(json.dumps(
+            {"model_type": "llama", "hidden_size": 512, "intermediate_size": 2048, "num_hidden_layers": 2,
+             "num_attention_heads": 8, "vocab_size": 32000}))
+        for expected in ([], [str(self.folder / "d")]):
+            notes = self.worker._response(
+                {"arguments": "predict --model d --topology h100 --lora -o saved.json".split()}, None).notes
+            self.assertEqual([note.text.split()[-1] for note in notes if note.code == "option_not_saved"], expected)
+            pathlib.Path("d/model.safetensors").touch()
 
     def test_a_snapshot_quotes_the_step_that_it_holds(self) -> None:
         slow = self.answer("predict job.json --slow 'gpu 1 = 3' --freeze frozen.json")

@@ -1,10 +1,12 @@
 // stepcast export: a topology or a training step for other tools.
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <memory>
 
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
+#include "sim/base/words.h"
 #include "sim/interop/chakra/chakra_export.h"
 #include "sim/interop/exporters/accelerate_script.h"
 #include "sim/interop/exporters/launch.h"
@@ -96,9 +98,11 @@ std::string torchtitan_main(const Scenario& scenario, const LaunchOptions& optio
 }
 
 void chakra_traces(const ExportArguments& arguments) {
-  if (is_stream(arguments.output))
+  if (is_stream(arguments.output) ||
+      is_one_of(std::filesystem::path(arguments.output).filename().string(), {"", ".", ".."}))
     throw Error(ErrorKind::kUsage,
-                "export chakra writes one file per rank; give their common prefix with -o");
+                "export chakra writes one file per rank; give their common prefix with -o, such as "
+                "traces/step");
   {
     Progress progress("ranks");
     export_chakra(exported_scenario(arguments), arguments.output,

@@ -73,11 +73,16 @@ Answer answer(std::string line, const std::filesystem::path& first_folder) {
   std::filesystem::current_path(first_folder, gone);
   try {
     const JsonDocument request = parse_json(std::move(line), "request");
-    // A request with "prices" and no "arguments" re-ranks the last cluster comparison. Only
-    // `stepcast serve` sends it, and it is not part of the documented protocol.
-    if (const auto prices = request.root().member("prices");
-        prices && !request.root().member("arguments"))
-      return {.output = reprice_kept_comparison(*prices), .message = "", .notes = {}};
+    // These two requests refer to the last search. Only `stepcast serve` sends them, and they are
+    // not part of the documented protocol.
+    if (!request.root().member("arguments")) {
+      if (const auto prices = request.root().member("prices"))
+        return {.output = reprice_kept_comparison(*prices), .message = "", .notes = {}};
+      if (const auto row = request.root().member("kept_row"))
+        return {.output = scenario_of_kept_row(row->as_integer().value_or(0)),
+                .message = "",
+                .notes = {}};
+    }
     std::vector<std::string> words = words_of(request);
     std::vector<char*> pointers;
     for (std::string& word : words) pointers.push_back(word.data());

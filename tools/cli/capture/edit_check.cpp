@@ -4,9 +4,10 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "sim/base/file_io.h"
+#include "sim/base/input_guard.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_list.h"
-#include "sim/base/output/output_path.h"
 #include "sim/base/process/program_output.h"
 #include "sim/base/words.h"
 #include "sim/workload/recorded_step.h"
@@ -124,15 +125,24 @@ CaptureRecipe patched(CaptureRecipe recipe, const ScriptPatch& patch) {
   return recipe;
 }
 
-void save_diff(ScriptPatch& patch, const fs::path& file) {
-  patch.file = file;
-  check_derived_output(patch.file, "\n+++ ");
+/// Writes the patch under the first name that is free or already has it. A file with other contents
+/// stays, since the user may have edited it, or may need it to revert the patch.
+void save_diff(ScriptPatch& patch, const std::string& stem) {
+  const auto holds_other = [&](const std::string& name) {
+    const InputGuard not_an_input;
+    return fs::exists(fs::symlink_status(name)) &&
+           !(fs::is_regular_file(name) && fs::file_size(name) == patch.diff.size() &&
+             read_text_file(name, patch.diff.size()) == patch.diff);
+  };
+  patch.file = stem + ".patch";
+  for (int number = 2; holds_other(patch.file); ++number)
+    patch.file = stem + "-" + std::to_string(number) + ".patch";
   write_output(patch.file, patch.diff, "");
   if (std::error_code gone; fs::equivalent(patch.folder, ".", gone))
     patch.apply_command = {"git apply", pasteable(patch.file)};
   else
     patch.apply_command = {"git -C", pasteable(patch.folder), "apply",
-                           pasteable(fs::absolute(file))};
+                           pasteable(fs::absolute(patch.file))};
 }
 
 }  // namespace
@@ -155,7 +165,7 @@ ScriptPatcher script_patcher(const Scenario& captured, const Library& library) {
           },
       .save =
           [&](ScriptPatch& patch, const std::string& name) {
-            save_diff(patch, captures_folder(origin.file) / (name + ".patch"));
+            save_diff(patch, captures_folder(origin.file) / name);
           }};
 }
 

@@ -9,6 +9,8 @@
 #include "sim/base/plain_text.h"
 #include "sim/model/huggingface/huggingface.h"
 #include "sim/scenario/written_out.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 
 namespace stepcast::cli {
 namespace {
@@ -113,6 +115,17 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   if (options.dataset.empty() && !options.checkpoint.empty())
     options.dataset = absolute_if_local(source.data_set);
   return options;
+}
+
+void warn_if_weights_are_not_saved(const ScenarioSource& source, const Library& library) {
+  LaunchOptions options;
+  use_model_file(source, library, options);
+  if (options.checkpoint.empty()) return;
+  print_note(warning_note("option_not_saved",
+                          "a scenario holds the model's sizes, but not its weights; for a launch "
+                          "script of the saved one, add --checkpoint " +
+                              pasteable(options.checkpoint),
+                          {{"option", "--checkpoint"}}));
 }
 
 }  // namespace stepcast::cli

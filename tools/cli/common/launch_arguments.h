@@ -28,4 +28,8 @@ class LaunchArguments {
   LaunchOptions given_;
 };
 
+/// Warns if a launch script of `source` would start from the weights beside its model's
+/// config.json, which a saved scenario no longer names.
+void warn_if_weights_are_not_saved(const ScenarioSource& source, const Library& library);
+
 }  // namespace stepcast::cli

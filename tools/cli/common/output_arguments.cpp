@@ -83,12 +83,14 @@ LaunchOptions OutputArguments::launch_options(const Workload& workload,
   return options;
 }
 
+std::string saved_scenario(const ScenarioSource& source, const Library& library) {
+  return changed_scenario_text(source.scenario, library,
+                               changes_to_save(source.scenario, library, source.changes));
+}
+
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
-  const ScenarioSource& source = job.source();
-  if (!output.empty())
-    write_output(output, changed_scenario_text(
-                             source.scenario, job.library(),
-                             changes_to_save(source.scenario, job.library(), source.changes)));
+  if (!output.empty() || !quote.empty()) warn_if_weights_are_not_saved(job.source(), job.library());
+  if (!output.empty()) write_output(output, saved_scenario(job.source(), job.library()));
   if (launch) write_output("-", job.launch_script(launch_options));
 }
 

@@ -44,6 +44,9 @@ struct OutputArguments : FormatArguments {
   void freeze(const Workload& job, Seconds step_time) const;
 };
 
+/// Returns the text that -o writes.
+std::string saved_scenario(const ScenarioSource& source, const Library& library);
+
 /// Returns `job` with the length of its training run set to `tokens`, or unchanged if `tokens` is
 /// nullopt.
 Workload with_tokens(const Workload& job, std::optional<double> tokens);

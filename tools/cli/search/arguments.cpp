@@ -10,6 +10,7 @@
 #include "sim/study/tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
+#include "tools/cli/search/last_comparison.h"
 
 namespace stepcast::cli {
 namespace {
@@ -293,6 +294,14 @@ void SearchArguments::write_selected(const Workload& job,
     if (memory && !json) print("\n" + peak_table(prediction.report));
   }
   save(run, launch_options);
+}
+
+void SearchArguments::keep_jobs(std::size_t rows,
+                                const std::function<Workload(std::size_t)>& job_of_row) const {
+  std::vector<ScenarioSource> sources;
+  for (std::size_t i = 0; i < rows && !output.empty(); ++i)
+    sources.push_back(with_tokens(job_of_row(i), scenario.tokens()).source());
+  keep_rows(std::move(sources));
 }
 
 }  // namespace stepcast::cli

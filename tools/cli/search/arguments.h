@@ -2,6 +2,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -61,6 +62,8 @@ struct SearchArguments : OutputArguments {
   /// Produces the outputs that the command-line flags request for `job`, the selected search
   /// result: writes its files and prints its launch script.
   void write_selected(const Workload& job, const LaunchOptions& launch_options) const;
+  /// With -o, stores the jobs of the first `rows` rows for scenario_of_kept_row().
+  void keep_jobs(std::size_t rows, const std::function<Workload(std::size_t)>& job_of_row) const;
 };
 
 /// The entry points of the modes of `stepcast search`. Each returns the exit code.

@@ -407,9 +407,14 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
                            first ? std::optional(row) : std::nullopt, workload);
   if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
   if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));
-  if (first)
-    arguments.write_selected(job_of_choice(workloads, question, comparison, comparison.plans[row]),
-                             launch);
+  const auto job_of_row = [&](std::size_t i) {
+    return job_of_choice(workloads, question, comparison, comparison.plans[i]);
+  };
+  if (first) arguments.write_selected(job_of_row(row), launch);
+  // An estimated row has a scenario only after a capture.
+  if (std::ranges::none_of(comparison.answers,
+                           [](const ClusterAnswer& one) { return one.best && is_estimated(one); }))
+    arguments.keep_jobs(static_cast<std::size_t>(rows), job_of_row);
   // Succeed if any plan meets the limits. If the deadline is a default that the user did not give,
   // a plan that misses only the deadline also counts.
   const bool is_met = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {

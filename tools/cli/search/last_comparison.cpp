@@ -9,6 +9,7 @@
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offers_text.h"
 #include "sim/offers/repricing.h"
+#include "tools/cli/common/output_arguments.h"
 #include "tools/cli/serve/page_arguments.h"
 
 namespace stepcast::cli {
@@ -22,6 +23,11 @@ struct DatedComparison {
 std::optional<DatedComparison>& kept_comparison() {
   static std::optional<DatedComparison> comparison;
   return comparison;
+}
+
+std::vector<ScenarioSource>& kept_rows() {
+  static std::vector<ScenarioSource> rows;
+  return rows;
 }
 
 Offer offer_at_price(Offer offer, const JsonValue& price) {
@@ -39,6 +45,13 @@ Offer offer_at_price(Offer offer, const JsonValue& price) {
 }
 
 }  // namespace
+
+void keep_rows(std::vector<ScenarioSource> rows) { kept_rows() = std::move(rows); }
+
+std::string scenario_of_kept_row(std::int64_t row) {
+  if (row < 1 || row > std::ssize(kept_rows())) return "";
+  return saved_scenario(kept_rows()[static_cast<std::size_t>(row - 1)], find_library());
+}
 
 void keep_comparison(OfferComparison comparison, std::chrono::year_month_day today) {
   kept_comparison() = {std::move(comparison), today};

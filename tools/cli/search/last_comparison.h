@@ -1,17 +1,24 @@
-// Stores the most recent cluster comparison of this process, so that the worker of `stepcast serve`
-// can re-rank the clusters without a new search while the user edits a price.
+// Stores the most recent search of this process, so that the worker of `stepcast serve` needs no
+// new search when the user edits a price or opens another row.
 #pragma once
 
 #include <chrono>
 #include <string>
+#include <vector>
 
 #include "sim/base/json_document.h"
 
 namespace stepcast {
 struct OfferComparison;
-}
+struct ScenarioSource;
+}  // namespace stepcast
 
 namespace stepcast::cli {
+
+void keep_rows(std::vector<ScenarioSource> rows);
+
+/// Returns the scenario that `--row row -o FILE` would have saved, or "" if it is not stored.
+std::string scenario_of_kept_row(std::int64_t row);
 
 void keep_comparison(OfferComparison comparison, std::chrono::year_month_day today);
 

@@ -170,11 +170,14 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
     arguments.print_answer(search_document(result, arguments.detail(), why), row, workload);
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
   if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
-  const FoundPlan& selected = *rows[row].plan;
-  // If the selected row is the user's own plan, save it without the memory-saving settings that the
-  // search chose, because it was predicted without them.
-  const Changes economies = rows[row].is_own ? Changes() : result.economies[selected.question];
-  arguments.write_selected(workload.with(changes_to_plan(selected.plan)).with(economies), launch);
+  const auto job_of_row = [&](std::size_t i) {
+    const FoundPlan& found = *rows[i].plan;
+    // The user's own plan was predicted without the memory-saving settings that the search chose.
+    const Changes economies = rows[i].is_own ? Changes() : result.economies[found.question];
+    return workload.with(changes_to_plan(found.plan)).with(economies);
+  };
+  arguments.write_selected(job_of_row(row), launch);
+  arguments.keep_jobs(rows.size(), job_of_row);
   return 0;
 }
 

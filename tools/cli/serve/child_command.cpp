@@ -18,7 +18,9 @@
 #include <thread>
 #include <utility>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/error.h"
+#include "sim/base/file_io.h"
 #include "sim/base/json_list.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
@@ -112,6 +114,13 @@ void ChildCommand::start(const std::vector<std::string>& arguments) {
     ::execl("/proc/self/exe", "stepcast", "worker", nullptr);
   std::perror("cannot start stepcast");
   ::_exit(static_cast<int>(ErrorKind::kIo));
+}
+
+void ChildCommand::finish_like(const ChildCommand& other) {
+  write_text_file_atomically(path("stderr"), other.without_folder(other.read("stderr")));
+  JsonWriter json;
+  copy_json(json, other.response_.value());
+  response_ = parse_json(other.without_folder(json.text()), "response").root();
 }
 
 void ChildCommand::wait(int options) {

@@ -35,6 +35,8 @@ class ChildCommand {
   /// from running captured training scripts or Python. Throws Error(kIo) if the process cannot be
   /// created.
   void start(const std::vector<std::string>& arguments);
+  /// Takes the response and the messages of the finished command `other`, instead of starting one.
+  void finish_like(const ChildCommand& other);
   /// Ends the process and its workers. The response of a finished command stays available.
   void cancel();
   /// Returns the worker's JSON response, or nullopt while the command is running. If a signal

@@ -12,6 +12,7 @@
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/base/words.h"
 #include "sim/interop/exporters/job_script.h"
 #include "sim/scenario/changes/overrides.h"
 #include "tools/cli/serve/page_arguments.h"
@@ -73,9 +74,9 @@ constexpr PageAction kPageActions[] = {{"stacks", "list stacks"},
                                        {"launch", "export launch -o -", false}};
 constexpr std::ptrdiff_t kMaxRunningJobs = 4;
 constexpr std::size_t kMaxKeptJobs = 256;
-/// The maximum number of finished search processes that stay alive to re-rank their results when
-/// the user changes a price. It is small because each process holds the memory of its search.
-constexpr std::size_t kMaxWaitingComparisons = 3;
+/// The maximum number of finished search processes that stay alive in case the user changes
+/// a price or opens another row. It is small because each process holds the memory of its search.
+constexpr std::size_t kMaxWaitingSearches = 3;
 
 /// Returns the name under which a shown command writes the file `name`. The user may paste the
 /// command in any folder, so the name has a hash of what determines the file's `contents`.
@@ -84,14 +85,6 @@ std::string name_to_paste(const std::filesystem::path& name, const std::string& 
       name.stem().string() +
           printed("-%06x", static_cast<unsigned>(fingerprint(contents) & 0xffffff)),
       name.extension());
-}
-
-/// Returns whether the response to a search has a comparison of clusters.
-bool has_offer_comparison(const JsonValue& response) {
-  std::string output = *response.member("output")->as_string();
-  if (output.empty()) return false;
-  const auto schema = parse_json(std::move(output), "output").root().member("schema");
-  return schema && schema->as_string() == "stepcast.offers/1";
 }
 
 }  // namespace
@@ -185,13 +178,25 @@ void PageSession::add_inputs(Fields& request, const ChildCommand& child, PageCom
   }
 }
 
+bool PageSession::save_row(std::int64_t number, std::int64_t row, ChildCommand& child) {
+  if (!jobs_.contains(number)) return false;
+  const PageJob& search = job(number);
+  const auto answer = search.child->ask("{\"kept_row\": " + std::to_string(row) + "}\n");
+  const std::string scenario = answer ? *answer->member("output")->as_string() : "";
+  if (scenario.empty()) return false;
+  write_text_file_atomically(child.path(search.action->saves_to), scenario);
+  child.finish_like(*search.child);
+  return true;
+}
+
 void PageSession::start(const PageAction& action, Fields& request, JsonWriter& response) {
   auto child = std::make_unique<ChildCommand>();
   PageCommandLine line;
   line.add_words(split_at(action.words, " "));
   add_scenario(request, *child, line);
   add_inputs(request, *child, line);
-  if (const auto fields = request.child("fields"))
+  const auto fields = request.child("fields");
+  if (fields)
     for (const PageArgument& argument : page_arguments(*fields, library_, request.problems()))
       line.add(argument);
   std::string shown_file;
@@ -203,10 +208,13 @@ void PageSession::start(const PageAction& action, Fields& request, JsonWriter& r
   if (action.prints_json) line.arguments.emplace_back("--json");
   if (request.boolean("report", false))
     line.arguments.insert(line.arguments.end(), {"--report", child->path("report.html")});
+  const std::int64_t searched = request.integer("searched", {}, 0);
   request.finish();
   request.problems().raise_if_any();
   make_space_for_job();
-  child->start(line.arguments);
+  const auto row = fields ? fields->member("row") : std::nullopt;
+  if (!row || !save_row(searched, number_of<std::int64_t>(json_or_text(*row)).value_or(0), *child))
+    child->start(line.arguments);
   jobs_[requests_] = {&action, std::move(child), shown_file, requests_};
   response.member("job", requests_);
   response.member("command", line.preparation + line.text);
@@ -324,13 +332,14 @@ void PageSession::collect_finished_jobs() {
   for (auto& [number, one] : jobs_) {
     if (!one.is_finished && one.child->response()) {
       one.is_finished = true;
-      if (one.action->name != "search" || !has_offer_comparison(*one.child->response()))
+      if (one.action->name != "search" ||
+          one.child->response()->member("output")->as_string() == "")
         one.child->cancel();
     }
     if (one.is_finished && one.child->has_process()) waiting.push_back(&one);
   }
   std::ranges::sort(waiting, std::greater(), &PageJob::last_request);
-  for (std::size_t i = kMaxWaitingComparisons; i < waiting.size(); ++i) waiting[i]->child->cancel();
+  for (std::size_t i = kMaxWaitingSearches; i < waiting.size(); ++i) waiting[i]->child->cancel();
 }
 
 void PageSession::make_space_for_job() {

@@ -20,6 +20,8 @@
 //   "served"            true, to use the scenario given to `stepcast serve`
 //   "uploaded"          the ID of an upload that contains the scenario to use
 //   "after"             the number of an earlier job whose saved scenario to use
+//   "searched"          the number of the same search without the field "row". If its process
+//                       still waits, it saves that row, and no command is started
 //
 // The response to a rejected request is {"error"}.
 #pragma once
@@ -67,6 +69,8 @@ class PageSession {
   };
 
   void start(const PageAction& action, Fields& request, JsonWriter& response);
+  /// Returns whether the waiting process of the search `number` has saved its `row` for `child`.
+  bool save_row(std::int64_t number, std::int64_t row, ChildCommand& child);
   void add_scenario(Fields& request, const ChildCommand& child, PageCommandLine& line);
   void add_inputs(Fields& request, const ChildCommand& child, PageCommandLine& line);
   void upload(Fields& request);
@@ -79,8 +83,8 @@ class PageSession {
   PageJob& job(std::int64_t number);
   /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
   const PageJob& job_with_scenario(std::int64_t number);
-  /// Marks finished jobs and terminates their child processes. The most recently used offer
-  /// comparisons keep their processes, which answer later "reprice" requests.
+  /// Marks finished jobs and terminates their child processes. The most recently used searches
+  /// keep their processes, for other prices and rows.
   void collect_finished_jobs();
   void make_space_for_job();
 

@@ -124,7 +124,7 @@ async function resultsFor(state, view, run) {
   byId("views").hidden = !search.scenario;
   if (!search.scenario || view === "search") return [search];
   const [saved] = rowsOf(JSON.parse(search.output)), row = openedRow(search.rows, Number(state.get("row")));
-  if (row.row !== saved?.row) search = await run("Saving this row", { ...asked, do: "search", fields: { ...asked.fields, row: String(row.row) } });
+  if (row.row !== saved?.row) search = await run("Saving this row", { ...asked, do: "search", searched: search.job, fields: { ...asked.fields, row: String(row.row) } });
   if (!search.scenario) return [search];
   return [search, ...await planResults(state, view, { after: search.job, fields: priceField(row) }, row, run)];
 }
