@@ -18,7 +18,7 @@ Keys = tuple[str, ...]  # the keys and indices that lead to a value in a JSON do
 Values = dict[Keys, Any]
 
 # Maps each network profile to the name suffixes of the fitted parameters that apply to it, such as "ib" in
-# "inter_efficiency ib" (sim/calibration/collective_parameters.cpp).
+# "inter_efficiency ib" (sim/apps/fit/calibration/collective_parameters.cpp).
 NETWORK_GROUPS = {"nccl-ib": ["ib", "infiniband"], "nccl-roce": ["ib"], "nccl-efa": ["efa", "plugin"],
                   "nccl-slingshot": ["slingshot", "plugin"], "nccl-tcpx": ["tcpx", "plugin"], "rccl": ["rccl"]}
 

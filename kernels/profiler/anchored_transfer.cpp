@@ -3,7 +3,7 @@
 #include <array>
 #include <cmath>
 
-#include "sim/calibration/kernels/gemm_fit.h"
+#include "sim/apps/fit/calibration/kernels/gemm_fit.h"
 
 namespace stepcast {
 namespace {

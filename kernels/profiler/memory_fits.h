@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "sim/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 
 namespace stepcast {
 

@@ -7,11 +7,11 @@
 #include <set>
 
 #include "kernels/profiler/memory_fits.h"
+#include "sim/apps/fit/calibration/kernels/gemm_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/kernels/model_fits.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/statistics.h"
-#include "sim/calibration/kernels/gemm_fit.h"
-#include "sim/calibration/kernels/kernel_fit.h"
-#include "sim/calibration/kernels/model_fits.h"
 #include "sim/cost/kernel_costs.h"
 
 namespace stepcast {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/cost/cost_model.h"
 #include "sim/cost/device_profile.h"
 #include "sim/topology/topology.h"

@@ -1,4 +1,4 @@
-// What a record says about the script's source, so that sim/advice can place its edits.
+// What a record says about the script's source, so that sim/apps/choose/advice can place its edits.
 #pragma once
 
 #include <cstdint>
@@ -73,8 +73,8 @@ struct FirstSteps {
   std::int64_t samples = 0, tokens = 0;
 };
 
-/// The source lines and other facts that the rules in sim/advice need to suggest edits to the
-/// script. They are empty for older records.
+/// The source lines and other facts that the rules in sim/apps/choose/advice need to suggest edits
+/// to the script. They are empty for older records.
 struct EditSites {
   /// The lines that call a model, starting with the call of the largest trained model.
   std::vector<SourceLocation> model_calls;

@@ -90,7 +90,7 @@ struct RecordedGroup {
   std::vector<Rank> ranks;
 };
 
-/// The codes of the capture warnings that the rules in sim/advice check for.
+/// The codes of the capture warnings that the rules in sim/apps/choose/advice check for.
 inline constexpr const char* kCudaGraphsCode = "cuda_graphs_not_captured";
 inline constexpr const char* kMemoryGrowthCode = "memory_growth";
 

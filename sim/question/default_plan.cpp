@@ -2,11 +2,11 @@
 
 #include <utility>
 
+#include "sim/apps/choose/search/simple_plans.h"
+#include "sim/apps/choose/search/training_changes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/plan_summary.h"
-#include "sim/search/simple_plans.h"
-#include "sim/search/training_changes.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "sim/interop/importers/logs/gpu_name.h"
+#include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/predict/facts.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/question/run_checks.h"

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/report/held_out.h"
 #include "sim/stepcast.h"
-#include "sim/verdict/assessment_report.h"
 
 namespace stepcast {
 namespace {

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/result/expectation.h"
@@ -15,7 +16,6 @@
 #include "sim/report/held_out.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
-#include "sim/verdict/causes/findings.h"
 
 namespace stepcast {
 namespace {

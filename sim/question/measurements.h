@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/judge/verdict/measured_run.h"
 #include "sim/question/asked_job.h"
-#include "sim/verdict/measured_run.h"
 
 namespace stepcast {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "sim/calibration/collective_calibration.h"
+#include "sim/apps/fit/calibration/collective_calibration.h"
 #include "sim/question/notes.h"
 #include "sim/scenario/scenario.h"
 

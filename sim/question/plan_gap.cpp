@@ -2,11 +2,11 @@
 
 #include <utility>
 
+#include "sim/apps/choose/search/search.h"
+#include "sim/apps/choose/search/training_changes.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/question/default_plan.h"
-#include "sim/search/search.h"
-#include "sim/search/training_changes.h"
 
 namespace stepcast {
 

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/choose/search/simple_plans.h"
 #include "sim/base/json_writer.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/question/question.h"
-#include "sim/search/simple_plans.h"
 
 namespace stepcast {
 

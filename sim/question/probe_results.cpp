@@ -2,18 +2,18 @@
 
 #include <filesystem>
 
+#include "sim/apps/interop/importers/logs/gpu_name.h"
+#include "sim/apps/judge/probe/probe_folder.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
-#include "sim/interop/importers/logs/gpu_name.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/probe/probe_folder.h"
 #include "sim/question/nccl_logs.h"
 
 namespace stepcast {
 namespace {
 
-/// The file in which the benchmark script (sim/probe/scripts/run.sh) records GPU names, one per
-/// line.
+/// The file in which the benchmark script (sim/apps/judge/probe/scripts/run.sh) records GPU names,
+/// one per line.
 constexpr std::string_view kRecordedGpuFile = "gpu.txt";
 
 std::string result_file(const std::string& folder, std::string_view name,

@@ -4,11 +4,12 @@
 #include <filesystem>
 #include <utility>
 
+#include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
+#include "sim/apps/rl/rl/rl_scenario.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/load/other_releases.h"
 #include "sim/question/default_plan.h"
@@ -17,7 +18,6 @@
 #include "sim/question/rl_question.h"
 #include "sim/question/user_files.h"
 #include "sim/question/workload.h"
-#include "sim/rl/rl_scenario.h"
 #include "sim/scenario/changes/stated_run.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"

@@ -78,7 +78,7 @@ struct ScenarioSource {
   /// plan_gap.h).
   bool has_usual_plan = false;
   /// The runs of Question::measured, each with the prediction made without it
-  /// (sim/verdict/measured_run.h). Null if there are none.
+  /// (sim/apps/judge/verdict/measured_run.h). Null if there are none.
   std::shared_ptr<const MeasuredRuns> measured = {};
 
   /// These functions load the scenario with `changes` applied, and attach the warnings from

@@ -6,12 +6,12 @@
 #include <set>
 #include <utility>
 
-#include "sim/offers/contenders.h"
-#include "sim/offers/rental.h"
-#include "sim/offers/repricing.h"
-#include "sim/offers/run_pricing.h"
-#include "sim/offers/savings.h"
-#include "sim/offers/size_search.h"
+#include "sim/apps/choose/offers/contenders.h"
+#include "sim/apps/choose/offers/rental.h"
+#include "sim/apps/choose/offers/repricing.h"
+#include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/apps/choose/offers/savings.h"
+#include "sim/apps/choose/offers/size_search.h"
 #include "sim/question/script_records.h"
 #include "sim/topology/device_labels.h"
 #include "sim/workload/recorded_step.h"

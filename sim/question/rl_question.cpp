@@ -8,14 +8,14 @@
 #include <set>
 #include <tuple>
 
+#include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/quantity_text.h"
-#include "sim/interop/verl/verl_import.h"
 #include "sim/question/assumed_values.h"
 #include "sim/question/judged_runs.h"
 #include "sim/question/run_checks.h"
-#include "sim/rl/rl_prediction.h"
 
 namespace stepcast {
 namespace {

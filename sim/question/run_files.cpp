@@ -5,11 +5,11 @@
 #include <fstream>
 #include <span>
 
+#include "sim/apps/interop/importers/logs/log_measurement.h"
+#include "sim/apps/interop/importers/run_folders.h"
 #include "sim/base/json_document.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
-#include "sim/interop/importers/logs/log_measurement.h"
-#include "sim/interop/importers/run_folders.h"
 #include "sim/question/probe_results.h"
 #include "sim/scenario/measured_json.h"
 

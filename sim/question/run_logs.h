@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "sim/interop/importers/logs/training_log.h"
+#include "sim/apps/interop/importers/logs/training_log.h"
 
 namespace stepcast {
 

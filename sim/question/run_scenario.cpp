@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
+#include "sim/apps/interop/importers/logs/gpu_name.h"
+#include "sim/apps/interop/importers/logs/log_measurement.h"
+#include "sim/apps/interop/importers/run_import.h"
+#include "sim/apps/interop/importers/torchtitan/exported_script.h"
+#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
-#include "sim/interop/importers/fine_tuning/fine_tuning_run.h"
-#include "sim/interop/importers/logs/gpu_name.h"
-#include "sim/interop/importers/logs/log_measurement.h"
-#include "sim/interop/importers/run_import.h"
-#include "sim/interop/importers/torchtitan/exported_script.h"
-#include "sim/interop/timings/log_ending.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/question/nccl_logs.h"
 #include "sim/question/probe_results.h"

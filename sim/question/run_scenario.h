@@ -1,7 +1,7 @@
 // Reads the files of one measured run as a scenario with measurements.
 #pragma once
 
-#include "sim/interop/importers/logs/log_measurement.h"
+#include "sim/apps/interop/importers/logs/log_measurement.h"
 #include "sim/question/measurements.h"
 #include "sim/question/run_files.h"
 #include "sim/question/run_logs.h"

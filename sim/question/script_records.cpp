@@ -4,10 +4,10 @@
 #include <bit>
 #include <memory>
 
+#include "sim/apps/choose/offers/estimated_rows.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/capture/other_replicas.h"
-#include "sim/offers/estimated_rows.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/predict/stage_memory.h"

@@ -4,7 +4,7 @@
 #include <map>
 #include <tuple>
 
-#include "sim/interop/importers/data_sets/data_set.h"
+#include "sim/apps/interop/importers/data_sets/data_set.h"
 #include "sim/question/card_machines.h"
 #include "sim/question/model_sizes.h"
 #include "sim/question/sample_images.h"

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
+#include "sim/apps/choose/search/training_changes.h"
+#include "sim/apps/interop/exporters/launch.h"
+#include "sim/apps/rl/rl/rl_offers.h"
+#include "sim/apps/rl/verl/verl_export.h"
 #include "sim/base/quantity_text.h"
-#include "sim/interop/exporters/launch.h"
-#include "sim/interop/verl/verl_export.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/rl/rl_offers.h"
-#include "sim/search/training_changes.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {

@@ -7,10 +7,10 @@
 #include <span>
 #include <string>
 
-#include "sim/offers/compare_offers.h"
+#include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/apps/rl/rl/rl_search.h"
 #include "sim/question/question.h"
 #include "sim/question/replica_search.h"
-#include "sim/rl/rl_search.h"
 
 namespace stepcast {
 

@@ -1,10 +1,10 @@
-#include "sim/advice/advice.h"
+#include "sim/apps/choose/advice/advice.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 
-#include "sim/advice/advice_report.h"
+#include "sim/apps/choose/advice/advice_report.h"
 #include "sim/workload/recorded_step.h"
 #include "tests/advice/stored_scripts.h"
 

@@ -1,5 +1,5 @@
 // Plants a change of the training in a stored record, and checks that the comparison names it.
-#include "sim/advice/same_training.h"
+#include "sim/apps/choose/advice/same_training.h"
 
 #include <gtest/gtest.h>
 

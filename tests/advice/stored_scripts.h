@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/advice/rule.h"
+#include "sim/apps/choose/advice/rule.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/stepcast.h"

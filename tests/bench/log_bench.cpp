@@ -3,9 +3,9 @@
 
 #include <fstream>
 
+#include "sim/apps/interop/importers/logs/training_log.h"
 #include "sim/base/printed.h"
 #include "sim/base/temporary_folder.h"
-#include "sim/interop/importers/logs/training_log.h"
 
 namespace stepcast {
 namespace {

@@ -3,9 +3,9 @@
 
 #include <vector>
 
-#include "sim/search/plan_space.h"
-#include "sim/search/plan_timer.h"
-#include "sim/search/search.h"
+#include "sim/apps/choose/search/plan_space.h"
+#include "sim/apps/choose/search/plan_timer.h"
+#include "sim/apps/choose/search/search.h"
 #include "sim/stepcast.h"
 #include "tests/bench/published_runs.h"
 

@@ -2,8 +2,8 @@
 // jitter and traces.
 #include <benchmark/benchmark.h>
 
+#include "sim/apps/choose/stragglers/jitter.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/stragglers/jitter.h"
 #include "sim/trace/chrome_trace.h"
 #include "tests/bench/published_runs.h"
 

@@ -1,16 +1,16 @@
 // Calibration of one machine, and the fit to many, on timings that a known profile made up: the fit
 // must find what was changed in it.
-#include "sim/calibration/collective_calibration.h"
+#include "sim/apps/fit/calibration/collective_calibration.h"
 
 #include <gtest/gtest.h>
 
 #include <cmath>
 
+#include "sim/apps/fit/calibration/collective_fit.h"
+#include "sim/apps/fit/calibration/collective_one_sweep.h"
+#include "sim/apps/fit/calibration/collective_parameters.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_writer.h"
-#include "sim/calibration/collective_fit.h"
-#include "sim/calibration/collective_one_sweep.h"
-#include "sim/calibration/collective_parameters.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

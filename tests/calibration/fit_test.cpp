@@ -1,12 +1,12 @@
-#include "sim/calibration/fit.h"
+#include "sim/apps/fit/calibration/fit.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/fit/calibration/fit_parameters.h"
 #include "sim/base/error.h"
-#include "sim/calibration/fit_parameters.h"
 
 namespace stepcast {
 namespace {

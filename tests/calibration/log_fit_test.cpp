@@ -1,4 +1,4 @@
-#include "sim/calibration/log_fit.h"
+#include "sim/apps/fit/calibration/log_fit.h"
 
 #include <gtest/gtest.h>
 

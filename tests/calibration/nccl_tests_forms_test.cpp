@@ -2,9 +2,9 @@
 // of NCCL's in between, of options that change the table.
 #include <gtest/gtest.h>
 
+#include "sim/apps/fit/calibration/collective_calibration.h"
+#include "sim/apps/fit/calibration/nccl_tests.h"
 #include "sim/base/error.h"
-#include "sim/calibration/collective_calibration.h"
-#include "sim/calibration/nccl_tests.h"
 
 namespace stepcast {
 namespace {

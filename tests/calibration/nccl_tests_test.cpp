@@ -1,5 +1,5 @@
 // Logs of nccl-tests, composed by hand after its format: what is read of them and what is refused.
-#include "sim/calibration/nccl_tests.h"
+#include "sim/apps/fit/calibration/nccl_tests.h"
 
 #include <gtest/gtest.h>
 

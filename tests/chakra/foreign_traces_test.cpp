@@ -1,7 +1,7 @@
 // Replays traces as other tools write them: ASTRA-sim's generators and Chakra's PyTorch converter.
 #include <gtest/gtest.h>
 
-#include "sim/interop/chakra/replay.h"
+#include "sim/apps/interop/chakra/replay.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 

@@ -1,14 +1,14 @@
 // An exported step takes as long when it is replayed as when it is predicted; traces of others are
 // read by the format's own field numbers, and their mistakes are named.
-#include "sim/interop/chakra/replay.h"
+#include "sim/apps/interop/chakra/replay.h"
 
 #include <gtest/gtest.h>
 
 #include <random>
 
+#include "sim/apps/interop/chakra/chakra_export.h"
+#include "sim/apps/interop/chakra/chakra_file.h"
 #include "sim/base/file_io.h"
-#include "sim/interop/chakra/chakra_export.h"
-#include "sim/interop/chakra/chakra_file.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/fit/calibration/shipped/library_edit.h"
 #include "sim/base/file_io.h"
 #include "sim/base/printed.h"
-#include "sim/calibration/shipped/library_edit.h"
 #include "sim/scenario/resolve.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"

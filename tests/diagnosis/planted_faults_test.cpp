@@ -2,7 +2,7 @@
 // steps with and without it; the diagnosis sees only the traces with the fault.
 #include <gtest/gtest.h>
 
-#include "sim/diagnosis/diagnosis.h"
+#include "sim/apps/judge/diagnosis/diagnosis.h"
 #include "tests/diagnosis/traced_text.h"
 #include "tests/support/simulated_trace.h"
 

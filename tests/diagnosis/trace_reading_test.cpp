@@ -2,8 +2,8 @@
 
 #include <set>
 
+#include "sim/apps/judge/diagnosis/diagnosis.h"
 #include "sim/base/printed.h"
-#include "sim/diagnosis/diagnosis.h"
 #include "tests/diagnosis/traced_text.h"
 
 namespace stepcast {

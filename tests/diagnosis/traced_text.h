@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/interop/kineto/rank_timeline.h"
+#include "sim/apps/interop/kineto/rank_timeline.h"
 
 namespace stepcast {
 

@@ -1,5 +1,5 @@
 // The drawing: sound XML, the same bytes every time, everything drawn or counted.
-#include "sim/html/drawing/topology_svg.h"
+#include "sim/apps/html/drawing/topology_svg.h"
 
 #include <gtest/gtest.h>
 

@@ -6,11 +6,11 @@
 #include <fstream>
 #include <sstream>
 
+#include "sim/apps/interop/importers/logs/log_measurement.h"
+#include "sim/apps/interop/timings/step_reading.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
-#include "sim/interop/importers/logs/log_measurement.h"
-#include "sim/interop/timings/step_reading.h"
 #include "sim/predict/load/load_scenario.h"
 #include "tests/support/scratch_folder.h"
 

@@ -1,12 +1,12 @@
 // Configuration files are read as their frameworks read them, or rejected by name.
 #include <gtest/gtest.h>
 
-#include "sim/interop/importers/deepspeed/deepspeed.h"
-#include "sim/interop/importers/nanotron/nanotron.h"
-#include "sim/interop/importers/nemo/nemo.h"
-#include "sim/interop/importers/recognise.h"
-#include "sim/interop/importers/torchtitan/torchtitan.h"
-#include "sim/interop/settings/settings.h"
+#include "sim/apps/interop/importers/deepspeed/deepspeed.h"
+#include "sim/apps/interop/importers/nanotron/nanotron.h"
+#include "sim/apps/interop/importers/nemo/nemo.h"
+#include "sim/apps/interop/importers/recognise.h"
+#include "sim/apps/interop/importers/torchtitan/torchtitan.h"
+#include "sim/apps/interop/settings/settings.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/scenario.h"
 

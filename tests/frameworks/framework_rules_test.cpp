@@ -6,8 +6,8 @@
 
 #include <random>
 
+#include "sim/apps/interop/exporters/launch.h"
 #include "sim/frameworks/torchtitan_rules.h"
-#include "sim/interop/exporters/launch.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/rules/replica_rules.h"
 #include "sim/predict/described/input_warnings.h"

@@ -8,10 +8,10 @@
 #include <random>
 #include <utility>
 
+#include "sim/apps/interop/shell/script_flags.h"
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/interop/shell/script_flags.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"
 

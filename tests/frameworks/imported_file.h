@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/interop/importers/run_import.h"
+#include "sim/apps/interop/importers/run_import.h"
 
 namespace stepcast {
 

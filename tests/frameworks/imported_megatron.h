@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/interop/importers/megatron/megatron_flags.h"
+#include "sim/apps/interop/importers/megatron/megatron_flags.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/scenario.h"
 

@@ -1,11 +1,11 @@
 // Exported scripts are run by bash with a torchrun that prints what it would have started.
-#include "sim/interop/exporters/launch.h"
+#include "sim/apps/interop/exporters/launch.h"
 
 #include <gtest/gtest.h>
 
-#include "sim/interop/exporters/torchtitan_config.h"
-#include "sim/interop/importers/megatron/megatron_flags.h"
-#include "sim/interop/importers/run_import.h"
+#include "sim/apps/interop/exporters/torchtitan_config.h"
+#include "sim/apps/interop/importers/megatron/megatron_flags.h"
+#include "sim/apps/interop/importers/run_import.h"
 #include "tests/frameworks/exported_scenario.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"

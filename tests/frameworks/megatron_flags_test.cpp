@@ -1,5 +1,5 @@
 // Every flag of a Megatron-LM script or log is converted, harmless, left out, rejected or unknown.
-#include "sim/interop/importers/megatron/megatron_flags.h"
+#include "sim/apps/interop/importers/megatron/megatron_flags.h"
 
 #include <gtest/gtest.h>
 

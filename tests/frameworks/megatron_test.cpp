@@ -1,9 +1,9 @@
 // Tests the import of Megatron-LM runs as users write them, and the round trip through an export.
 #include <gtest/gtest.h>
 
+#include "sim/apps/interop/exporters/megatron_command.h"
+#include "sim/apps/interop/importers/megatron/megatron_flags.h"
 #include "sim/base/file_io.h"
-#include "sim/interop/exporters/megatron_command.h"
-#include "sim/interop/importers/megatron/megatron_flags.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
 

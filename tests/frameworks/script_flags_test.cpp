@@ -1,10 +1,10 @@
 // What the reader of launch scripts assumes and rejects. generated_scripts_test.cpp compares the
 // shell that it understands with bash.
-#include "sim/interop/shell/script_flags.h"
+#include "sim/apps/interop/shell/script_flags.h"
 
 #include <gtest/gtest.h>
 
-#include "sim/interop/importers/megatron/megatron_script.h"
+#include "sim/apps/interop/importers/megatron/megatron_script.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

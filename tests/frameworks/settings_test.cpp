@@ -1,15 +1,15 @@
 // Tests the import of other frameworks' configuration files.
-#include "sim/interop/settings/settings.h"
+#include "sim/apps/interop/settings/settings.h"
 
 #include <gtest/gtest.h>
 
+#include "sim/apps/interop/exporters/torchtitan_config.h"
+#include "sim/apps/interop/importers/deepspeed/deepspeed.h"
+#include "sim/apps/interop/importers/nanotron/nanotron.h"
+#include "sim/apps/interop/importers/nemo/nemo.h"
+#include "sim/apps/interop/importers/recognise.h"
+#include "sim/apps/interop/importers/torchtitan/torchtitan.h"
 #include "sim/base/file_io.h"
-#include "sim/interop/exporters/torchtitan_config.h"
-#include "sim/interop/importers/deepspeed/deepspeed.h"
-#include "sim/interop/importers/nanotron/nanotron.h"
-#include "sim/interop/importers/nemo/nemo.h"
-#include "sim/interop/importers/recognise.h"
-#include "sim/interop/importers/torchtitan/torchtitan.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -1,13 +1,13 @@
-#include "sim/interop/importers/logs/training_log.h"
+#include "sim/apps/interop/importers/logs/training_log.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <random>
 
+#include "sim/apps/interop/timings/step_reading.h"
 #include "sim/base/file_io.h"
 #include "sim/base/printed.h"
-#include "sim/interop/timings/step_reading.h"
 #include "tests/frameworks/log_lines.h"
 #include "tests/support/scratch_folder.h"
 

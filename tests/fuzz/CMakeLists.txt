@@ -15,17 +15,17 @@ function(fuzzed_library name)
   target_compile_definitions(fuzzed_${name} PRIVATE STEPCAST_VERSION="${PROJECT_VERSION}")
 endfunction()
 fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB)
-fuzzed_library(calibration FILES calibration/log_lines.cpp calibration/nccl_tests*.cpp network/bench/bench_ops.cpp
+fuzzed_library(calibration FILES apps/fit/calibration/log_lines.cpp apps/fit/calibration/nccl_tests*.cpp network/bench/bench_ops.cpp
                LIBRARIES fuzzed_base)
-fuzzed_library(topologies FILES topology/*.cpp interop/topologies/bounded_xml.cpp interop/topologies/n*.cpp
-                                interop/topologies/pcie_slots.cpp interop/topologies/topology_text.cpp
+fuzzed_library(topologies FILES topology/*.cpp apps/interop/topologies/bounded_xml.cpp apps/interop/topologies/n*.cpp
+                                apps/interop/topologies/pcie_slots.cpp apps/interop/topologies/topology_text.cpp
                LIBRARIES fuzzed_base PkgConfig::PUGIXML)
-fuzzed_library(kineto FILES interop/kineto/*.cpp compute/*.cpp diagnosis/message_matching.cpp diagnosis/traced_run.cpp
-                            diagnosis/what_if.cpp
+fuzzed_library(kineto FILES apps/interop/kineto/*.cpp compute/*.cpp apps/judge/diagnosis/message_matching.cpp apps/judge/diagnosis/traced_run.cpp
+                            apps/judge/diagnosis/what_if.cpp
                LIBRARIES fuzzed_base)
 fuzzed_library(capture FILES capture/*.cpp memory/caching_allocator.cpp LIBRARIES fuzzed_base stepcast_workload)
 # The importers are instrumented, and the modules that check their scenarios are not.
-fuzzed_library(frameworks FILES interop/settings/*.cpp interop/shell/*.cpp interop/importers/*.cpp
+fuzzed_library(frameworks FILES apps/interop/settings/*.cpp apps/interop/shell/*.cpp apps/interop/importers/*.cpp
                LIBRARIES fuzzed_base stepcast_predict PkgConfig::YAML PkgConfig::TOML)
 # The files of these two can be compiled as one.
 set_target_properties(fuzzed_base fuzzed_frameworks PROPERTIES UNITY_BUILD ON)

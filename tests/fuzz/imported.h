@@ -2,7 +2,7 @@
 // that it writes.
 #pragma once
 
-#include "sim/interop/topologies/node_sketch.h"
+#include "sim/apps/interop/topologies/node_sketch.h"
 
 namespace stepcast {
 

@@ -1,5 +1,5 @@
 // Logs of nccl-tests, text and JSON.
-#include "sim/calibration/nccl_tests.h"
+#include "sim/apps/fit/calibration/nccl_tests.h"
 #include "tests/fuzz/fuzz.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

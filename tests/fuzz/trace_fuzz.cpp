@@ -1,7 +1,7 @@
 // Traces of the PyTorch profiler, from their text to a rank's timeline and the graph of a run.
 #include <algorithm>
 
-#include "sim/diagnosis/what_if.h"
+#include "sim/apps/judge/diagnosis/what_if.h"
 #include "tests/diagnosis/traced_text.h"
 #include "tests/fuzz/fuzz.h"
 

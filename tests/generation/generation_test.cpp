@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <numeric>
 
-#include "sim/generation/batching.h"
-#include "sim/generation/response_lengths.h"
-#include "sim/generation/rollout.h"
+#include "sim/apps/rl/generation/batching.h"
+#include "sim/apps/rl/generation/response_lengths.h"
+#include "sim/apps/rl/generation/rollout.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/resolve.h"
 

@@ -192,12 +192,13 @@ TEST(House, NoTwoFilesOfARoomHaveOwnThingsOfOneName) {
     }
   };
   for (const auto& room : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim"))
-    if (room.path().filename() == "interop" || room.path().filename() == "html")
-      for (const auto& inner : fs::directory_iterator(room)) {
-        if (inner.is_directory()) add_room(inner.path());
-      }
-    else if (room.is_directory())
-      add_room(room.path());
+    if (room.is_directory() && room.path().filename() != "apps") add_room(room.path());
+  for (const auto& group : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim/apps"))
+    if (group.path().filename() == "schema")
+      add_room(group.path());
+    else if (group.is_directory())
+      for (const auto& room : fs::directory_iterator(group))
+        if (room.is_directory()) add_room(room.path());
   add_room(fs::path(STEPCAST_SOURCE_DIR) / "tools/cli");
   EXPECT_GT(found.size(), 1000U);
   for (const auto& [name, files] : found)

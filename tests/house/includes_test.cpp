@@ -84,10 +84,12 @@ TEST(House, EveryModuleIncludesOnlyWhatItLinks) {
   }
 }
 
-// A folder such as sim/interop has several modules, which could be on different layers.
+// A folder such as sim/apps/interop has several modules, which could be on different layers.
 TEST(House, NoFolderIncludesOneAboveIt) {
   const auto folder_of = [](const std::string& path) {
-    return path.substr(0, path.find_first_of("/.", std::string("sim/").size()));
+    return path.substr(
+        0, path.find_first_of(
+               "/.", std::string(path.starts_with("sim/apps/") ? "sim/apps/" : "sim/").size()));
   };
   std::map<std::string, std::set<std::string>> below;
   for (const auto& [file, included] : includes_by_file())
@@ -108,7 +110,7 @@ TEST(House, NoFolderIncludesOneAboveIt) {
 }
 
 TEST(House, OffersReportsAndPagesDoNotAskForTheKindOfAWorkload) {
-  const std::regex reader("(sim/(report|html|offers)|tools/cli/common)/.*");
+  const std::regex reader("(sim/(report|apps/html|apps/choose/offers)|tools/cli/common)/.*");
   const std::regex question(R"(is_captur|is_rl\b|is_rl_scenario|WorkloadKind::|(\.|->)capture\b)");
   for (const auto& [file, included] : includes_by_file()) {
     if (!std::regex_match(file, reader)) continue;
@@ -129,12 +131,14 @@ TEST(House, LoweringSeesNoTimesAndTheEngineNoPlan) {
 // Reports read a workload only through sim/workload/step_facts.h, which the builder of a job fills
 // in. Only the report of a search prints plans.
 TEST(House, ReportsAndPricesReadOnlyTheFactsOfAWorkload) {
-  const std::regex reader("sim/(report|html|evidence|run|offers|predict/result)/.*");
+  const std::regex reader(
+      "sim/(report|apps/html|evidence|run|apps/choose/offers|predict/result)/.*");
   const std::regex member(R"(scenario(\.|->)(model|training|traits)\b)");
   for (const auto& [file, included] : includes_by_file()) {
     // These two build the questions of a search, and the third names a type in the public report.
-    if (!std::regex_match(file, reader) || file == "sim/offers/size_search.cpp" ||
-        file == "sim/offers/cluster_plans.cpp" || file == "sim/predict/result/step_report.h")
+    if (!std::regex_match(file, reader) || file == "sim/apps/choose/offers/size_search.cpp" ||
+        file == "sim/apps/choose/offers/cluster_plans.cpp" ||
+        file == "sim/predict/result/step_report.h")
       continue;
     for (const std::string& header : included)
       EXPECT_FALSE(header.starts_with("\"sim/model/") || header.starts_with("\"sim/plan/") ||
@@ -149,7 +153,8 @@ TEST(House, ReportsAndPricesReadOnlyTheFactsOfAWorkload) {
 TEST(House, KernelsAreBelowThePagesAndTheSearch) {
   for (const auto& [module, allowed] : declared_modules()) {
     if (!module.starts_with("kernels/")) continue;
-    for (const char* above : {"sim/html/pages", "sim/html/drawing", "sim/study", "sim/search"})
+    for (const char* above : {"sim/apps/html/pages", "sim/apps/html/drawing",
+                              "sim/apps/choose/study", "sim/apps/choose/search"})
       EXPECT_FALSE(allowed.contains(above)) << module << " links " << above;
   }
 }
@@ -167,7 +172,7 @@ TEST(House, OnlyTheModelModuleReadsHowAModelIsStored) {
 TEST(House, EachOutsideLibraryIsKnownToOnePlace) {
   const std::map<std::string, std::string> places = {{"<simgrid", "sim/network/simgrid/"},
                                                      {"<nlohmann", "sim/base/"},
-                                                     {"<sqlite3", "sim/study/"},
+                                                     {"<sqlite3", "sim/apps/choose/study/"},
                                                      {"<cblas", "kernels/cpu/"},
                                                      {"<cuda", "kernels/cuda/"},
                                                      {"<cublas", "kernels/cuda/"},

@@ -8,8 +8,8 @@
 #include <iostream>
 #include <map>
 
-#include "sim/calibration/kernels/gemm_fit.h"
-#include "sim/calibration/kernels/kernel_fit.h"
+#include "sim/apps/fit/calibration/kernels/gemm_fit.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/stepcast.h"
 #include "tests/kernel_tables/published_rows.h"
 #include "tests/support/parameter_names.h"

@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "kernels/profiler/profile_fit.h"
+#include "sim/apps/fit/validation/tables/kernel_rows.h"
 #include "sim/base/csv/csv.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/quantity_text.h"
-#include "sim/validation/tables/kernel_rows.h"
 
 namespace stepcast {
 

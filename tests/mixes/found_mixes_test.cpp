@@ -6,8 +6,8 @@
 #include <ostream>
 #include <string>
 
+#include "sim/apps/choose/search/bounds/plan_bounds.h"
 #include "sim/memory/memory.h"
-#include "sim/search/bounds/plan_bounds.h"
 #include "sim/stepcast.h"
 #include "tests/support/parameter_names.h"
 

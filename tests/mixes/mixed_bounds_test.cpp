@@ -8,8 +8,8 @@
 
 #include <iostream>
 
+#include "sim/apps/choose/search/search.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/search/search.h"
 #include "tests/mixes/scenario_mixer.h"
 #include "tests/support/environment.h"
 

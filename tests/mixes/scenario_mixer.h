@@ -8,11 +8,11 @@
 #include <deque>
 #include <memory>
 
+#include "sim/apps/interop/exporters/accelerate_script.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/frameworks/framework_rules.h"
-#include "sim/interop/exporters/accelerate_script.h"
 #include "sim/model/composition.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/feasibility.h"

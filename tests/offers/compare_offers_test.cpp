@@ -1,12 +1,12 @@
-#include "sim/offers/compare_offers.h"
+#include "sim/apps/choose/offers/compare_offers.h"
 
 #include <gtest/gtest.h>
 
 #include <cmath>
 
-#include "sim/offers/offer_files.h"
-#include "sim/offers/offers_text.h"
-#include "sim/offers/run_pricing.h"
+#include "sim/apps/choose/offers/offer_files.h"
+#include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/predict/load/load_scenario.h"
 #include "tests/support/scratch_folder.h"
 

@@ -3,9 +3,9 @@
 #include <fstream>
 #include <map>
 
+#include "sim/apps/choose/offers/offer_files.h"
+#include "sim/apps/choose/offers/offer_networks.h"
 #include "sim/base/quantity_text.h"
-#include "sim/offers/offer_files.h"
-#include "sim/offers/offer_networks.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

@@ -5,12 +5,12 @@
 #include <pugixml.hpp>
 #include <sstream>
 
+#include "sim/apps/html/pages/compare_page.h"
+#include "sim/apps/html/pages/explain_page.h"
+#include "sim/apps/html/pages/page.h"
+#include "sim/apps/html/pages/report_page.h"
+#include "sim/apps/html/pages/search_page.h"
 #include "sim/base/text/human_text.h"
-#include "sim/html/pages/compare_page.h"
-#include "sim/html/pages/explain_page.h"
-#include "sim/html/pages/page.h"
-#include "sim/html/pages/report_page.h"
-#include "sim/html/pages/search_page.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -2,9 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/statistics.h"
-#include "sim/calibration/kernels/kernel_fit.h"
 
 namespace stepcast {
 namespace {

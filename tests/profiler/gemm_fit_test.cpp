@@ -1,13 +1,13 @@
 // Times made by a known model: the fit finds the form, the parameters and shapes that it never saw.
-#include "sim/calibration/kernels/gemm_fit.h"
+#include "sim/apps/fit/calibration/kernels/gemm_fit.h"
 
 #include <gtest/gtest.h>
 
 #include <cmath>
 
 #include "kernels/profiler/sweep.h"
+#include "sim/apps/fit/calibration/kernels/kernel_fit.h"
 #include "sim/base/numerics/statistics.h"
-#include "sim/calibration/kernels/kernel_fit.h"
 
 namespace stepcast {
 namespace {

@@ -5,8 +5,8 @@
 #include <cmath>
 
 #include "kernels/profiler/memory_fits.h"
+#include "sim/apps/fit/calibration/kernels/model_fits.h"
 #include "sim/base/error.h"
-#include "sim/calibration/kernels/model_fits.h"
 #include "sim/cost/cost_model.h"
 
 namespace stepcast {

@@ -2,9 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/apps/html/drawing/chart.h"
 #include "sim/base/json_document.h"
 #include "sim/base/json_merge.h"
-#include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 namespace {

@@ -4,8 +4,8 @@
 #include <numeric>
 #include <utility>
 
-#include "sim/rl/rl_prediction.h"
-#include "sim/rl/rl_search.h"
+#include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/apps/rl/rl/rl_search.h"
 
 namespace stepcast {
 namespace {

@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 
+#include "sim/apps/rl/rl/rl_settings.h"
 #include "sim/base/file_io.h"
 #include "sim/base/quantity_text.h"
 #include "sim/cost/stack_fields.h"
@@ -13,7 +14,6 @@
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/teacher.h"
-#include "sim/rl/rl_settings.h"
 #include "sim/scenario/scenario_fields.h"
 #include "sim/topology/topology_json.h"
 

@@ -1,10 +1,10 @@
-#include "sim/search/against.h"
+#include "sim/apps/choose/search/against.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "sim/search/rates.h"
+#include "sim/apps/choose/search/rates.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/search/balanced_layout.h"
+#include "sim/apps/choose/search/balanced_layout.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "sim/search/explain.h"
+#include "sim/apps/choose/search/explain.h"
 
 #include <gtest/gtest.h>
 

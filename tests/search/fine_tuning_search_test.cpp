@@ -4,8 +4,8 @@
 #include <set>
 #include <string>
 
+#include "sim/apps/choose/search/search.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/search/search.h"
 
 namespace stepcast {
 namespace {

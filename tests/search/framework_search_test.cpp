@@ -7,12 +7,12 @@
 #include <random>
 #include <set>
 
+#include "sim/apps/choose/search/candidates.h"
+#include "sim/apps/choose/search/plan_timer.h"
+#include "sim/apps/choose/search/ranking.h"
+#include "sim/apps/choose/search/search.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/stage_plan.h"
-#include "sim/search/candidates.h"
-#include "sim/search/plan_timer.h"
-#include "sim/search/ranking.h"
-#include "sim/search/search.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -1,8 +1,8 @@
 // The search on models with recurrent mixers, against simulating every plan.
 #include <gtest/gtest.h>
 
+#include "sim/apps/choose/search/search.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/search/search.h"
 
 namespace stepcast {
 namespace {

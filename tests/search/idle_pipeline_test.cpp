@@ -1,5 +1,5 @@
 // Compares the times of pipelines without contention with the published formulas.
-#include "sim/search/bounds/idle_pipeline.h"
+#include "sim/apps/choose/search/bounds/idle_pipeline.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "sim/search/memory_remedies.h"
+#include "sim/apps/choose/search/memory_remedies.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
+#include "sim/apps/choose/search/plan_space.h"
+#include "sim/apps/choose/search/search_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/search/plan_space.h"
-#include "sim/search/search_text.h"
 
 namespace stepcast {
 namespace {

@@ -1,5 +1,5 @@
 // The search's lower bounds must never exceed the simulated step time or peak memory.
-#include "sim/search/bounds/plan_bounds.h"
+#include "sim/apps/choose/search/bounds/plan_bounds.h"
 
 #include <gtest/gtest.h>
 
@@ -7,8 +7,8 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "sim/search/plan_space.h"
-#include "sim/search/plan_timer.h"
+#include "sim/apps/choose/search/plan_space.h"
+#include "sim/apps/choose/search/plan_timer.h"
 #include "sim/stepcast.h"
 #include "tests/search/random_question.h"
 

@@ -1,4 +1,4 @@
-#include "sim/search/plan_pattern.h"
+#include "sim/apps/choose/search/plan_pattern.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "sim/search/plan_space.h"
+#include "sim/apps/choose/search/plan_space.h"
 
 #include <gtest/gtest.h>
 

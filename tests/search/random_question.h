@@ -4,10 +4,10 @@
 #include <random>
 #include <string>
 
+#include "sim/apps/choose/search/plan_space.h"
 #include "sim/base/json_document.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/scenario_reader.h"
-#include "sim/search/plan_space.h"
 
 namespace stepcast {
 

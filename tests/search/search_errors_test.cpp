@@ -1,8 +1,8 @@
 // A failure is reported as one, and never as a verdict, a capped figure or a bound.
 #include <gtest/gtest.h>
 
+#include "sim/apps/choose/search/search.h"
 #include "sim/predict/slowest_cp_rank.h"
-#include "sim/search/search.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

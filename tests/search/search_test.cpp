@@ -1,13 +1,13 @@
 // The search against simulating everything, which is its oracle.
-#include "sim/search/search.h"
+#include "sim/apps/choose/search/search.h"
 
 #include <gtest/gtest.h>
 
 #include <cstdlib>
 #include <random>
 
+#include "sim/apps/choose/search/search_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/search/search_text.h"
 #include "tests/search/random_question.h"
 
 namespace stepcast {

@@ -1,11 +1,11 @@
 // Tests the shortcuts with which a comparison searches many clusters.
 #include <gtest/gtest.h>
 
+#include "sim/apps/choose/search/search.h"
+#include "sim/apps/choose/search/search_text.h"
 #include "sim/lowering/lower.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/program/text.h"
-#include "sim/search/search.h"
-#include "sim/search/search_text.h"
 
 namespace stepcast {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <algorithm>
 
+#include "sim/apps/choose/stragglers/report.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/stragglers/report.h"
 
 namespace stepcast {
 namespace {

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <numeric>
 
+#include "sim/apps/choose/stragglers/report.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
-#include "sim/stragglers/report.h"
 
 namespace stepcast {
 namespace {

@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <map>
 
-#include "sim/study/study.h"
+#include "sim/apps/choose/study/study.h"
 
 namespace stepcast {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "sim/search/plan_pattern.h"
-#include "sim/study/study.h"
+#include "sim/apps/choose/search/plan_pattern.h"
+#include "sim/apps/choose/study/study.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

@@ -1,5 +1,5 @@
 // A study that is killed loses no stored result, and gives the same results when it is resumed.
-#include "sim/study/sqlite_store.h"
+#include "sim/apps/choose/study/sqlite_store.h"
 
 #include <gtest/gtest.h>
 #include <sys/resource.h>

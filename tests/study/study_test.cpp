@@ -1,4 +1,4 @@
-#include "sim/study/study.h"
+#include "sim/apps/choose/study/study.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>

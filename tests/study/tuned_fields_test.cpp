@@ -1,4 +1,4 @@
-#include "sim/study/tuned_fields.h"
+#include "sim/apps/choose/study/tuned_fields.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Tests the tuning of synchronization periods, compression densities and parameter servers.
-#include "sim/study/tuning.h"
+#include "sim/apps/choose/study/tuning.h"
 
 #include <gtest/gtest.h>
 

@@ -15,7 +15,7 @@ from typing import Any, Callable
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = "tools/manual/refitting.md"
 BLOCKS = re.findall(r"^```sh norun\n# (Setup|Step \d)\n(.*?)^```$", (ROOT / PAGE).read_text(), re.M | re.S)
-WRITTEN = ("topologies", "scenarios", "sim/evidence/data", "sim/rl/data", "tools/manual")
+WRITTEN = ("topologies", "scenarios", "sim/evidence/data", "sim/apps/rl/rl/data", "tools/manual")
 RUNS = "tests/validation/runs"
 
 
@@ -199,7 +199,7 @@ class Refitting(unittest.TestCase):
         self.assertIn("of the 2 runs that ran", (self.home / PAGE).read_text())
 
     def test_9_costs_of_rl(self) -> None:
-        file = "sim/rl/data/costs.json"
+        file = "sim/apps/rl/rl/data/costs.json"
         self.assertEqual(self.step(9), {"costs"})
         self.assertEqual(value_at(self.home, f"{file} costs").keys(), value_at(ROOT, f"{file} costs").keys())
         self.assert_restored(factor := f"{file} costs.update_factor", within=0.15)

@@ -1,6 +1,6 @@
 // The exported platform, loaded by SimGrid itself: each time in a child, since SimGrid aborts on
 // bad platforms and has one engine a process.
-#include "sim/interop/topologies/platform_xml.h"
+#include "sim/apps/interop/topologies/platform_xml.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

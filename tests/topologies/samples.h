@@ -3,8 +3,8 @@
 
 #include <string>
 
+#include "sim/apps/interop/topologies/node_sketch.h"
 #include "sim/base/file_io.h"
-#include "sim/interop/topologies/node_sketch.h"
 
 namespace stepcast {
 

@@ -1,10 +1,10 @@
 // Lines of collectives.csv and collective_systems.csv -> machines and operations, and their
 // answers.
-#include "sim/validation/tables/collective_rows.h"
+#include "sim/apps/fit/validation/tables/collective_rows.h"
 
 #include <gtest/gtest.h>
 
-#include "sim/validation/collective_validation.h"
+#include "sim/apps/fit/validation/collective_validation.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

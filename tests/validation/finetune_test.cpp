@@ -3,10 +3,10 @@
 
 #include <cmath>
 
+#include "sim/apps/fit/validation/tables/finetune_scenario.h"
+#include "sim/apps/fit/validation/validate.h"
 #include "sim/plan/adapters.h"
 #include "sim/plan/sequence_lengths.h"
-#include "sim/validation/tables/finetune_scenario.h"
-#include "sim/validation/validate.h"
 
 namespace stepcast {
 namespace {

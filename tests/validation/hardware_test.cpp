@@ -5,13 +5,13 @@
 #include <map>
 #include <set>
 
+#include "sim/apps/fit/validation/dispatch_validation.h"
+#include "sim/apps/fit/validation/kernel_validation.h"
+#include "sim/apps/fit/validation/table_runs.h"
+#include "sim/apps/fit/validation/tables/row_library.h"
+#include "sim/apps/fit/validation/validate.h"
 #include "sim/network/bench/collective_bench.h"
 #include "sim/network/mesh_rings.h"
-#include "sim/validation/dispatch_validation.h"
-#include "sim/validation/kernel_validation.h"
-#include "sim/validation/table_runs.h"
-#include "sim/validation/tables/row_library.h"
-#include "sim/validation/validate.h"
 
 namespace stepcast {
 namespace {

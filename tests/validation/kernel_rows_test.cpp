@@ -1,4 +1,4 @@
-#include "sim/validation/tables/kernel_rows.h"
+#include "sim/apps/fit/validation/tables/kernel_rows.h"
 
 #include <gtest/gtest.h>
 

@@ -6,9 +6,9 @@
 #include <iostream>
 #include <map>
 
+#include "sim/apps/fit/validation/validate.h"
+#include "sim/apps/fit/validation/validation_text.h"
 #include "sim/stepcast.h"
-#include "sim/validation/validate.h"
-#include "sim/validation/validation_text.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/validation/ranking.h"
+#include "sim/apps/fit/validation/ranking.h"
 
 #include <gtest/gtest.h>
 

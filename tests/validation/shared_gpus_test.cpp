@@ -1,9 +1,9 @@
 // Clusters on which ranks share GPUs or cores, from the file to the report.
 #include <gtest/gtest.h>
 
+#include "sim/apps/fit/validation/validate.h"
 #include "sim/base/file_io.h"
 #include "sim/stepcast.h"
-#include "sim/validation/validate.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

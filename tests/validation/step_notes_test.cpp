@@ -1,4 +1,4 @@
-#include "sim/validation/tables/step_notes.h"
+#include "sim/apps/fit/validation/tables/step_notes.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
-#include "sim/validation/tables/step_row.h"
+#include "sim/apps/fit/validation/tables/step_row.h"
 
 #include <gtest/gtest.h>
 
-#include "sim/validation/validate.h"
+#include "sim/apps/fit/validation/validate.h"
 
 namespace stepcast {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/validation/tables/step_scenario.h"
+#include "sim/apps/fit/validation/tables/step_scenario.h"
 
 #include <gtest/gtest.h>
 

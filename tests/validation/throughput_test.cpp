@@ -1,10 +1,10 @@
 #include <gtest/gtest.h>
 
+#include "sim/apps/fit/validation/scaling.h"
+#include "sim/apps/fit/validation/tables/decoded_images.h"
+#include "sim/apps/fit/validation/tables/throughput_scenario.h"
+#include "sim/apps/fit/validation/validate.h"
 #include "sim/base/file_io.h"
-#include "sim/validation/scaling.h"
-#include "sim/validation/tables/decoded_images.h"
-#include "sim/validation/tables/throughput_scenario.h"
-#include "sim/validation/validate.h"
 
 namespace stepcast {
 namespace {

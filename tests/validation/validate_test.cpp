@@ -1,4 +1,4 @@
-#include "sim/validation/validate.h"
+#include "sim/apps/fit/validation/validate.h"
 
 #include <gtest/gtest.h>
 

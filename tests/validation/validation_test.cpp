@@ -1,9 +1,9 @@
-#include "sim/validation/validation.h"
+#include "sim/apps/fit/validation/validation.h"
 
 #include <gtest/gtest.h>
 
+#include "sim/apps/fit/validation/validation_text.h"
 #include "sim/base/json_fields.h"
-#include "sim/validation/validation_text.h"
 
 namespace stepcast {
 namespace {

@@ -1,5 +1,5 @@
 // Plants slowdowns and stalls in seeded series, and counts detections and false alarms.
-#include "sim/verdict/history/run_history.h"
+#include "sim/apps/judge/verdict/history/run_history.h"
 
 #include <gtest/gtest.h>
 

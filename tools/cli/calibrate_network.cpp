@@ -1,13 +1,13 @@
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/fit/calibration/collective_calibration.h"
+#include "sim/apps/fit/calibration/collective_fit_text.h"
+#include "sim/apps/fit/calibration/collective_one_sweep.h"
 #include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/text/file_extension.h"
-#include "sim/calibration/collective_calibration.h"
-#include "sim/calibration/collective_fit_text.h"
-#include "sim/calibration/collective_one_sweep.h"
 #include "sim/question/nccl_logs.h"
 #include "tools/cli/collective_setup.h"
 #include "tools/cli/commands.h"

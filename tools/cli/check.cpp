@@ -5,10 +5,10 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/apps/choose/offers/offer_files.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/model/vision_tower.h"
-#include "sim/offers/offer_files.h"
 #include "sim/predict/described/input_warnings.h"
 #include "sim/predict/facts.h"
 #include "sim/scenario/cluster.h"

@@ -1,10 +1,10 @@
 #include <cstdio>
 #include <memory>
 
+#include "sim/apps/html/pages/compare_page.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/pages/compare_page.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/report/work_comparison.h"
 #include "sim/scenario/references.h"

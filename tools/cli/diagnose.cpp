@@ -3,13 +3,13 @@
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/html/pages/diagnosis_page.h"
+#include "sim/apps/interop/kineto/trace_files.h"
+#include "sim/apps/judge/diagnosis/diagnosis_report.h"
+#include "sim/apps/judge/diagnosis/measured_costs.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
-#include "sim/diagnosis/diagnosis_report.h"
-#include "sim/diagnosis/measured_costs.h"
-#include "sim/html/pages/diagnosis_page.h"
-#include "sim/interop/kineto/trace_files.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"

@@ -1,12 +1,12 @@
-#include "sim/search/explain.h"
+#include "sim/apps/choose/search/explain.h"
 
 #include <memory>
 #include <utility>
 
-#include "sim/advice/advice_report.h"
+#include "sim/apps/choose/advice/advice_report.h"
+#include "sim/apps/choose/search/against.h"
+#include "sim/apps/html/pages/explain_page.h"
 #include "sim/base/output/output_path.h"
-#include "sim/html/pages/explain_page.h"
-#include "sim/search/against.h"
 #include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/edit_check.h"
 #include "tools/cli/capture/recipes.h"

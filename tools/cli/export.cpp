@@ -4,15 +4,15 @@
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/interop/chakra/chakra_export.h"
+#include "sim/apps/interop/exporters/accelerate_script.h"
+#include "sim/apps/interop/exporters/launch.h"
+#include "sim/apps/interop/exporters/megatron_command.h"
+#include "sim/apps/interop/exporters/torchtitan_config.h"
+#include "sim/apps/interop/topologies/platform_xml.h"
 #include "sim/base/file_io.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
-#include "sim/interop/chakra/chakra_export.h"
-#include "sim/interop/exporters/accelerate_script.h"
-#include "sim/interop/exporters/launch.h"
-#include "sim/interop/exporters/megatron_command.h"
-#include "sim/interop/exporters/torchtitan_config.h"
-#include "sim/interop/topologies/platform_xml.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/training_step.h"

@@ -1,20 +1,20 @@
-#include "sim/calibration/fit.h"
+#include "sim/apps/fit/calibration/fit.h"
 
 #include <algorithm>
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/fit/calibration/shipped/constants_fit.h"
+#include "sim/apps/fit/calibration/shipped/evidence_fit.h"
+#include "sim/apps/fit/calibration/shipped/operators_fit.h"
+#include "sim/apps/fit/calibration/shipped/profiles_fit.h"
+#include "sim/apps/fit/validation/scenario_folder.h"
+#include "sim/apps/fit/validation/validation_text.h"
+#include "sim/apps/rl/rl_tables/rl_fit.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
-#include "sim/calibration/shipped/constants_fit.h"
-#include "sim/calibration/shipped/evidence_fit.h"
-#include "sim/calibration/shipped/operators_fit.h"
-#include "sim/calibration/shipped/profiles_fit.h"
-#include "sim/rl_tables/rl_fit.h"
-#include "sim/validation/scenario_folder.h"
-#include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/stack_file.h"

@@ -6,15 +6,15 @@
 #include <map>
 #include <memory>
 
+#include "sim/apps/interop/importers/run_import.h"
+#include "sim/apps/interop/importers/versions/unused_versions.h"
+#include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input/input_file.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
-#include "sim/interop/importers/run_import.h"
-#include "sim/interop/importers/versions/unused_versions.h"
-#include "sim/interop/verl/verl_import.h"
 #include "sim/model/huggingface/quantization.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/commands.h"

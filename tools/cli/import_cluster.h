@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
-#include "sim/interop/topologies/fabric_sketch.h"
-#include "sim/interop/topologies/node_sketch.h"
+#include "sim/apps/interop/topologies/fabric_sketch.h"
+#include "sim/apps/interop/topologies/node_sketch.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast::cli {

@@ -1,9 +1,9 @@
 #include <memory>
 
+#include "sim/apps/rl/rl/rl_report.h"
 #include "sim/question/judged_runs.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
-#include "sim/rl/rl_report.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"

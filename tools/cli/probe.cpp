@@ -4,13 +4,13 @@
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/judge/probe/capture_probe.h"
+#include "sim/apps/judge/probe/probe_folder.h"
+#include "sim/apps/judge/probe/probe_text.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/load/load_capture.h"
-#include "sim/probe/capture_probe.h"
-#include "sim/probe/probe_folder.h"
-#include "sim/probe/probe_text.h"
 #include "sim/report/evidence_report.h"
 #include "sim/scenario/written_out.h"
 #include "sim/workload/recorded_step.h"

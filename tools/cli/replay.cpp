@@ -1,12 +1,12 @@
 // stepcast replay: simulates Chakra traces on the network of a cluster.
-#include "sim/interop/chakra/replay.h"
+#include "sim/apps/interop/chakra/replay.h"
 
 #include <filesystem>
 #include <memory>
 #include <utility>
 
+#include "sim/apps/html/pages/report_page.h"
 #include "sim/base/json_writer.h"
-#include "sim/html/pages/report_page.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"

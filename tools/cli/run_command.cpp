@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/base/error.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
-#include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/guesses.h"
 #include "tools/cli/common/help.h"

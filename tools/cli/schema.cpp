@@ -1,7 +1,7 @@
 // stepcast schema: the JSON Schema of a kind of input file.
 #include <memory>
 
-#include "sim/schema/json_schema.h"
+#include "sim/apps/schema/json_schema.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 

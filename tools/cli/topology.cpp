@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
+#include "sim/apps/html/drawing/topology_svg.h"
+#include "sim/apps/html/pages/topology_page.h"
 #include "sim/base/numerics/arithmetic.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/drawing/topology_svg.h"
-#include "sim/html/pages/topology_page.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/report/parts_report.h"
 #include "sim/topology/parts/sizing.h"

@@ -2,10 +2,10 @@
 // predictions or real training runs.
 #include <memory>
 
+#include "sim/apps/choose/study/tuning.h"
+#include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/output/output_path.h"
-#include "sim/html/pages/fabrics_page.h"
 #include "sim/report/evidence_report.h"
-#include "sim/study/tuning.h"
 #include "tools/cli/capture/script_tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"

@@ -1,22 +1,22 @@
-#include "sim/validation/validate.h"
+#include "sim/apps/fit/validation/validate.h"
 
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <memory>
 
+#include "sim/apps/fit/validation/scenario_folder.h"
+#include "sim/apps/fit/validation/tables/row_library.h"
+#include "sim/apps/fit/validation/validation_text.h"
+#include "sim/apps/html/pages/verdict_page.h"
+#include "sim/apps/judge/verdict/assessment_report.h"
+#include "sim/apps/rl/rl_tables/rl_validation.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/base/words.h"
-#include "sim/html/pages/verdict_page.h"
-#include "sim/rl_tables/rl_validation.h"
-#include "sim/validation/scenario_folder.h"
-#include "sim/validation/tables/row_library.h"
-#include "sim/validation/validation_text.h"
-#include "sim/verdict/assessment_report.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"

@@ -51,7 +51,7 @@ endmacro()
 # Sets `result` to the unit of `source`, or to "" if it has none.
 function(stepcast_find_unit source result)
   file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
-  string(REGEX REPLACE "^sim/|\\.cpp$" "" path ${path})
+  string(REGEX REPLACE "^sim/(apps/(fit/|choose/|rl/|judge/)?)?|\\.cpp$" "" path ${path})
   set(${result} "" PARENT_SCOPE)
   foreach(unit ${units})
     foreach(pattern ${patterns_of_${unit}})

@@ -1,5 +1,5 @@
 // A human-readable report. A command builds it once, and it is then rendered as terminal text
-// (to_text()) or as an HTML page (sim/html/pages/document_page.h).
+// (to_text()) or as an HTML page (sim/apps/html/pages/document_page.h).
 //
 //   Document document(Detail::kUsual);
 //   document.title("Llama 3 70B");

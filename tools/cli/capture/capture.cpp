@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "sim/advice/advice_report.h"
+#include "sim/apps/choose/advice/advice_report.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/file_pieces.h"
 #include "sim/base/input_guard.h"

@@ -1,7 +1,7 @@
 // Patches and captures a script for `explain --check`, without changing the user's files.
 #pragma once
 
-#include "sim/advice/script_patch.h"
+#include "sim/apps/choose/advice/script_patch.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast::cli {

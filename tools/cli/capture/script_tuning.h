@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/study/tuning.h"
+#include "sim/apps/choose/study/tuning.h"
 
 namespace stepcast::cli {
 

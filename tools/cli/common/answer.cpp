@@ -4,8 +4,8 @@
 #include <cctype>
 #include <functional>
 
+#include "sim/apps/interop/exporters/job_script.h"
 #include "sim/base/document/screen.h"
-#include "sim/interop/exporters/job_script.h"
 #include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {

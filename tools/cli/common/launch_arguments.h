@@ -2,7 +2,7 @@
 // exported training script.
 #pragma once
 
-#include "sim/interop/exporters/job_script.h"
+#include "sim/apps/interop/exporters/job_script.h"
 #include "tools/cli/common/options.h"
 #include "tools/cli/common/scenario_arguments.h"
 

@@ -2,7 +2,9 @@
 
 #include <cmath>
 
-#include "sim/advice/advice_report.h"
+#include "sim/apps/choose/advice/advice_report.h"
+#include "sim/apps/choose/search/economies.h"
+#include "sim/apps/choose/search/memory_remedies.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
@@ -10,8 +12,6 @@
 #include "sim/predict/stage_memory.h"
 #include "sim/report/answer_parts.h"
 #include "sim/report/host_report.h"
-#include "sim/search/economies.h"
-#include "sim/search/memory_remedies.h"
 #include "sim/stepcast.h"
 #include "tools/cli/common/adapter_advice.h"
 

@@ -2,7 +2,7 @@
 
 #include <chrono>
 
-#include "sim/interop/exporters/launch.h"
+#include "sim/apps/interop/exporters/launch.h"
 #include "sim/model/composition.h"
 #include "sim/report/predicted_events.h"
 #include "sim/report/quote.h"

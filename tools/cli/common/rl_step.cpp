@@ -1,7 +1,7 @@
 #include "tools/cli/common/rl_step.h"
 
+#include "sim/apps/rl/rl/rl_report.h"
 #include "sim/base/messages/problem_codes.h"
-#include "sim/rl/rl_report.h"
 #include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {

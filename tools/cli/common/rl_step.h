@@ -1,7 +1,7 @@
 // Helpers for RL steps that the commands `predict` and `memory` share.
 #pragma once
 
-#include "sim/rl/rl_prediction.h"
+#include "sim/apps/rl/rl/rl_prediction.h"
 
 namespace stepcast::cli {
 

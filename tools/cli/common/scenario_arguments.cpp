@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/apps/choose/study/resizing/resizing.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -17,7 +18,6 @@
 #include "sim/question/measurements.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/spellings.h"
-#include "sim/study/resizing/resizing.h"
 #include "sim/topology/network_kinds.h"
 #include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/output.h"

@@ -6,12 +6,12 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/choose/search/economies.h"
+#include "sim/apps/choose/search/plan_pattern.h"
+#include "sim/apps/choose/study/resizing/network_edit.h"
 #include "sim/question/workload.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/scenario.h"
-#include "sim/search/economies.h"
-#include "sim/search/plan_pattern.h"
-#include "sim/study/resizing/network_edit.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {

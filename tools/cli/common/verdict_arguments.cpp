@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/base/words.h"
-#include "sim/interop/timings/log_ending.h"
 #include "sim/question/measurements.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"

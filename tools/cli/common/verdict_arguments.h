@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/verdict/assessment.h"
+#include "sim/apps/judge/verdict/assessment.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {

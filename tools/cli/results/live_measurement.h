@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "sim/verdict/measured_run.h"
+#include "sim/apps/judge/verdict/measured_run.h"
 #include "tools/cli/results/live_report.h"
 
 namespace stepcast {

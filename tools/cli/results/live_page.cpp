@@ -4,13 +4,13 @@
 #include <utility>
 #include <vector>
 
+#include "sim/apps/html/drawing/chart.h"
+#include "sim/apps/html/pages/document_page.h"
+#include "sim/apps/html/pages/run_chart.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/drawing/chart.h"
-#include "sim/html/pages/document_page.h"
-#include "sim/html/pages/run_chart.h"
 #include "tools/cli/results/live_verdict.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/training/run_events.h"
-#include "sim/verdict/assessment.h"
+#include "sim/apps/judge/verdict/assessment.h"
 #include "tools/cli/results/live_peak.h"
 
 namespace stepcast {

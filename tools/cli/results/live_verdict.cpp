@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/printed.h"
-#include "sim/verdict/assessment_report.h"
 
 namespace stepcast {
 namespace {

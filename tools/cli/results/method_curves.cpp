@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/apps/html/drawing/chart.h"
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/apps/html/drawing/chart.h"
 #include "sim/base/quantity.h"
-#include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 

@@ -1,10 +1,10 @@
 #include "tools/cli/results/methods_page.h"
 
+#include "sim/apps/html/pages/page.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/version.h"
-#include "sim/html/pages/page.h"
 
 namespace stepcast {
 

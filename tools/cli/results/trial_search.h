@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "kernels/runtime/training/halving.h"
+#include "sim/apps/choose/study/tuned_fields.h"
 #include "sim/scenario/scenario.h"
-#include "sim/study/tuned_fields.h"
 
 namespace stepcast {
 

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/apps/choose/study/tuning.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
-#include "sim/study/tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/search/last_comparison.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/design/design_search.h"
+#include "sim/apps/choose/design/design_search.h"
 #include "sim/question/workload.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/common/scenario_arguments.h"

@@ -3,14 +3,14 @@
 #include <numeric>
 #include <utility>
 
+#include "sim/apps/choose/design/design_text.h"
+#include "sim/apps/choose/offers/fabric_text.h"
+#include "sim/apps/choose/study/study.h"
+#include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/design/design_text.h"
-#include "sim/html/pages/fabrics_page.h"
-#include "sim/offers/fabric_text.h"
 #include "sim/question/measurements.h"
-#include "sim/study/study.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"

@@ -3,12 +3,12 @@
 #include <optional>
 #include <utility>
 
+#include "sim/apps/choose/offers/offer_files.h"
+#include "sim/apps/choose/offers/offers_text.h"
+#include "sim/apps/choose/offers/repricing.h"
+#include "sim/apps/html/pages/offers_page.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
-#include "sim/html/pages/offers_page.h"
-#include "sim/offers/offer_files.h"
-#include "sim/offers/offers_text.h"
-#include "sim/offers/repricing.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/serve/page_arguments.h"
 

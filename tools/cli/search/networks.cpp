@@ -3,13 +3,13 @@
 #include <array>
 #include <utility>
 
+#include "sim/apps/choose/offers/fabric_text.h"
+#include "sim/apps/choose/study/varied_networks.h"
+#include "sim/apps/html/pages/fabrics_page.h"
 #include "sim/base/named_by.h"
-#include "sim/html/pages/fabrics_page.h"
-#include "sim/offers/fabric_text.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/references.h"
-#include "sim/study/varied_networks.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"

@@ -2,13 +2,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/apps/choose/search/plan_table.h"
+#include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/training_changes.h"
+#include "sim/apps/html/pages/search_page.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/framework_rules.h"
-#include "sim/html/pages/search_page.h"
-#include "sim/search/plan_table.h"
-#include "sim/search/search_text.h"
-#include "sim/search/training_changes.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/adapter_advice.h"
 #include "tools/cli/common/progress.h"

@@ -2,11 +2,11 @@
 // trainer of an RL job on one cluster.
 #include <algorithm>
 
+#include "sim/apps/html/pages/rl_page.h"
+#include "sim/apps/rl/rl/rl_report.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/pages/rl_page.h"
-#include "sim/rl/rl_report.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"

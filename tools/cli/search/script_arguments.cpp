@@ -2,7 +2,7 @@
 // so this mode compares values of the script's command-line arguments.
 #include <algorithm>
 
-#include "sim/html/pages/document_page.h"
+#include "sim/apps/html/pages/document_page.h"
 #include "tools/cli/capture/script_tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/search/arguments.h"

@@ -1,7 +1,7 @@
 // stepcast search: chooses the mode that the workload and the flags ask for.
 #include <memory>
 
-#include "sim/study/study.h"
+#include "sim/apps/choose/study/study.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/heap.h"
 #include "tools/cli/common/modes.h"

@@ -3,9 +3,9 @@
 #include <cstdio>
 #include <memory>
 
+#include "sim/apps/choose/study/sqlite_store.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/study/sqlite_store.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/apps/html/pages/plain_words.h"
 #include "sim/base/plain_text.h"
-#include "sim/html/pages/plain_words.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 
+#include "sim/apps/interop/exporters/job_script.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
@@ -13,7 +14,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/words.h"
-#include "sim/interop/exporters/job_script.h"
 #include "sim/scenario/changes/overrides.h"
 #include "tools/cli/serve/page_arguments.h"
 #include "tools/cli/serve/page_menus.h"

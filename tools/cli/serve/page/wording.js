@@ -1,7 +1,7 @@
 // Rewrites stepcast's messages for the web page, replacing mentions of command-line flags with the names of the page's
 // controls. This affects only the displayed text: if a pattern stops matching, the user sees the original message.
 
-// Maps "path=value" to a readable name for that setting. The server supplies the names (sim/html/pages/plain_words.h).
+// Maps "path=value" to a readable name for that setting. The server supplies the names (sim/apps/html/pages/plain_words.h).
 const settingNames = new Map();
 const VALUE_NAMES = { true: "on", false: "off", one_f_one_b: "1F1B" };
 

@@ -1,4 +1,4 @@
-"""Turns the changes that an edit asks for (sim/advice/edit.h) into a patch of the user's files."""
+"""Turns the changes that an edit asks for (sim/apps/choose/advice/edit.h) into a patch of the user's files."""
 from __future__ import annotations
 
 import difflib

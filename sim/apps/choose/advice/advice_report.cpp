@@ -1,0 +1,331 @@
+#include "sim/apps/choose/advice/advice_report.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "sim/base/json_list.h"
+#include "sim/base/messages/message_json.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kChangeTitle = "change (each row includes those above)";
+
+/// Formats the most important source locations of a suggested code change, such as "train.py:12,
+/// 16, model.py:3".
+std::string lines_text(const Edit& edit) {
+  constexpr std::size_t kMaxLines = 6;
+  std::set<std::tuple<std::string, std::size_t, std::string>> sorted;
+  bool has_others = false;
+  for (const SourceLocation& source : edit.sources) {
+    const std::tuple key(source.file, source.line.size(), source.line);
+    if (sorted.size() < kMaxLines) sorted.insert(key);
+    has_others |= !sorted.contains(key);
+  }
+  std::string text, last_file;
+  for (const auto& [file, digits, line] : sorted)
+    text += (text.empty() ? "" : ", ") +
+            (std::exchange(last_file, file) == file ? line : file + ":" + line);
+  return text + (has_others ? " and others" : "");
+}
+
+std::string change_with_lines(const Edit& edit) {
+  return edit.change + (edit.sources.empty() ? "" : " (" + lines_text(edit) + ")");
+}
+
+/// Returns the table cell with the first "file:line" of a suggested code change. If the text does
+/// not fit, its beginning is replaced with "*".
+std::string line_cell(const Edit& edit, const Advice& advice) {
+  constexpr std::size_t kOtherColumns = 41, kShortestCell = 12;
+  std::size_t used = kOtherColumns + kChangeTitle.size();
+  for (const PricedEdit& row : advice.edits)
+    used = std::max(used, kOtherColumns + row.edit.change.size());
+  if (edit.sources.empty()) return "";
+  const SourceLocation& first = edit.sources.front();
+  const std::string cell = first.file.substr(first.file.rfind('/') + 1) + ":" + first.line;
+  const std::size_t width = std::max(kTextWidth, used + kShortestCell) - used;
+  return cell.size() <= width ? cell : "*" + cell.substr(cell.size() + 1 - width);
+}
+
+/// Formats a range of speedups, such as "1.07 to 1.21 times as fast". If both bounds round to the
+/// same number, the result has the form "about 8.2 times as fast".
+std::string speedup_text(double least, double most) {
+  const int decimals = least < 1.5 ? 2 : least < 10 ? 1 : 0;
+  const std::string low = printed("%.*f", decimals, least), high = printed("%.*f", decimals, most);
+  return (low == high ? "about " : low + " to ") + high + " times as fast";
+}
+
+void append_item(std::string& text, std::string_view separator, const std::string& item) {
+  if (!item.empty()) text += (text.empty() ? "" : std::string(separator)) + item;
+}
+
+std::string instructions(const Edit& edit) {
+  std::string text = edit.how;
+  append_item(text, " ", edit.caveat);
+  return text;
+}
+
+bool exceeds_memory(const ScriptOutcome& outcome) { return outcome.fit >= Fit::kMayFit; }
+
+std::string caveats_of(const PricedEdit& row) {
+  std::string text;
+  const std::vector<SourceLocation>& sources = row.edit.sources;
+  const bool has_several_lines = std::ranges::any_of(sources, [&](const SourceLocation& source) {
+    return source.file != sources.front().file || source.line != sources.front().line;
+  });
+  if (has_several_lines) text = "At " + lines_text(row.edit) + ".";
+  if (row.edit.numerics == Numerics::kPrecision)
+    append_item(text, " ", "Changes numerics: compare the loss curves.");
+  if (row.edit.numerics == Numerics::kModel) append_item(text, " ", "Changes the model.");
+  if (!row.why_no_patch.empty())
+    append_item(text, " ", "Estimated, without a patch: " + row.why_no_patch + ".");
+  if (!row.is_firm())
+    append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.max_speedup) + ".");
+  return text;
+}
+
+Table edits_table(const Advice& advice, const ShownUnit& time) {
+  const bool shows_fit = exceeds_memory(advice.captured);
+  const ShownUnit size = unit_of_size(advice.captured.tensors);
+  Table table{{"", text_column("line"), text_column(std::string(kChangeTitle)), "step",
+               shows_fit ? "reserved" : "allocated"}};
+  if (!advice.amount.empty()) table.columns.emplace_back(advice.amount);
+  table.indent = 0;
+  const auto add = [&](std::vector<std::string> cells, const ScriptOutcome& outcome, bool is_firm) {
+    cells.push_back((is_firm ? "" : "~") + time.text(outcome.step_time.value()));
+    cells.push_back(
+        size.text(static_cast<double>((shows_fit ? outcome.reserved : outcome.tensors).value())));
+    if (!advice.amount.empty()) cells.push_back(money_text(outcome.rent));
+    table.add(std::move(cells));
+  };
+  add({"", "", "as captured"}, advice.captured, true);
+  for (bool is_firm = true; const PricedEdit& row : advice.edits)
+    add({std::to_string(table.rows.size()), line_cell(row.edit, advice), row.edit.change},
+        row.after, is_firm &= row.is_firm());
+  return table;
+}
+
+std::vector<std::string> command_changes(const ScriptPatch& patch) {
+  std::vector<std::string> words;
+  for (const auto& [name, value] : patch.variables) words.push_back(name + "=" + value);
+  for (const auto& [name, value] : patch.arguments) words.push_back("--" + name + "=" + value);
+  return words;
+}
+
+/// Says which rows a capture has checked. A page also gets the command that applies them, which a
+/// terminal shows as the next step.
+void add_patch(Document& document, const Advice& advice) {
+  if (!advice.patch()) return;
+  const ScriptPatch& patch = *advice.patch();
+  const std::string rows = patched_rows_text(advice);
+  std::string words;
+  for (const std::string& word : command_changes(patch)) append_item(words, " and ", word);
+  document.paragraph("Captures of the patched script have checked " + rows +
+                     ", with the same parameter groups, gradient reductions and batches." +
+                     (words.empty() ? "" : " Your command needs " + words + "."));
+  if (!patch.file.empty() && document.shows(Detail::kPage))
+    document.command("Apply " + rows, patch.apply_command);
+}
+
+void add_edits(Document& document, const Advice& advice) {
+  const ShownUnit time = unit_of_step(advice.edited().step_time);
+  document.table(edits_table(advice, time));
+  document.gap();
+  std::string rounded;
+  for (std::size_t count = 0; const PricedEdit& row : advice.edits) {
+    const std::string number = std::to_string(++count);
+    std::string note = caveats_of(row);
+    const Need need = row.edit.numerics >= Numerics::kPrecision ? Need::kEssential
+                      : note.empty()                            ? Need::kMedium
+                                                                : Need::kHigh;
+    if (!row.patch) append_item(note, " ", row.edit.how);
+    append_item(note, " ", row.edit.caveat);
+    for (const PricedEdit& other : row.alternatives) {
+      const double before = other.after.step_time.value() * other.speedup;
+      append_item(
+          note, " ",
+          "A smaller change is " + other.edit.change + ": " +
+              time.range(before / std::min(other.max_speedup, std::max(row.speedup, other.speedup)),
+                         before / other.least_speedup) +
+              ".");
+    }
+    if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
+    if (row.edit.numerics == Numerics::kRounding) append_item(rounded, ", ", number);
+  }
+  if (!rounded.empty())
+    document.optional(Need::kMedium).paragraph("Edits that change only rounding: " + rounded + ".");
+  add_patch(document, advice);
+}
+
+void write_outcome(JsonWriter& json, const ScriptOutcome& outcome) {
+  json.member("expected_step_time_s", outcome.step_time.value());
+  json.member("peak_memory_bytes", outcome.tensors.value());
+  json.member("reserved_memory_bytes", outcome.reserved.value());
+  json.member("fit", name_of(outcome.fit));
+  if (outcome.rent > Dollars(0)) json.member("rent_usd", outcome.rent.value());
+}
+
+void write_members(JsonWriter& json, const Edit& edit) {
+  json.member("rule", edit.rule);
+  if (!edit.sources.empty()) {
+    const SourceLocation& first = edit.sources.front();
+    json.member("file", first.file);
+    if (const auto line = number_of<std::int64_t>(first.line)) json.member("line", *line);
+  }
+  std::vector<std::string> sources(edit.sources.size());
+  std::ranges::transform(edit.sources, sources.begin(), &SourceLocation::text);
+  write_list(json, "sources", sources);
+  json.member("change", edit.change);
+  json.member("how", instructions(edit));
+  json.member("numerics", kNumericsNames[static_cast<std::size_t>(edit.numerics)]);
+}
+
+void write_members(JsonWriter& json, const MinorEdit& minor) {
+  write_members(json, minor.edit);
+  json.member("speedup", minor.speedup);
+}
+
+void write_members(JsonWriter& json, const WithdrawnEdit& withdrawn) {
+  write_members(json, withdrawn.edit);
+  json.member("reason", withdrawn.reason);
+}
+
+void write_patch(JsonWriter& json, const ScriptPatch& patch) {
+  json.key("patch");
+  json.begin_object();
+  json.member("diff", patch.diff);
+  if (!patch.file.empty()) {
+    json.member("file", patch.file);
+    json.member("folder", patch.folder);
+  }
+  write_list(json, "command_changes", command_changes(patch));
+  json.end_object();
+}
+
+void write_members(JsonWriter& json, const PricedEdit& row);
+
+template <typename Row>
+void write_edits(JsonWriter& json, std::string_view key, const std::vector<Row>& rows) {
+  json.key(key);
+  json.begin_array();
+  for (const Row& row : rows) {
+    json.begin_object();
+    write_members(json, row);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_members(JsonWriter& json, const PricedEdit& row) {
+  write_members(json, row.edit);
+  write_outcome(json, row.after);
+  json.member("speedup", row.speedup);
+  json.member("speedup_low", row.least_speedup);
+  json.member("speedup_high", row.max_speedup);
+  json.member("is_firm", row.is_firm());
+  json.member("is_checked", row.patch.has_value());
+  if (row.patch) write_patch(json, *row.patch);
+  if (!row.why_no_patch.empty()) json.member("why_no_patch", row.why_no_patch);
+  write_edits(json, "alternatives", row.alternatives);
+}
+
+std::string total_gain_text(const Advice& advice) {
+  double least = 1, most = 1;
+  for (const PricedEdit& row : advice.edits) {
+    least *= row.least_speedup;
+    most *= row.max_speedup;
+  }
+  if (most < 0.995) return printed("%.0f %% longer", 100 * (1 / advice.speedup() - 1));
+  return most < 1.005 ? "no slower" : speedup_text(least, most);
+}
+
+}  // namespace
+
+std::string advice_headline(const Advice& advice) {
+  if (!advice.unpriced.empty() && advice.unpriced.front().fails_without)
+    return "the run will fail without an edit: " + change_with_lines(advice.unpriced.front());
+  const std::string edits = counted(std::ssize(advice.edits), "edit");
+  if (exceeds_memory(advice.edited()))
+    return (advice.edited().fit == Fit::kMayFit ? "the job may not fit" : "the job does not fit") +
+           (advice.edits.empty() ? "" : ", even with " + edits) +
+           (advice.unpriced.empty() ? "" : ", and needs a larger change");
+  if (advice.edits.empty() && advice.unpriced.empty() && !advice.withdrawn.empty())
+    return "no edit has passed the check";
+  if (advice.edits.empty())
+    return advice.unpriced.empty() ? "no known edit gains 3 % or more"
+                                   : counted(std::ssize(advice.unpriced), "edit") +
+                                         " may help, by a gain that is not predicted";
+  const char* const fit = !exceeds_memory(advice.captured)    ? ""
+                          : advice.edited().fit == Fit::kFits ? "the job fit, and "
+                                                              : "the job just fit, and ";
+  return edits + (advice.edits.size() == 1 ? " makes " : " make ") + fit + "the step " +
+         total_gain_text(advice);
+}
+
+std::string patched_rows_text(const Advice& advice) {
+  const auto count = std::ranges::count_if(
+      advice.edits, [](const PricedEdit& row) { return row.patch.has_value(); });
+  return count == 1 ? "row 1" : "rows 1 to " + std::to_string(count);
+}
+
+std::string edits_text(const Advice& advice) {
+  std::string text;
+  for (const PricedEdit& row : advice.edits) append_item(text, "; ", change_with_lines(row.edit));
+  return text;
+}
+
+void add_advice(Document& document, const Advice& advice) {
+  if (!advice.edits.empty()) add_edits(document, advice);
+  for (const Edit& edit : advice.unpriced) {
+    std::string text = (edit.fails_without ? "Needed: " : "Try: ") + change_with_lines(edit) + ".";
+    append_item(text, " ", instructions(edit));
+    if (edit.numerics == Numerics::kBatches) text += " Other batches may change convergence.";
+    document
+        .optional(exceeds_memory(advice.edited()) && &edit == &advice.unpriced.back()
+                      ? Need::kEssential
+                      : Need::kHigh)
+        .paragraph(text);
+  }
+  for (const WithdrawnEdit& each : advice.withdrawn)
+    document.paragraph("Withdrawn: " + change_with_lines(each.edit) + ", since " + each.reason +
+                       ".");
+  for (const Note& warning : advice.warnings)
+    if (warning.code != kEditNotCheckedCode) document.paragraph("Warning: " + warning.text + ".");
+  std::string minor, slower, not_checked;
+  for (const MinorEdit& each : advice.minor)
+    append_item(each.speedup < 0.98 ? slower : minor, "; ", change_with_lines(each.edit));
+  for (const std::string& each : advice.not_checked) append_item(not_checked, ", ", each);
+  if (!minor.empty())
+    document.optional(Need::kHigh).paragraph("Gains less than 3 %: " + minor + ".");
+  if (!slower.empty()) document.optional(Need::kHigh).paragraph("Slower here: " + slower + ".");
+  document.paragraph("Not checked: " + not_checked + ".");
+}
+
+void write_advice(JsonWriter& json, const Advice& advice) {
+  json.key("advice");
+  json.begin_object();
+  json.member("summary", advice_headline(advice));
+  json.member("speedup", advice.speedup());
+  if (!advice.amount.empty()) json.member("rent_is_for", advice.amount);
+  json.key("captured");
+  json.begin_object();
+  write_outcome(json, advice.captured);
+  json.end_object();
+  write_edits(json, "edits", advice.edits);
+  write_edits(json, "unpriced", advice.unpriced);
+  write_edits(json, "minor", advice.minor);
+  write_edits(json, "withdrawn", advice.withdrawn);
+  write_list(json, "not_checked", advice.not_checked);
+  write_list(json, "warnings", note_texts(advice.warnings));
+  write_coded_notes(json, "coded_notes", advice.warnings);
+  json.end_object();
+}
+
+}  // namespace stepcast

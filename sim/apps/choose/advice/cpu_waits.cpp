@@ -1,0 +1,50 @@
+#include "sim/apps/choose/advice/cpu_waits.h"
+
+#include <algorithm>
+
+#include "sim/apps/choose/advice/rule.h"
+
+namespace stepcast::advice {
+namespace {
+
+constexpr std::size_t kFewestWaits = 8, kFewestWaitsOfALine = 4;
+
+WaitCause cause_of_wait(const EditableStep& step, Position at) {
+  const auto* const previous =
+      at > 0 ? std::get_if<RecordedOperator>(&step.entries()[at - 1]) : nullptr;
+  if (previous && step.is(*previous, "host_to_device")) return WaitCause::kUpload;
+  const auto next = std::ranges::upper_bound(step.operators(), at);
+  const bool needs_shape =
+      next != step.operators().end() &&
+      step.is(step.op(*next),
+              "nonzero index masked_select _unique* unique_* bincount repeat_interleave");
+  return needs_shape ? WaitCause::kShape : WaitCause::kRead;
+}
+
+}  // namespace
+
+FrequentWaits frequent_waits(const EditableStep& step, WaitCause cause) {
+  std::map<std::uint32_t, std::vector<Position>> lines;
+  // The source line of the most recent operator. Older record files give no source line for a
+  // CPU-GPU synchronization, so this line is used to decide whether it is in library code.
+  std::uint32_t latest = 0;
+  for (Position at = 0; at < step.entries().size(); ++at) {
+    if (const auto* op = std::get_if<RecordedOperator>(&step.entries()[at])) latest = op->source;
+    const auto* const call = std::get_if<StreamCall>(&step.entries()[at]);
+    if (call && call->kind >= StreamCall::Kind::kSyncStream &&
+        call->kind != StreamCall::Kind::kSyncEvent &&
+        !is_in_library(step, call->source != 0 ? call->source : latest) &&
+        cause_of_wait(step, at) == cause)
+      lines[call->source].push_back(at);
+  }
+  FrequentWaits waits;
+  for (const auto& [source, positions] : lines) {
+    if (positions.size() < kFewestWaitsOfALine) continue;
+    waits.by_source[source] = static_cast<double>(positions.size());
+    waits.positions.insert(waits.positions.end(), positions.begin(), positions.end());
+  }
+  std::ranges::sort(waits.positions);
+  return waits.positions.size() < kFewestWaits ? FrequentWaits{} : waits;
+}
+
+}  // namespace stepcast::advice

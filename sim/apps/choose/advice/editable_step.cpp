@@ -1,0 +1,242 @@
+#include "sim/apps/choose/advice/editable_step.h"
+
+#include <algorithm>
+#include <cmath>
+#include <tuple>
+#include <utility>
+
+#include "sim/apps/choose/advice/allocation_history.h"
+#include "sim/base/plain_text.h"
+
+namespace stepcast::advice {
+
+EditableStep::EditableStep(RankRecord rank)
+    : rank_(std::move(rank)),
+      excess_(excess_of_other_steps(rank_.memory)),
+      storages_(rank_.memory.allocations.size()) {
+  for (const std::string& text : rank_.memory.texts) kinds_.push_back(kind_of_operator(text));
+  index_entries();
+  find_lifetimes();
+  find_successors();
+  borrow_sources();
+}
+
+void EditableStep::find_lifetimes() {
+  const AllocationLog& log = rank_.memory;
+  for (std::size_t i = 0; i < log.step_end; ++i) {
+    const auto [kind, id] = log.calls[i];
+    if (kind > AllocatorCall::Kind::kFree) continue;
+    storages_[id].outlives_step = kind == AllocatorCall::Kind::kAllocate;
+    if (i < log.step_begin) storages_[id].predates_step = storages_[id].outlives_step;
+  }
+}
+
+void EditableStep::find_successors() {
+  std::multimap<std::tuple<Bytes, std::uint32_t, std::uint32_t>, std::uint32_t> freed;
+  for (std::uint32_t id = 0; id < storages_.size(); ++id) {
+    if (predates_step(id) == outlives_step(id)) continue;
+    const std::tuple key(allocation(id).size, allocation(id).op, allocation(id).source);
+    if (predates_step(id)) {
+      freed.emplace(key, id);
+    } else if (const auto same = freed.lower_bound(key);
+               same != freed.end() && same->first == key) {
+      storages_[freed.extract(same).mapped()].successor = id;
+    }
+  }
+}
+
+/// Fills in missing source lines: an operator without one gets the source line of the allocation
+/// just before it. This is needed for older record files, which store source lines only for
+/// allocations.
+void EditableStep::borrow_sources() {
+  std::uint32_t latest = 0;
+  for (StepEntry& entry : rank_.step) {
+    if (const auto* call = std::get_if<AllocatorCall>(&entry);
+        call && call->kind == AllocatorCall::Kind::kAllocate)
+      latest = allocation(call->allocation).source;
+    if (auto* op = std::get_if<RecordedOperator>(&entry)) {
+      if (op->source == 0 && op->phase != Phase::kOptimizer) op->source = latest;
+      latest = 0;
+    }
+  }
+}
+
+std::string_view EditableStep::name(const RecordedOperator& op) const {
+  std::string_view name = rank_.text(op.name);
+  if (name.starts_with("aten.")) name.remove_prefix(5);
+  if (name.ends_with('_')) name.remove_suffix(1);
+  return name;
+}
+
+bool EditableStep::is(const RecordedOperator& op, std::string_view names) const {
+  return is_listed(name(op), names);
+}
+
+/// Returns the operator's kind. An operator whose first output is missing or not on the device is
+/// classified as kOpaque, so for every other kind, callers can assume that outputs[0] is a device
+/// tensor.
+OperatorKind EditableStep::kind(const RecordedOperator& op) const {
+  if (op.outputs.empty() || op.outputs[0].allocation == kNone) return OperatorKind::kOpaque;
+  const OperatorKind kind = kinds_[op.name];
+  if (!uses_tensor_cores(kind)) return kind;
+  const bool is_whole =
+      op.inputs.size() >= 2 && !op.inputs[0].shape.empty() && op.outputs[0].elements() > 0 &&
+      (kind != OperatorKind::kGemm ||
+       (left_of(op).shape.size() >= 2 && left_of(op).shape.size() == right_of(op).shape.size()));
+  return is_whole ? kind : OperatorKind::kOpaque;
+}
+
+bool EditableStep::has(std::string_view names) const {
+  std::vector<bool> is_seen(kinds_.size());
+  return std::ranges::any_of(operators_, [&](Position at) {
+    if (is_seen[op(at).name]) return false;
+    is_seen[op(at).name] = true;
+    return is(op(at), names);
+  });
+}
+
+bool EditableStep::holds(const RecordedTensor& tensor, BufferCategory category) const {
+  return tensor.allocation != kNone && allocation(tensor.allocation).category == category;
+}
+
+std::uint32_t EditableStep::text_of(const std::string& name) {
+  const auto [known, is_new] = new_names_.try_emplace(name, kinds_.size());
+  if (is_new) {
+    kinds_.push_back(kind_of_operator(name));
+    rank_.memory.texts.push_back(name);
+  }
+  return known->second;
+}
+
+RecordedOperator EditableStep::new_operator(const std::string& name, const RecordedOperator& like,
+                                            std::vector<RecordedTensor> inputs,
+                                            std::vector<RecordedTensor> outputs) {
+  return {.name = text_of(name),
+          .module = like.module,
+          .source = like.source,
+          .stream = like.stream,
+          .phase = like.phase,
+          .line = like.line,
+          .inputs = std::move(inputs),
+          .outputs = std::move(outputs),
+          .arguments = {}};
+}
+
+RecordedTensor EditableStep::new_tensor(RecordedTensor like, const RecordedOperator& maker) {
+  like.allocation = static_cast<std::uint32_t>(storages_.size());
+  storages_.emplace_back();
+  rank_.memory.allocations.push_back(
+      {.size = Bytes(std::max<std::int64_t>(std::llround(like.bytes), 1)),
+       .stream = maker.stream,
+       .category = is_forward(maker) ? BufferCategory::kActivations : BufferCategory::kWorkspace,
+       .op = maker.name,
+       .module = maker.module,
+       .source = maker.source});
+  return like;
+}
+
+void EditableStep::resize(std::uint32_t id, double factor) {
+  Bytes& size = rank_.memory.allocations[id].size;
+  size = Bytes(std::max<std::int64_t>(std::llround(static_cast<double>(size.value()) * factor), 1));
+}
+
+std::vector<EditableStep::Uses> EditableStep::uses() const {
+  std::vector<Uses> all(storages_.size());
+  for (Position at = 0; at < rank_.step.size(); ++at) {
+    const auto add = [&](std::uint32_t id, bool is_saved) {
+      all[id] = {std::min(all[id].first, at), at, all[id].is_saved || is_saved};
+    };
+    if (const auto* op = std::get_if<RecordedOperator>(&rank_.step[at]))
+      for_each_tensor(*op, [&](const RecordedTensor& tensor) {
+        add(tensor.allocation, op->phase == Phase::kBackward);
+      });
+    if (const auto* transfer = std::get_if<RecordedTransfer>(&rank_.step[at]))
+      for (const std::uint32_t id : transfer->written) add(id, false);
+  }
+  return all;
+}
+
+void EditableStep::index_entries() {
+  operators_.clear();
+  for (Position at = 0; at < rank_.step.size(); ++at)
+    if (std::holds_alternative<RecordedOperator>(rank_.step[at])) operators_.push_back(at);
+  is_removed_.assign(rank_.step.size(), false);
+  for (std::size_t id = 0; const Uses& use : uses()) {
+    storages_[id].was_used |= use.first != kNone;
+    storages_[id++].was_saved = use.is_saved;
+  }
+}
+
+void EditableStep::merge_changes() {
+  std::vector<StepEntry> merged;
+  merged.reserve(rank_.step.size() + inserted_.size());
+  auto next = inserted_.begin();
+  for (Position at = 0; at <= rank_.step.size(); ++at) {
+    for (; next != inserted_.end() && next->first <= 2 * at; ++next)
+      merged.push_back(std::move(next->second));
+    if (at < rank_.step.size() && !is_removed_[at]) merged.push_back(std::move(rank_.step[at]));
+  }
+  rank_.step = std::move(merged);
+  inserted_.clear();
+  is_removed_.assign(rank_.step.size(), false);
+}
+
+void EditableStep::place_allocator_calls() {
+  using enum AllocatorCall::Kind;
+  const std::vector<Uses> all = uses();
+  std::vector<bool> is_allocated(all.size()), is_freed(all.size());
+  Phase phase = Phase::kForward;
+  for (Position at = 0; at < rank_.step.size(); ++at) {
+    if (const auto* op = std::get_if<RecordedOperator>(&rank_.step[at])) phase = op->phase;
+    const auto* const call = std::get_if<AllocatorCall>(&rank_.step[at]);
+    if (!call || call->kind > kRecordStream) continue;
+    const std::uint32_t id = call->allocation;
+    if (predates_step(id) || !storages_[id].was_used) continue;
+    const Uses& use = all[id];
+    const bool is_released = storages_[id].was_saved && !use.is_saved && phase == Phase::kBackward;
+    // If a tensor is freed before its last use, remove that free; the loop below inserts a new one
+    // after the last use. Leave the frees of weights in place: FSDP really does free a weight that
+    // recomputation still refers to, and all-gathers it again into a different allocation.
+    const bool is_needed = at < use.last && allocation(id).category != BufferCategory::kParameters;
+    if (use.first == kNone || is_freed[id] || (call->kind == kAllocate && at > use.first) ||
+        (call->kind == kFree && (is_released || is_needed)))
+      remove(at);
+    else if (call->kind != kRecordStream)
+      (call->kind == kAllocate ? is_allocated : is_freed)[id] = true;
+  }
+  for (std::uint32_t id = 0; id < all.size(); ++id) {
+    if (predates_step(id)) continue;
+    if (all[id].first == kNone) {
+      storages_[id].outlives_step &= !storages_[id].was_used;
+      continue;
+    }
+    if (!is_allocated[id]) insert_before(all[id].first, AllocatorCall{kAllocate, id});
+    if (!is_freed[id] && !outlives_step(id)) insert_after(all[id].last, AllocatorCall{kFree, id});
+  }
+}
+
+void EditableStep::commit() {
+  merge_changes();
+  place_allocator_calls();
+  merge_changes();
+  index_entries();
+}
+
+RankRecord EditableStep::record_for_timing() const {
+  RankRecord rank = rank_;
+  std::erase_if(rank.step, [](const StepEntry& entry) {
+    return std::holds_alternative<AllocatorCall>(entry);
+  });
+  rank.memory.calls.clear();
+  rank.memory.step_begin = rank.memory.step_end = 0;
+  return rank;
+}
+
+RankRecord EditableStep::record() const {
+  std::vector<EarlierTensor> earlier;
+  for (std::uint32_t id = 0; id < storages_.size(); ++id)
+    if (predates_step(id)) earlier.push_back({id, storages_[id].successor});
+  return with_new_history(rank_, earlier, excess_);
+}
+
+}  // namespace stepcast::advice

@@ -1,0 +1,114 @@
+#include "sim/apps/choose/advice/rule.h"
+
+#include <algorithm>
+
+#include "sim/capture/recorded_kernels.h"
+
+namespace stepcast::advice {
+
+#define STEPCAST_RULE(name) Rule name##_rule();
+#include "advice_rules.inc"
+#undef STEPCAST_RULE
+
+const std::vector<Rule>& rules() {
+  static const std::vector<Rule> all = [] {
+    std::vector<Rule> listed;
+#define STEPCAST_RULE(file) listed.emplace_back(file##_rule()).name = #file;
+#include "advice_rules.inc"
+#undef STEPCAST_RULE
+    return listed;
+  }();
+  return all;
+}
+
+bool runs_code_in(const EditableStep& step, std::string_view part) {
+  const auto has_part = [&](const std::string& text) {
+    return text.find(part) != std::string::npos;
+  };
+  return std::ranges::any_of(step.rank().memory.texts, has_part) ||
+         std::ranges::any_of(step.rank().sites.model_calls, has_part, &SourceLocation::text);
+}
+
+bool is_in_library(const EditableStep& step, std::uint32_t source) {
+  return step.rank().location(source).is_in_library();
+}
+
+bool has_double_backward(const EditableStep& step) {
+  if (step.header().has_double_backward) return true;
+  // Older records lack `has_double_backward`. They label a backward pass with create_graph=True as
+  // recomputation, so look for backward operators in the recompute phase.
+  return std::ranges::any_of(step.operators(), [&](Position at) {
+    return step.op(at).phase == Phase::kRecompute &&
+           step.is(step.op(at), "*_backward *_backward_data");
+  });
+}
+
+bool is_model_compiled(const EditableStep& step) {
+  bool follows_compiled = false;
+  for (const Position at : step.operators()) {
+    const OperatorKind kind = step.kind(step.op(at));
+    if (!is_forward(step.op(at))) follows_compiled = false;
+    if (follows_compiled && uses_tensor_cores(kind)) return true;
+    follows_compiled |= kind == OperatorKind::kCompiled && step.op(at).phase == Phase::kForward;
+  }
+  return false;
+}
+
+std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights) {
+  std::vector<std::pair<std::uint32_t, double>> sorted(weights.begin(), weights.end());
+  std::ranges::stable_sort(sorted, std::greater<>(), &std::pair<std::uint32_t, double>::second);
+  std::vector<SourceLocation> sources;
+  for (const auto& [source, weight] : sorted)
+    if (source != 0) sources.push_back(step.rank().location(source));
+  return sources;
+}
+
+std::vector<SourceLocation> optimizer_sources(const EditableStep& step) {
+  std::vector<SourceLocation> sources;
+  for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers)
+    sources.push_back(optimizer.source);
+  return sources;
+}
+
+std::vector<SourceLocation> placement_sources(const EditableStep& step) {
+  SourceWeights bytes;
+  for (std::uint32_t id = 0; id < step.num_allocations(); ++id)
+    if (const Allocation& weight = step.allocation(id);
+        step.predates_step(id) && weight.category == BufferCategory::kParameters &&
+        weight.module != 0)
+      bytes[weight.source] += static_cast<double>(weight.size.value());
+  double most = 0;
+  for (const auto& line : bytes) most = std::max(most, line.second);
+  std::erase_if(bytes, [&](const auto& line) { return line.second < 0.1 * most; });
+  return heaviest_first(step, bytes);
+}
+
+double share_of_flops(const EditableStep& step,
+                      const std::function<bool(const RecordedOperator&)>& counts) {
+  const TimedOperators none;
+  RecordedKernels kernels(step.rank(), none);
+  double all = 0, counted = 0;
+  for (const Position at : step.operators()) {
+    const RecordedOperator& op = step.op(at);
+    if (op.phase != Phase::kForward || step.kind(op) >= OperatorKind::kEmpty) continue;
+    for (const Kernel& kernel : kernels.of(op)) {
+      all += flops_of(kernel).value();
+      if (uses_tensor_cores(step.kind(op)) && counts(op)) counted += flops_of(kernel).value();
+    }
+  }
+  return all > 0 ? counted / all : 0;
+}
+
+Bytes model_state(const EditableStep& step) {
+  Bytes state(0);
+  for (std::uint32_t id = 0; id < step.num_allocations(); ++id)
+    if (step.outlives_step(id) && step.allocation(id).category != BufferCategory::kActivations)
+      state += step.allocation(id).size;
+  return state;
+}
+
+Bytes at_peak(const Report& report, BufferCategory category) {
+  return report.memory[report.fullest_stage].peak.at_peak[static_cast<std::size_t>(category)];
+}
+
+}  // namespace stepcast::advice

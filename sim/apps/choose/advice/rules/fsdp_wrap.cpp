@@ -1,0 +1,81 @@
+// Detects a script that wraps the whole model in a single FSDP unit. FSDP then all-gathers all
+// weights at once, and cannot overlap the all-gather with computation.
+
+#include "sim/apps/choose/advice/rule.h"
+#include "sim/base/quantity_text.h"
+#include "sim/capture/other_replicas.h"
+
+namespace stepcast::advice {
+namespace {
+
+/// Returns the changes that shard each block of the model first, or none if a library wraps it.
+std::vector<ScriptChange> wrapping_changes(const EditableStep& step) {
+  const ModelSite* const model = named_model(step);
+  const std::vector<SourceLocation> calls =
+      step.has("fsdp.*") ? placement_sources(step)
+                         : constructor_sources(step, "FullyShardedDataParallel");
+  if (!model || model->blocks.empty() || calls.empty() || calls[0].is_in_library()) return {};
+  if (step.has("fsdp.*")) {
+    ScriptChange change{"call_on_blocks", {calls[0]}, {"fully_shard"}};
+    for (const BlockList& blocks : model->blocks)
+      change.arguments.push_back(member_of(*model, blocks));
+    return {change};
+  }
+  return {{"keyword",
+           {calls[0]},
+           {"FullyShardedDataParallel FSDP *", "auto_wrap_policy",
+            "ModuleWrapPolicy({type(block) for block in $0" + member_of(*model, model->blocks[0]) +
+                "})",
+            "from torch.distributed.fsdp.wrap import ModuleWrapPolicy"}}};
+}
+
+/// Returns the all-gathers of weights, each with the module that runs next. An all-gather that no
+/// module follows is not FSDP's: ZeRO-1 also gathers all weights, but after the optimizer step.
+std::vector<std::pair<const RecordedTransfer*, std::string>> weight_gathers(
+    const EditableStep& step) {
+  std::vector<std::pair<const RecordedTransfer*, std::string>> gathers;
+  std::uint32_t module = 0;
+  for (auto entry = step.entries().rbegin(); entry != step.entries().rend(); ++entry) {
+    if (const auto* op = std::get_if<RecordedOperator>(&*entry)) module = op->module;
+    const auto* const gather = std::get_if<RecordedTransfer>(&*entry);
+    if (gather && module != 0 && gather->kind == CollectiveKind::kAllGather &&
+        step.rank().groups[gather->group].role == GroupRole::kData)
+      gathers.emplace_back(gather, step.rank().text(module));
+  }
+  return gathers;
+}
+
+std::optional<Finding> find_fsdp_wrap(const EditableStep& step, const Report&) {
+  constexpr double kMaxWeights = 0.8, kSmallModel = 1e8;
+  const auto parameters = static_cast<double>(step.header().parameters);
+  if (parameters < kSmallModel || !shards_state(step.rank()) || runs_code_in(step, "deepspeed/"))
+    return {};
+  const auto gathers = weight_gathers(step);
+  // If the blocks are sharded already, the large all-gather has the embedding and the head.
+  if (std::ranges::any_of(gathers,
+                          [](const auto& each) { return !block_of(each.second, 1).empty(); }))
+    return {};
+  for (const auto& [gather, module] : gathers) {
+    if (static_cast<double>(gather->size.value()) <
+        kMaxWeights * parameters * static_cast<double>(size_of(gather->dtype)))
+      continue;
+    return Finding{
+        {.sources = placement_sources(step),
+         .change = worded_for(
+             step, {.plain = step.has("fsdp.*") ? "fully_shard(block) for each block first"
+                                                : "auto_wrap_policy=ModuleWrapPolicy({Block})",
+                    .trainer = "fsdp=\"full_shard auto_wrap\" for the Trainer",
+                    .lightning = "FSDPStrategy(auto_wrap_policy={Block})"}),
+         .how = "One all-gather of " + to_text(gather->size) +
+                " has most weights, and overlaps with nothing.",
+         .changes = wrapping_changes(step),
+         .changes_collectives = true}};
+  }
+  return {};
+}
+
+}  // namespace
+
+Rule fsdp_wrap_rule() { return {.find = find_fsdp_wrap}; }
+
+}  // namespace stepcast::advice

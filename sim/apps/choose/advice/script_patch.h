@@ -1,0 +1,51 @@
+// The patch that makes suggested edits in a script, and how `explain --check` obtains and tests it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "sim/apps/choose/advice/edit.h"
+
+namespace stepcast {
+
+/// Replaces `removed` lines of the user's file, from `line` on, by `text`.
+struct PatchHunk {
+  std::string file;  ///< an absolute path without symbolic links
+  std::int64_t line = 0, removed = 0;
+  std::string text;
+};
+
+/// All changes of a sequence of edits, relative to the user's files and command.
+struct ScriptPatch {
+  std::vector<PatchHunk> hunks = {};  ///< in ascending order within each file
+  /// Maps a file's name in the record to its name in `hunks`.
+  std::map<std::string, std::string> paths = {};
+  std::string diff = {};
+  std::string folder = {};  ///< a folder in which `git apply` takes the diff
+  /// The arguments and the environment variables to set, as names and values.
+  std::vector<std::pair<std::string, std::string>> arguments = {}, variables = {};
+  /// Once the diff is saved: its file, and the shell-quoted words of the command that applies it.
+  std::string file = {};
+  std::vector<std::string> apply_command = {};
+
+  /// Returns the place in the user's file that `patched`, a place in the patched file, came from.
+  SourceLocation original(SourceLocation patched) const;
+};
+
+/// What checking an edit needs from the machine on which the script was captured.
+struct ScriptPatcher {
+  /// Returns `earlier` with the changes of `edit`, whose lines are those of the patched script.
+  /// Throws Error(kUnsupported), with the reason as a clause, if they cannot be made.
+  std::function<ScriptPatch(const ScriptPatch& earlier, const Edit& edit)> add;
+  /// Captures the patched script, and returns the path of its record. Throws Error(kUnsupported) if
+  /// it does something that a capture does not support, and another Error if it fails.
+  std::function<std::string(const ScriptPatch& patch)> capture;
+  /// Writes the diff to a file called `name`, and sets `file` and `apply_command`.
+  std::function<void(ScriptPatch& patch, const std::string& name)> save;
+};
+
+}  // namespace stepcast

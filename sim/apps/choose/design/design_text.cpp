@@ -1,0 +1,439 @@
+#include "sim/apps/choose/design/design_text.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "sim/apps/choose/offers/fabric_text.h"
+#include "sim/base/copy_json.h"
+#include "sim/base/json_list.h"
+#include "sim/base/messages/message_json.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/predict/result/network_notes.h"
+#include "sim/report/facts_report.h"
+#include "sim/report/owned_cost.h"
+#include "sim/topology/device_labels.h"
+#include "sim/topology/parts/parts_list.h"
+
+namespace stepcast {
+namespace {
+
+/// The number of significant digits in printed costs and step times. It is one more than in other
+/// reports, because designs differ by fractions of a percent.
+constexpr int kDesignDigits = 4;
+/// Designs whose costs differ by less than this fraction are reported as tied, because prices and
+/// step times are too uncertain to rank them.
+constexpr double kTiedCosts = 0.01;
+
+const PricedFabric& chosen_of(const FabricComparison& comparison) {
+  return comparison.fabrics[comparison.chosen];
+}
+
+/// Returns the fraction by which `value` exceeds `base`. Both are first rounded as for printing, so
+/// that the result agrees with the printed numbers.
+double shown_excess(Dollars value, Dollars base) {
+  return as_shown(value.value(), kDesignDigits) / as_shown(base.value(), kDesignDigits) - 1;
+}
+
+std::string signed_percent(double fraction) { return printed("%+.1f %%", 100 * fraction); }
+
+std::string less_or_more(double excess) {
+  return printed(excess > 0 ? "%.1f %% more" : "%.1f %% less", 100 * std::abs(excess));
+}
+
+/// Returns the index in `result.designs` of the best-ranked network that satisfies the predicate
+/// `suits`. Only the networks shown to the user are considered.
+template <typename Suits>
+std::optional<std::size_t> first_shown(const DesignResult& result, Suits suits) {
+  for (const std::size_t index : result.shown.ranking)
+    if (suits(result.designs[index])) return index;
+  return std::nullopt;
+}
+
+/// Returns the sentence "Row N <what>.", where N is the best-ranked row whose design satisfies
+/// `suits`. Returns "" if there is no such row.
+template <typename Suits>
+std::string row_that(const DesignResult& result, Suits suits, const std::string& what) {
+  const auto index = first_shown(result, [&](const SimulatedDesign& row) {
+    const std::optional<NetworkDesign>& design = row.design ? row.design : row.same_design;
+    return design && suits(*design);
+  });
+  return index ? "Row " + std::to_string(fabric_row(result.shown, *index)) + " " + what + "." : "";
+}
+
+/// Joins the sentences that are not empty.
+std::string paragraph_of(std::initializer_list<std::string> sentences) {
+  std::string text;
+  for (const std::string& sentence : sentences)
+    text += (text.empty() || sentence.empty() ? "" : " ") + sentence;
+  return text;
+}
+
+/// Returns a table with each network's switch count, price, step time and, if known, cost per
+/// token. The best network comes first.
+Table figures_table(const FabricComparison& comparison) {
+  const PricedFabric& chosen = chosen_of(comparison);
+  const ShownUnit step = unit_of_step(chosen.candidate.report->expected_step_time);
+  const ShownUnit money =
+      chosen.network_price < Dollars(1e6) ? ShownUnit{1e3, "k USD"} : ShownUnit{1e6, "M USD"};
+  Table table{.columns = {"switches", money.name, "step"}, .wraps = true};
+  if (comparison.cheapest_tokens)
+    table.columns.insert(table.columns.end(), {"USD/1 T", "vs row 1"});
+  for (const std::size_t index : comparison.ranking) {
+    const PricedFabric& fabric = comparison.fabrics[index];
+    Table::Row& row =
+        table.add({with_thousands(static_cast<double>(fabric.gear.switches)),
+                   money.number(fabric.network_price.value()),
+                   step.text(fabric.candidate.report->expected_step_time.value(), kDesignDigits)});
+    if (comparison.cheapest_tokens)
+      row.cells.insert(row.cells.end(),
+                       {with_thousands(as_shown(fabric.owned_cost.value(), kDesignDigits)),
+                        signed_percent(shown_excess(fabric.owned_cost, chosen.owned_cost))});
+  }
+  return table;
+}
+
+std::string link_down_cell(const FabricCandidate& candidate) {
+  if (candidate.failed_uplink) return signed_percent(*candidate.failed_uplink - 1);
+  // No link failure was simulated. Print "-" if the network has no uplinks, and "unknown" if it has
+  // some, as when several physical switches are simulated as one non-blocking switch.
+  return std::ranges::all_of(list_parts(candidate.topology, candidate.num_gpus).cables,
+                             [](const CableTier& tier) { return tier.run == CableRun::kNic; })
+             ? "-"
+             : "unknown";
+}
+
+Table shown_table(const FabricComparison& shown) {
+  Table table = figures_table(shown);
+  table.columns.insert(table.columns.begin(), "row");
+  table.columns.insert(table.columns.end(), {"link down", text_column("network")});
+  for (std::size_t i = 0; i < table.rows.size(); ++i) {
+    const PricedFabric& fabric = shown.fabrics[shown.ranking[i]];
+    std::vector<std::string>& cells = table.rows[i].cells;
+    cells.insert(cells.begin(), std::to_string(i + 1));
+    table.rows[i].is_chosen = i == 0;
+    cells.push_back(link_down_cell(fabric.candidate));
+    cells.push_back(fabric.candidate.label + (shown.is_too_slow(fabric) ? " (too slow)" : ""));
+    table.rows[i].colour = fabric_colour(shown, shown.ranking[i]);
+  }
+  return table;
+}
+
+Table simulated_table(const FabricComparison& simulated) {
+  Table table = figures_table(simulated);
+  table.columns.push_back(text_column("network"));
+  for (std::size_t i = 0; i < table.rows.size(); ++i)
+    table.rows[i].cells.push_back(simulated.fabrics[simulated.ranking[i]].candidate.name);
+  return table;
+}
+
+std::string design_verdict(const DesignResult& result) {
+  const FabricComparison& shown = result.shown;
+  const PricedFabric& chosen = chosen_of(shown);
+  return (result.designs[shown.chosen].design ? "Choose " : "Keep the fabric ") +
+         chosen.candidate.label + ", for " + money_text(chosen.network_price) + ": " +
+         (shown.cheapest_tokens ? "it has the lowest owned cost per token" : "it is the cheapest") +
+         (shown.limits_time ? printed(" within %.3g %% of the fastest.", 100 * shown.within) : ".");
+}
+
+std::string saving_text(const DesignResult& result) {
+  const auto own = first_shown(result, [](const SimulatedDesign& row) { return !row.design; });
+  if (!own) return "";
+  if (*own == result.shown.chosen)
+    return "The topology's own fabric is the best; no design that was tried beats it.";
+  const PricedFabric &base = result.shown.fabrics[*own], &chosen = chosen_of(result.shown);
+  std::string text = "Against the topology's own fabric (row " +
+                     std::to_string(fabric_row(result.shown, *own)) + "), the network costs " +
+                     less_or_more(chosen.network_price / base.network_price - 1);
+  if (result.shown.cheapest_tokens)
+    text += " and a token " + less_or_more(shown_excess(chosen.owned_cost, base.owned_cost));
+  return text + (base.gear.warnings.empty() ? "." : ". That fabric cannot be built as described.");
+}
+
+std::string trade_off_text(const DesignResult& result) {
+  const std::optional<NetworkDesign>& design = result.designs[result.shown.chosen].design;
+  if (!design || design->is_non_blocking()) return "";
+  std::string lacks;
+  if (design->fabric.kind == FabricKind::kRailOnly) lacks = "paths between rails";
+  if (design->oversubscription > 1)
+    lacks +=
+        (lacks.empty() ? "" : " and ") +
+        printed("%.0f %% of the bandwidth between ", 100 * (1 - 1 / design->oversubscription)) +
+        (design->is_dragonfly()                      ? "switches"
+         : design->fabric.spine_oversubscription > 1 ? "pods"
+                                                     : "leaves");
+  if (lacks.empty()) lacks = "full bandwidth for every pattern of traffic";
+  return paragraph_of(
+      {"Row 1 gives up " + lacks + ", which other jobs may need.",
+       row_that(
+           result, [](const NetworkDesign& other) { return other.is_non_blocking(); },
+           "is non-blocking")});
+}
+
+std::string planes_caveat(const DesignResult& result) {
+  const auto first = first_shown(result, [](const SimulatedDesign& row) {
+    return row.design && row.design->fabric.planes > 1;
+  });
+  if (!first) return "";
+  return paragraph_of(
+      {"Planes need NICs that split their port; --max-planes 1 forbids them.",
+       *first != result.shown.chosen
+           ? ""
+           : row_that(
+                 result, [](const NetworkDesign& other) { return other.fabric.planes == 1; },
+                 "has one plane")});
+}
+
+std::string copper_text(const DesignResult& result) {
+  // Group the table rows by the number of nodes that are connected to one leaf switch with copper
+  // cables. Each entry is (number of nodes, rows).
+  std::vector<std::pair<std::int64_t, std::vector<std::size_t>>> spans;
+  bool has_fiber = false;
+  for (const std::size_t index : result.shown.ranking) {
+    const std::int64_t nodes = result.designs[index].copper_nodes;
+    has_fiber |= nodes == 0;
+    if (nodes == 0) continue;
+    auto span = std::ranges::find_if(spans, [&](const auto& of) { return of.first == nodes; });
+    if (span == spans.end()) span = spans.insert(span, {nodes, {}});
+    span->second.push_back(fabric_row(result.shown, index));
+  }
+  std::string text;
+  for (const auto& [nodes, rows] : spans) {
+    text += text.empty() ? "A leaf's copper to the NICs must reach " + counted(nodes, "node")
+                         : ", " + std::to_string(nodes);
+    text += rows.size() == 1 ? " (row " : " (rows ";
+    for (const std::size_t row : rows)
+      text += std::to_string(row) + (row == rows.back() ? ")" : ", ");
+  }
+  return text.empty() ? text : text + (has_fiber ? "; the other rows have fiber." : ".");
+}
+
+std::string tie_text(const FabricComparison& shown) {
+  if (!shown.cheapest_tokens) return "";
+  const auto tied = std::ranges::count_if(shown.fabrics, [&](const PricedFabric& fabric) {
+    return !shown.is_too_slow(fabric) &&
+           shown_excess(fabric.owned_cost, chosen_of(shown).owned_cost) < kTiedCosts;
+  });
+  if (tied < 2) return "";
+  return std::string(tied == 2 ? "Rows 1 and " : "Rows 1 to ") + std::to_string(tied) +
+         printed(" are within %g %%, which the prediction cannot resolve; get quotes for each.",
+                 100 * kTiedCosts);
+}
+
+std::string columns_text(const FabricComparison& shown) {
+  const bool all_have_uplinks = std::ranges::all_of(shown.fabrics, [](const PricedFabric& fabric) {
+    return fabric.candidate.failed_uplink.has_value();
+  });
+  const PricedFabric& chosen = chosen_of(shown);
+  return paragraph_of(
+      {!shown.cheapest_tokens
+           ? ""
+           : "\"USD/1 T\" is the cost of 1 T " + chosen.candidate.report->facts->unit +
+                 printed(" over %g years: network, electricity and ", kUsualOwnership.years) +
+                 money_text(chosen.server_price) + " of servers.",
+       std::string("\"link down\" is how much longer a step takes with one failed uplink") +
+           (all_have_uplinks ? "." : ", if any is modeled.")});
+}
+
+std::string objective_text(const FabricComparison& shown) {
+  if (shown.cheapest_tokens) return "";
+  return "The cost per token needs a server's price, which a topology loses if its node or device "
+         "is overridden. Give it with --set topology.server_purchase_price=250000USD, for example.";
+}
+
+std::string jobs_text(const DesignResult& result) {
+  const FabricCandidate& chosen = chosen_of(result.shown).candidate;
+  const std::string gpus = " on " + gpus_label(chosen.topology, chosen.num_gpus);
+  const StepFacts& facts = *chosen.report->facts;
+  if (result.jobs.size() == 1)
+    return "For " + facts.model + gpus + ", batch " + facts.batch + ", " + facts.precision_name +
+           ".";
+  std::string text;
+  for (const DesignJob& job : result.jobs)
+    text += (text.empty() ? "For " : ", ") + job.name + printed(" (%.3g %%)", 100 * job.share);
+  return text + gpus + "; the step is their mean.";
+}
+
+std::string plan_of_row_1(const DesignResult& result) {
+  if (result.jobs.size() > 1) return "";
+  return "Plan of row 1: " + chosen_of(result.shown).candidate.report->facts->plan_summary + ".";
+}
+
+std::string left_text(const DesignResult& result) {
+  std::string left = result.has_left_plans ? "some plans" : "";
+  if (result.counts.left > 0)
+    left += (left.empty() ? "" : ", and ") + counted(result.counts.left, "design") +
+            printed(" that may save up to %.2f %%", 100 * result.left_saving);
+  return left.empty() ? left : "The search skipped " + left + "; raise --effort for more.";
+}
+
+std::string counts_text(const DesignResult& result) {
+  const DesignCounts& counts = result.counts;
+  return "Of " + counted(counts.buildable, "buildable design") + ", " +
+         std::to_string(counts.bounded) + " would lose even with an ideal network's step, " +
+         std::to_string(counts.estimated) + " resemble slow ones, " + std::to_string(counts.left) +
+         " would take long, and " + std::to_string(counts.simulated) +
+         " were simulated. Plans were searched on " + counted(result.searched_networks, "network") +
+         ", and tried on the others.";
+}
+
+std::string assumptions_text(const FabricComparison& shown) {
+  const PricedFabric& chosen = chosen_of(shown);
+  return paragraph_of({chosen.gear.is_purchase_assumed
+                           ? "Prices are public or assumed; stepcast list parts shows them."
+                           : "",
+                       assumes_lossless_ethernet(chosen.candidate.topology)
+                           ? "Ethernet is taken to be lossless."
+                           : ""});
+}
+
+/// Returns a table with the step time and the plan of each job on each network of the ranking.
+Table jobs_table(const DesignResult& result) {
+  Table table{.columns = {"row", text_column("job"), "step", text_column("plan")}, .wraps = true};
+  for (const std::size_t index : result.shown.ranking)
+    for (std::size_t job = 0; job < result.jobs.size(); ++job) {
+      const Report& report = result.designs[index].steps[job].report;
+      const Seconds time = report.expected_step_time;
+      table.add({std::to_string(fabric_row(result.shown, index)), result.jobs[job].name,
+                 unit_of_step(time).text(time.value(), kDesignDigits), report.facts->plan_summary});
+    }
+  return table;
+}
+
+/// Returns a table with the number of designs and the lowest price of each family of network
+/// designs. It lets the user see why some families are missing from the ranking.
+Table families_table(const DesignResult& result) {
+  const Dollars best = chosen_of(result.shown).owned_cost;
+  Table table{.columns = {text_column("family"), "designs", "simulated", "least price"}};
+  if (result.shown.cheapest_tokens) table.columns.emplace_back("at best, vs row 1");
+  for (const DesignFamily& family : result.families) {
+    Table::Row& row = table.add({family.name, std::to_string(family.designs),
+                                 std::to_string(family.simulated), money_text(family.least_price)});
+    if (result.shown.cheapest_tokens)
+      row.cells.push_back(signed_percent(shown_excess(family.least_cost, best)));
+  }
+  return table;
+}
+
+void add_design_details(Document& document, const DesignResult& result) {
+  document.begin_details();
+  document.heading("The rows");
+  FabricComparison labeled = result.shown;
+  for (PricedFabric& fabric : labeled.fabrics) fabric.candidate.name = fabric.candidate.label;
+  add_fabric_details(document, labeled);
+  if (result.jobs.size() > 1) {
+    document.heading("The jobs");
+    document.table(jobs_table(result));
+  }
+  document.heading("What was tried");
+  document.paragraph(counts_text(result));
+  document.table(families_table(result));
+  document.heading("All simulated networks");
+  document.table(simulated_table(result.simulated));
+}
+
+void write_steps(JsonWriter& json, const DesignResult& result, const SimulatedDesign& design) {
+  json.key("jobs");
+  json.begin_array();
+  for (std::size_t job = 0; job < result.jobs.size(); ++job) {
+    json.begin_object();
+    json.member("name", result.jobs[job].name);
+    json.member("share", result.jobs[job].share);
+    json.member("expected_step_time_s", design.steps[job].report.expected_step_time.value());
+    write_list(json, "settings", design.steps[job].settings);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_shown(JsonWriter& json, const DesignResult& result) {
+  json.key("candidates");
+  json.begin_array();
+  for (const SimulatedDesign& design : result.designs) {
+    json.begin_object();
+    json.member("is_own_fabric", !design.design);
+    json.member("copper_leaf_nodes", design.copper_nodes);
+    if (design.design) {
+      json.member("oversubscription", design.design->oversubscription);
+      json.member("is_non_blocking", design.design->is_non_blocking());
+    }
+    write_steps(json, result, design);
+    json.key("topology");
+    copy_json(json, parse_json(design.topology, "").root());
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_counts(JsonWriter& json, const DesignResult& result) {
+  json.key("counts");
+  json.begin_object(JsonWriter::Layout::kOneLine);
+  json.member("buildable", result.counts.buildable);
+  json.member("simulated", result.counts.simulated);
+  json.member("bounded", result.counts.bounded);
+  json.member("estimated", result.counts.estimated);
+  json.member("left", result.counts.left);
+  json.end_object();
+  json.key("families");
+  json.begin_array();
+  for (const DesignFamily& family : result.families) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("name", family.name);
+    json.member("designs", family.designs);
+    json.member("simulated", family.simulated);
+    json.member("least_price_usd", family.least_price.value());
+    json.end_object();
+  }
+  json.end_array();
+  json.member("left_saving", result.left_saving);
+  json.member("has_left_plans", result.has_left_plans);
+  json.member("searched_networks", result.searched_networks);
+}
+
+}  // namespace
+
+Document design_document(const DesignResult& result, Detail detail) {
+  const FabricComparison& shown = result.shown;
+  const FabricCandidate& chosen = chosen_of(shown).candidate;
+  Document document(detail);
+  document.title(design_verdict(result));
+  document.gap();
+  document.table(shown_table(shown));
+  document.gap();
+  if (result.designs[shown.chosen].design) document.paragraph("Row 1: " + chosen.name + ".");
+  document.paragraph(saving_text(result));
+  document.paragraph(objective_text(shown));
+  document.paragraph(paragraph_of({trade_off_text(result), planes_caveat(result)}));
+  document.paragraph(copper_text(result));
+  document.optional(Need::kHigh).paragraph(tie_text(shown));
+  for (const std::string& note : result.notes) document.paragraph(note);
+  document.optional(Need::kHigh).paragraph(columns_text(shown));
+  document.paragraph(paragraph_of({jobs_text(result), plan_of_row_1(result), left_text(result)}));
+  document.paragraph(assumptions_text(shown));
+  document.figure("networks");
+  if (document.shows(Detail::kVerbose)) add_design_details(document, result);
+  return document;
+}
+
+std::string design_json(const DesignResult& result, const std::vector<Note>& warnings) {
+  JsonWriter json;
+  json.begin_object();
+  json.member("schema", "stepcast.networks/1");
+  write_warnings(json, warnings);
+  write_fabrics(json, result.shown);
+  json.key("design");
+  json.begin_object();
+  json.member("num_nodes", result.num_nodes);
+  write_counts(json, result);
+  write_list(json, "notes", result.notes);
+  write_shown(json, result);
+  json.end_object();
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,458 @@
+#include "sim/apps/choose/offers/decision_text.h"
+
+#include <algorithm>
+#include <cmath>
+#include <set>
+
+#include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+using Lines = std::vector<std::string>;
+using Date = std::chrono::year_month_day;
+
+const Report& report_of(const OfferComparison& comparison, const PricedPlan& plan) {
+  return *comparison.answers[plan.answer].best->report;
+}
+
+std::string percent_of(double share) { return printed("%.0f %%", 100 * share); }
+
+std::string date_text(const Offer& offer, Date today) {
+  if (!offer.valid_on.ok()) return "undated";
+  const std::string age = age_text(offer, today);
+  return to_text(offer.valid_on) + (age.empty() ? "" : ", " + age);
+}
+
+/// Formats the deadline and budget, such as "within 60 days and a budget of 500 k USD".
+std::string limits_text(const RunLimits& limits) {
+  std::string text = limits.is_assumed ? "within an assumed " : "within ";
+  if (limits.deadline) text += duration_text(*limits.deadline) + (limits.budget ? " and " : "");
+  return text + (limits.budget ? "a budget of " + money_text(*limits.budget) : "");
+}
+
+/// Formats `ratio` as a percentage if it is below 2, and as a multiple otherwise. With
+/// `comparative` = "more" and `plain` = "much", 1.12 gives "12 % more" and 2.5 gives "2.5 times as
+/// much".
+std::string ratio_text(double ratio, const char* comparative, const char* plain) {
+  if (ratio >= 2) return count_text(std::round(10 * ratio) / 10) + " times as " + plain;
+  return (ratio < 1.01 ? "under 1 %" : percent_of(ratio - 1)) + " " + comparative;
+}
+
+std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const RunLimits& limits = comparison.limits;
+  std::string text;
+  if (limits.deadline && plan.high.run.time > *limits.deadline) {
+    text = plan.bill.run.time > *limits.deadline ? "misses the deadline" : "risks the deadline";
+    if (plan.larger_batch)
+      text += ", limited by the batch size";
+    else if (plan.max_gpus > 0 && 2 * comparison.answers[plan.answer].num_gpus > plan.max_gpus)
+      text += ", limited by the GPUs on offer";
+  }
+  if (plan.overspending > 1)
+    text += std::string(text.empty() ? "" : "; ") +
+            (plan.bill.spent > *limits.budget ? "exceeds the budget" : "risks the budget") +
+            (plan.bill.owned ? " with its purchase price" : "");
+  return text;
+}
+
+/// Returns a sentence that states what fraction of the training run the budget covers, with the
+/// probability `limits.confidence`. Considers only offers without a minimum term or an upfront
+/// payment.
+std::string bought_text(const OfferComparison& comparison) {
+  const PricedPlan* least = nullptr;
+  for (const PricedPlan& plan : comparison.plans)
+    if (plan.refused.empty() && !plan.bill.owned && plan.bill.upfront == Dollars(0) &&
+        comparison.offers[plan.offer].min_hours == 0 &&
+        (!least || plan.overspending < least->overspending))
+      least = &plan;
+  if (!least) return "";
+  if (least->overspending <= 1)
+    return " The budget suffices for " + choice_name(comparison, *least) + ", in " +
+           duration_text(least->bill.run.time) + ".";
+  const Bill& high = least->high;
+  const Dollars setup = high.price * high.run.setup * high.gpus;
+  const double share = (*comparison.limits.budget - setup) / (high.spent - setup);
+  if (share <= 0 || high.pays_idle_hours()) return "";
+  return " With a probability of " + number_text(100 * comparison.limits.confidence, 4) +
+         " %, the budget buys about " + number_text(100 * share, 2) + " % of the run" +
+         (comparison.run.tokens > 0
+              ? ", or " + count_text(share * comparison.run.tokens) + " tokens,"
+              : "") +
+         " on " + choice_name(comparison, *least) + ".";
+}
+
+/// Returns one line for each offer that lost only because its speed is uncertain. The line suggests
+/// a trial run, and states the price at which the offer would win.
+Lines uncertain_offer_lines(const OfferComparison& comparison) {
+  Lines lines;
+  std::set<std::size_t> offers;
+  for (const PricedPlan& plan : comparison.plans) {
+    if (!plan.may_be_cheaper || !offers.insert(plan.offer).second) continue;
+    std::string line = choice_name(comparison, plan) + ": " + bill_text(plan.bill) +
+                       ", but its speed is less certain. Time a trial on it, and add the log with "
+                       "--measured.";
+    if (plan.even_at)
+      line += " A quote below " + price_text(*plan.even_at) + " USD per GPU hour wins.";
+    lines.push_back(std::move(line));
+  }
+  return lines;
+}
+
+std::string batch_caution(const OfferComparison& comparison, const PricedPlan& first) {
+  const LargerBatch& larger = *first.larger_batch;
+  const ClusterAnswer& answer = comparison.answers[first.answer];
+  const char* const outcome =
+      larger.meets_limits ? ", which is enough."
+                          : ", which is still not enough; a search with it may find a better plan.";
+  return std::string("The batch size, not the hardware, limits the ") +
+         (larger.num_gpus > answer.num_gpus ? "GPU count" : "speed") +
+         ". If the model converges as well with --global-batch-size " +
+         std::to_string(larger.global_batch_size) + ", the run can take " + bill_text(larger.bill) +
+         " on " + counted(larger.num_gpus, "GPU") + (first.meets_limits() ? "." : outcome);
+}
+
+/// Returns a warning if `plan` is costed at a list price that does not apply: providers do not rent
+/// out that cluster at that price, or only with fewer GPUs. Otherwise returns an empty string.
+std::string unrented_size_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Offer& offer = comparison.offers[plan.offer];
+  const std::optional<std::int64_t>& most = answer.scenario->topology.price_facts.rented_up_to;
+  if (!most || answer.num_gpus <= *most || !offer.file.empty() || answer.scenario->own_prices)
+    return "";
+  const std::string reason = *most == 0 ? offer.name + " is not rented on demand at this price"
+                                        : "The list price holds for up to " + counted(*most, "GPU");
+  return reason + ", so a search of all clusters leaves this choice out; get a quote for it.";
+}
+
+std::string break_even_text(double pays_above, double years) {
+  if (pays_above > 1) return "Renting is cheaper at any utilization.";
+  return "Buying pays if you keep all GPUs busy for over " + percent_of(pays_above) + " of " +
+         number_text(years, 3) + " years.";
+}
+
+/// Returns the sentences that compare renting with buying. Uses the user's purchase offer if there
+/// is one, and otherwise the topology's purchase price.
+Lines purchase_lines(const OfferComparison& comparison, const PricedPlan& first) {
+  for (const PricedPlan& plan : comparison.plans)
+    if (!plan.against_rent.empty())
+      return {choice_name(comparison, plan) + " cost " + money_text(capital_of(comparison, plan)) +
+              " to buy, against renting " +
+              comparison.offers[plan.against_rent.front().offer].name + ". " +
+              break_even_text(plan.against_rent.front().pays_above,
+                              comparison.offers[plan.offer].ownership->years)};
+  const std::optional<Purchase> purchase = purchase_instead_of(comparison, first);
+  if (!purchase)
+    return {"To compare both, give --offers a rental and an offer with the term \"owned\"."};
+  // Omit the comparison with buying if the run costs less than 0.2 % of the nodes' purchase price.
+  if (constexpr double kLeastShare = 0.002; first.bill.money < purchase->capital * kLeastShare)
+    return {};
+  if (comparison.limits.budget && purchase->capital > *comparison.limits.budget) return {};
+  const Ownership& terms = kUsualOwnership;
+  const Topology& topology = comparison.answers[first.answer].scenario->topology;
+  const PriceFacts& facts = topology.price_facts;
+  return {"Buying " + counted(purchase->nodes, "node") + " of " +
+              counted(topology.node.installed_gpus(), "GPU") + " costs about " +
+              money_text(purchase->capital) + ", or " + price_text(purchase->price) +
+              " USD per GPU hour in constant use, against " + price_text(first.bill.price) +
+              " to rent. " + break_even_text(purchase->pays_above, terms.years),
+          "This includes electricity, and assumes " + percent_of(terms.interest) + " interest, " +
+              percent_of(terms.operation) + " a year for operation and " +
+              percent_of(terms.resale) + " resale." +
+              (facts.purchase_source.empty() ? ""
+                                             : " A node costs " + money_text(facts.node_purchase) +
+                                                   " (" + facts.purchase_source + ").")};
+}
+
+Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Date today) {
+  const Offer& offer = comparison.offers[first.offer];
+  const Report& report = report_of(comparison, first);
+  const WholeRun& run = first.bill.run;
+  std::string price = "Price: " + price_text(first.bill.price) + " USD per GPU hour (" +
+                      std::string(name_of(offer.term)) + ", " + date_text(offer, today) + ").";
+  if (offer.market_high > offer.market_low)
+    price += " Providers ask " + price_text(offer.market_low) + " to " +
+             price_text(offer.market_high) + ", which makes " +
+             count_text(first.bill.money.value() * (offer.market_low / offer.price)) + " to " +
+             money_text(first.bill.money * (offer.market_high / offer.price)) + ".";
+  const ClusterAnswer& answer = comparison.answers[first.answer];
+  if (!first.bill.owned && answer.num_gpus < answer.scenario->topology.node.installed_gpus())
+    price += " This assumes that the provider rents part of a node.";
+  const double failures = run.time / run.between_failures;
+  Lines lines = {
+      price,
+      "Speed: " + to_text(report.expected_step_time) + " per step, at an MFU of " +
+          percent_of(report.expected_mfu()) +
+          ". Nearest measured run: " + nearest_run_text(report) + ".",
+      "Failures: " + (failures < 1 ? "fewer than one" : "about " + with_thousands(failures)) +
+          printed(" in the run. Checkpoints and restarts take %.1f %% of the time.",
+                  100 * (1 - run.goodput()))};
+  if (std::string runs = own_runs_paragraph(*answer.scenario); !runs.empty())
+    lines.push_back(std::move(runs));
+  if (comparison.sizes_are_searched)
+    lines.push_back("Search: a plan or GPU count that was not tried may be about " +
+                    percent_of(kSearchMargin) + " better.");
+  return lines;
+}
+
+/// Lists the catalog's clusters that the table omits, grouped by reason.
+Lines left_out_lines(const OfferComparison& comparison) {
+  using enum LeftOut::Reason;
+  Lines lines;
+  for (const auto& [reason, label] :
+       {std::pair(kTooFewRented, "More of these might win, but are not rented together: "),
+        std::pair(kNotRented, "Not rented on demand: "), std::pair(kCannotWin, "Cannot win: ")}) {
+    std::string names;
+    for (const LeftOut& cluster : comparison.left_out)
+      if (cluster.reason == reason) names += (names.empty() ? "" : ", ") + cluster.topology;
+    if (!names.empty()) lines.push_back(label + names + ".");
+  }
+  return lines;
+}
+
+Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) {
+  const ClusterAnswer& answer = comparison.answers[first.answer];
+  const Report& report = report_of(comparison, first);
+  Lines lines;
+  const std::int64_t trial = comparison.workload.trial_nodes *
+                             std::min<std::int64_t>(answer.scenario->topology.node.gpus, 8);
+  if (!comparison.workload.trial.empty())
+    lines.push_back(comparison.workload.trial);
+  else if (answer.num_gpus > trial)
+    lines.push_back("Rent " + counted(trial, "GPU") +
+                    " for a trial. Save this choice with -o FILE; stepcast probe FILE --gpus " +
+                    std::to_string(trial) + " -o probes writes the runs to time.");
+  else
+    lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);
+  if (const std::string text = least_certain_text(report); !text.empty())
+    lines.push_back("Least certain: " + text + ".");
+  const Seconds setup = first.bill.run.setup;
+  if (first.meets_limits() && comparison.limits.deadline && !comparison.limits.is_assumed)
+    lines.push_back("The deadline holds if a step takes at most " +
+                    to_text(report.expected_step_time * ((*comparison.limits.deadline - setup) /
+                                                         (first.bill.run.time - setup))) +
+                    ".");
+  if (first.even_at && !first.bill.owned)
+    lines.push_back("At the other prices, another offer wins above " + price_text(*first.even_at) +
+                    " USD per GPU hour." +
+                    (comparison.offers[first.offer].file.empty()
+                         ? " Get quotes, and compare them with --offers."
+                         : ""));
+  return lines;
+}
+
+}  // namespace
+
+std::string age_text(const Offer& offer, Date today) {
+  constexpr int kFreshDays = 90;
+  if (!offer.valid_on.ok()) return "";
+  const auto age = (std::chrono::sys_days(today) - std::chrono::sys_days(offer.valid_on)).count();
+  return age > kFreshDays ? std::to_string(age) + " days old" : "";
+}
+
+std::string summary_text(const OfferComparison& comparison) {
+  const PricedPlan* const first = comparison.first();
+  if (!first) return "No offer can serve this run.";
+  const RunLimits& limits = comparison.limits;
+  std::string choice = choice_name(comparison, *first) + ": about " + bill_text(first->bill);
+  if (comparison.offers[first->offer].min_hours > 0 && first->bill.pays_idle_hours())
+    choice +=
+        ", which pays for a commitment of " + duration_text(Seconds(3600 * first->bill.paid_hours));
+  if (first->bill.owned)
+    choice += " as this run's share of " + money_text(capital_of(comparison, *first));
+  if (!first->meets_limits()) {
+    const std::string nothing = "Nothing finishes " + limits_text(limits) +
+                                " with a probability of " +
+                                number_text(100 * limits.confidence, 4) + " %. ";
+    const std::string bought = first->overspending > 1 ? bought_text(comparison) : "";
+    if (limits.deadline && !limits.is_assumed && first->lateness <= 1)
+      return nothing + "The deadline needs " + choice + "." + bought;
+    return nothing + "The closest is " + choice + ", with a chance of " +
+           chance_text(limits, first->chance) + "." + bought;
+  }
+  if (first->lacks_utilization)
+    return "The run needs " + choice +
+           ". Its cost assumes constant use; to judge the purchase, state the offer's "
+           "share_in_use.";
+  const Dollars budget = budget_for(*first);
+  const bool states_budget = !limits.budget && money_text(budget) != money_text(first->bill.money);
+  return (first->bill.owned ? "Buy " : "Rent ") + choice + "." +
+         (states_budget ? " Budget for " + money_text(budget) + "." : "");
+}
+
+std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison) {
+  const PricedPlan* const first = comparison.first();
+  if (!first) return {};
+  Report report = report_of(comparison, *first);
+  report.run = first->bill.run;
+  return weak_grounds(*comparison.answers[first->answer].scenario, report);
+}
+
+std::vector<std::string> weak_ground_lines(const OfferComparison& comparison) {
+  Lines lines;
+  for (const WeakGround& ground : weak_grounds_of_first(comparison))
+    lines.push_back("Warning: " + ground.text + ".");
+  return lines;
+}
+
+std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Date today) {
+  const PricedPlan* const first = comparison.first();
+  Lines lines = weak_ground_lines(comparison);
+  if (!first) return lines;
+  if (const Seconds setup = first->bill.run.setup;
+      comparison.limits.deadline && setup >= *comparison.limits.deadline)
+    lines.push_back("The setup alone takes " + duration_text(setup) +
+                    ", which misses the deadline.");
+  if (const Report& report = report_of(comparison, *first); report.fit != Fit::kFits)
+    lines.push_back("Memory is tight in row 1 (" + chance_text(report) +
+                    "); run a few steps before you commit, or raise --headroom.");
+  if (comparison.answers[first->answer].best->plan.replicas.offload != Offload::kNone)
+    lines.emplace_back("Row 1 offloads to host memory; check how much the provider's machine has.");
+  if (const double used = first->bill.run.time.value() / (3600 * first->bill.paid_hours);
+      comparison.offers[first->offer].min_hours > 0 && used < 0.5)
+    lines.push_back("The run uses " + percent_of(used) +
+                    " of the commitment; ask for an hourly quote, too.");
+  if (const std::string size = unrented_size_text(comparison, *first); !size.empty())
+    lines.push_back(size);
+  if (first->larger_batch) lines.push_back(batch_caution(comparison, *first));
+  if (const StepFacts& facts = *report_of(comparison, *first).facts;
+      !comparison.workload.has_fixed_batch) {
+    lines.push_back("The global batch of row 1 is " + facts.batch +
+                    "; check that the model converges with it.");
+    for (const std::string& warning : facts.warnings) lines.push_back("Warning: " + warning + ".");
+  }
+  if (!comparison.workload.evidence.empty())
+    lines.push_back(comparison.workload.evidence);
+  else if (const std::string gap = evidence_gap(report_of(comparison, *first)); !gap.empty())
+    lines.push_back("Measure it before you commit: " + gap + ".");
+  const Offer& chosen = comparison.offers[first->offer];
+  if (const std::string age = age_text(chosen, today); !age.empty())
+    lines.push_back("The price of " + chosen.name + " is " + age + "; check it.");
+  return lines;
+}
+
+std::vector<std::string> cautions(const OfferComparison& comparison, Date today) {
+  Lines lines = cautions_on_first(comparison, today);
+  const auto is_old = [&](const Offer& offer) { return !age_text(offer, today).empty(); };
+  const PricedPlan* const first = comparison.first();
+  if (const auto old = std::ranges::count_if(comparison.offers, is_old);
+      old > 0 && first && !is_old(comparison.offers[first->offer]))
+    lines.push_back("The comparison uses " + counted(old, "old price") +
+                    ", as the list of prices shows.");
+  return lines;
+}
+
+std::string reason_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const RunLimits& limits = comparison.limits;
+  if (!plan.meets_limits()) return miss_text(comparison, plan);
+  const PricedPlan& first = *comparison.first();
+  const bool by_time = limits.ranks_by_time();
+  const char* const days = by_time ? "" : ", counting the time";
+  if (&plan == &first && by_time)
+    return "the fastest " + limits_text(limits) + " for which money still buys time";
+  if (&plan == &first)
+    return "the cheapest" + (limits.any() ? " " + limits_text(limits) : "") + days;
+  const double cost = by_time
+                          ? as_shown(plan.bill.money.value()) / as_shown(first.bill.money.value())
+                          : as_shown(cautious_objective(comparison, plan)) /
+                                as_shown(cautious_objective(comparison, first));
+  const double time = plan.bill.run.time / first.bill.run.time;
+  if (plan.lacks_utilization && cost < 1)
+    return "cheaper in constant use, but the offer states no share_in_use";
+  if (plan.may_be_cheaper) return "may be cheaper, but is less certain";
+  if (by_time && time >= 1) return "takes " + ratio_text(time, "longer", "long");
+  if (cost < 1) return "about as cheap, but less certain";
+  const std::string costs = "costs " + ratio_text(cost, "more", "much") + days;
+  if (by_time) return costs + " to save " + percent_of(1 - time) + " of the time";
+  return costs + (plan.tied ? ", within the uncertainty" : "");
+}
+
+std::vector<std::string> saving_lines(const OfferComparison& comparison) {
+  Lines lines;
+  for (const Saving& saving : comparison.savings)
+    lines.push_back(
+        saving.what + " saves " +
+        difference_text(saving.bill.money.value(), comparison.first()->bill.money.value()) + ": " +
+        bill_text(saving.bill) + " with " + saving.flags +
+        (saving.condition.empty() ? "." : ", if " + saving.condition + "."));
+  return lines;
+}
+
+std::vector<DecisionSection> decision_sections(const OfferComparison& comparison, Date today) {
+  const PricedPlan* const first = comparison.first();
+  if (!first) return {};
+  std::vector<DecisionSection> sections = {
+      {"What would save most", saving_lines(comparison)},
+      {"May be cheaper", uncertain_offer_lines(comparison)},
+      {"Rent or buy", purchase_lines(comparison, *first)},
+      {"What the answer rests on", basis_lines(comparison, *first, today)},
+      {"Before you sign", signing_lines(comparison, *first)},
+      {"Left out", left_out_lines(comparison)}};
+  std::erase_if(sections, [](const DecisionSection& section) { return section.lines.empty(); });
+  return sections;
+}
+
+std::vector<std::string> price_sources(const OfferComparison& comparison, Date today) {
+  Lines lines;
+  for (const Offer& offer : comparison.offers)
+    if (offer.has_price())
+      lines.push_back(offer.name + ": " + date_text(offer, today) + ", " + offer.source);
+  return lines;
+}
+
+std::string choice_name(const OfferComparison& comparison, const PricedPlan& plan) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Offer& offer = comparison.offers[plan.offer];
+  if (!answer.scenario) return counted(answer.num_gpus, "GPU") + " of " + offer.name;
+  const Topology& topology = answer.scenario->topology;
+  const bool shares_gpu = std::ranges::any_of(comparison.plans, [&](const PricedPlan& other) {
+    const auto& scenario = comparison.answers[other.answer].scenario;
+    return other.offer != plan.offer && scenario &&
+           scenario->topology.device.name == topology.device.name;
+  });
+  const bool is_named = shares_gpu || offer.name != topology.name;
+  return gpus_label(topology, answer.num_gpus) + (is_named ? " (" + offer.name + ")" : "");
+}
+
+std::string difference_text(double value, double base) {
+  return percent_of(std::abs(as_shown(value) / as_shown(base) - 1));
+}
+
+std::string bill_text(const Bill& bill) {
+  return duration_text(bill.run.time) + " and " + money_text(bill.money);
+}
+
+std::string time_range_text(const PricedPlan& plan) {
+  const double seconds = plan.bill.run.time.value();
+  const auto in_unit = [&](double unit, const char* name) {
+    return count_text(seconds / unit) + name + count_text(plan.low.run.time.value() / unit) +
+           " to " + count_text(plan.high.run.time.value() / unit) + ")";
+  };
+  if (seconds >= 2 * 86400) return in_unit(86400, " days (");
+  if (seconds >= 3600) return in_unit(3600, " h (");
+  return in_unit(60, " min (");
+}
+
+std::string cost_range_text(const PricedPlan& plan) {
+  const std::string expected = count_text(plan.bill.money.value());
+  if (plan.low.money == plan.high.money) return expected + " (fixed)";
+  return expected + " (" + count_text(plan.low.money.value()) + " to " +
+         count_text(plan.high.money.value()) + ")";
+}
+
+std::string price_text(DollarsPerHour price) { return printed("%.2f", price.value()); }
+
+std::string chance_text(const RunLimits& limits, double chance) {
+  const double most = std::max(limits.confidence, 0.95);
+  if (chance > most) return ">" + number_text(100 * most, 4) + " %";
+  return chance < 0.05 ? "<5 %" : percent_of(std::floor(100 * chance) / 100);
+}
+
+}  // namespace stepcast

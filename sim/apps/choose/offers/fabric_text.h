@@ -1,0 +1,44 @@
+// Formats a comparison of networks as text, CSV or JSON.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/apps/choose/offers/fabric_choice.h"
+#include "sim/base/document/document.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/messages/note.h"
+
+namespace stepcast {
+
+/// The text between a network's name and a warning that explains why it cannot be built.
+inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
+
+/// Returns the comparison's title, such as "Networks for Llama 3 70B on 1,024 x H100, by routing".
+std::string fabrics_title(const FabricComparison& comparison);
+
+/// Appends the main result to `document`: the recommendation, the comparison table, the assumptions
+/// and the chart named "networks".
+void add_fabrics_answer(Document& document, const FabricComparison& comparison);
+/// Appends the details to `document`: each network's hardware counts and parallelism plan, and
+/// notes on how the costs are computed.
+void add_fabric_details(Document& document, const FabricComparison& comparison);
+Document fabrics_document(const FabricComparison& comparison, Detail detail);
+
+/// Returns the 1-based table row of comparison.fabrics[index], which must have a prediction
+/// (`report`).
+std::size_t fabric_row(const FabricComparison& comparison, std::size_t index);
+
+/// The color indices for the recommended network, for networks that are nearly as fast as the
+/// fastest (FabricComparison::within), and for all other networks.
+inline constexpr std::size_t kChosenFabricColour = 2, kNearFabricColour = 0, kSlowFabricColour = 7;
+std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index);
+
+std::string fabric_csv(const FabricComparison& comparison);
+
+/// Writes the member "networks" of the current JSON object.
+void write_fabrics(JsonWriter& json, const FabricComparison& comparison);
+/// Returns a JSON document with the member "networks" and the warnings about the inputs.
+std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings);
+
+}  // namespace stepcast

@@ -1,0 +1,188 @@
+#include "sim/apps/choose/offers/offer_networks.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <utility>
+
+#include "sim/apps/choose/offers/quote_cells.h"
+#include "sim/base/copy_json.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/scenario/resolve.h"
+#include "sim/scenario/written_out.h"
+#include "sim/topology/network_kinds.h"
+
+namespace stepcast {
+namespace {
+
+struct StatedNetwork {
+  const NetworkKind* kind = nullptr;
+  double nics = 0, gigabits = 0;  ///< the NIC count and the speed in Gb/s; 0 if not stated
+  /// The port speed in Gb/s that a named InfiniBand generation, such as NDR, implies.
+  double port_gigabits = 0;
+  std::optional<bool> is_per_node = {};
+  bool has_unknown_word = false;
+};
+
+/// Maps product names and spellings to the keywords of read_stated_network(). A phrase that maps to
+/// "" is ignored.
+constexpr std::pair<std::string_view, std::string_view> kNetworkPhrases[] = {
+    {"quantum 2", "ndr"},
+    {"quantum x 800", "xdr"},
+    {"quantum 3", "xdr"},
+    {"quantum", "ib"},
+    {"ndr 400", "ndr"},
+    {"hdr 200", "hdr"},
+    {"roce v 2", "roce"},
+    {"rocev 2", "roce"},
+    {"efav 2", "efa"},
+    {"efav 3", "efa"},
+    {"efav 4", "efa"},
+    {"spectrum x", "spectrumx"},
+    {"connectx 6", ""},
+    {"connectx 7", ""},
+    {"connectx 8", ""},
+    {"cx 7", ""},
+    {"bluefield 3", ""},
+    {"non blocking", ""},
+    {"rail optimized", ""},
+    {"fat tree", ""},
+    {"elastic fabric adapter", "efa"},
+    {"adaptive ethernet", "spectrumx"},
+    {"tcp per ip", "tcp"}};
+constexpr std::string_view kNetworkFillers =
+    "per s sec nvidia mellanox rdma gpudirect ena and with up to network networking fabric "
+    "interconnect bandwidth nic nics port ports nonblocking fully cluster plus";
+
+/// Splits a network description into normalized keywords. Drops the clauses that describe only
+/// intra-node links, such as NVLink or PCIe.
+QuoteWords network_words(std::string text) {
+  if (const std::size_t at = text.find("1:1"); at != std::string::npos) text.erase(at, 3);
+  for (std::size_t at = 0; (at = text.find(", ", at)) != std::string::npos;) text[at] = ';';
+  std::string joined = " ";
+  for (const std::string& clause : split_at(text, ";+&")) {
+    QuoteWords words = quote_words(clause);
+    const bool is_inside = has_word(words, "nvlink nvswitch infinity xgmi pcie");
+    if (is_inside && std::ranges::none_of(words, find_network_kind)) continue;
+    // Lowercasing makes "GB/s" look like "Gb/s". Add the unknown keyword "bytes", so that such a
+    // description is rejected instead of being read as bits.
+    if (clause.find("B/s") != std::string::npos || clause.find("Bps") != std::string::npos)
+      words.emplace_back("bytes");
+    for (const std::string& word : words)
+      if (!is_listed(word, "nvlink nvswitch")) joined += word + " ";
+  }
+  for (const auto& [phrase, word] : kNetworkPhrases)
+    if (const std::size_t at = joined.find(" " + std::string(phrase) + " ");
+        at != std::string::npos) {
+      const std::string_view rest = std::string_view(joined).substr(at + phrase.size() + 2);
+      // Do not shorten "NDR 400" to "ndr" if a unit follows. In "NDR 400 Gb/s" the number is the
+      // speed and must be kept.
+      if (!phrase.ends_with("00") || !is_listed(rest.substr(0, rest.find(' ')), "g gb*"))
+        joined.replace(at + 1, phrase.size(), word);
+    }
+  return split_at(joined, " ");
+}
+
+StatedNetwork read_stated_network(const std::string& text) {
+  constexpr std::pair<std::string_view, double> kPortGigabits[] = {
+      {"edr", 100}, {"hdr", 200}, {"ndr", 400}, {"xdr", 800}};
+  StatedNetwork stated;
+  double number = 0, nics = 0;
+  const QuoteWords words = network_words(text);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
+    const NetworkKind* const kind = find_network_kind(word);
+    if (const ParsedNumber value = parse_table_number(word, DecimalMark::kPoint);
+        value.bad == BadNumber::kNone) {
+      stated.has_unknown_word |= number != 0;
+      // A number after "x" is the NIC count, as in "400G x8".
+      const bool counts_nics = i > 0 && words[i - 1] == "x" && nics == 0;
+      (counts_nics ? stated.nics : number) = value.value;
+    } else if (word == "x") {
+      nics = std::exchange(number, 0);
+    } else if (is_listed(word, "g gb gbe gbps gbit gigabit t tb tbps tbit")) {
+      // Use only the first speed. A later one restates it, as in "8x400G (3.2 Tbps)".
+      if (stated.gigabits == 0) {
+        stated.gigabits = number * (word.starts_with('t') ? 1000 : 1);
+        stated.nics = nics;
+      }
+      number = nics = 0;
+    } else if (is_listed(word, "node server instance vm host total aggregate gpu")) {
+      if (!stated.is_per_node) stated.is_per_node = word != "gpu";
+    } else if (!kind && !is_listed(word, kNetworkFillers)) {
+      stated.has_unknown_word = true;
+    }
+    for (const auto& [generation, gigabits] : kPortGigabits)
+      if (word == generation) stated.port_gigabits = gigabits;
+    // If the text names two network types, as in "Spectrum-X Ethernet" or "Ethernet, TCP", keep the
+    // more specific type. It is the one that comes later in the table of network kinds.
+    if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
+  }
+  // With a NIC count but no speed, as in "4x HDR", use the generation's port speed.
+  if (stated.gigabits == 0 && nics > 0) {
+    stated.nics = nics;
+    stated.gigabits = stated.port_gigabits;
+  }
+  stated.has_unknown_word |= number != 0;
+  return stated;
+}
+
+}  // namespace
+
+void apply_stated_network(Offer& offer, const Library& library, const NoteListener& warn) {
+  // Unless the text says otherwise, a speed from 100 to below 1000 Gb/s is assumed to be per GPU,
+  // and any other speed to be per node.
+  constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
+  if (network_words(offer.network).empty()) return;
+  const Topology topology = load_topology(offer.topology, library);
+  const StatedNetwork stated = read_stated_network(offer.network);
+  const std::string place = offer.file + ": network = \"" + offer.network + "\" of " + offer.name;
+  if (topology.node.nics == 0 || !topology.node_groups.empty())
+    return warn(warning_note(
+        "inapplicable_offer_network",
+        place + " is ignored, because " + topology.name + " has no equal nodes with NICs",
+        {{"offer", offer.name}, {"network", offer.network}}));
+  if (stated.has_unknown_word)
+    return warn(warning_note(
+        "unreadable_offer_network",
+        place + " is ignored; write it as in \"8x400G InfiniBand\" or \"RoCE, 200 Gb/s per node\"",
+        {{"offer", offer.name}, {"network", offer.network}}));
+  std::vector<std::string> changes = {"topology=" + offer.topology};
+  if (stated.kind)
+    std::ranges::move(network_changes(*stated.kind, topology), std::back_inserter(changes));
+  if (stated.gigabits > 0) {
+    // Treat an EFA speed as per node, because AWS specifies it for the whole instance.
+    const bool is_of_node =
+        stated.gigabits >= kLeastNodeGigabits || stated.kind == find_network_kind("efa");
+    const bool is_per_node =
+        stated.is_per_node.value_or(is_of_node || stated.gigabits < kLeastNicGigabits);
+    if (stated.nics == 0 && !stated.is_per_node && !is_of_node)
+      warn(warning_note("ambiguous_offer_network",
+                        place + (is_per_node ? " is taken per node; otherwise add \"per GPU\""
+                                             : " is taken per GPU; otherwise add \"per node\""),
+                        {{"offer", offer.name},
+                         {"network", offer.network},
+                         {"per", is_per_node ? "node" : "gpu"}}));
+    double count = stated.nics;  // number of links per node that have the stated speed
+    if (count <= 0) count = is_per_node ? 1 : static_cast<double>(topology.node.installed_gpus());
+    changes.push_back(
+        "topology.node.nic_bandwidth=" +
+        number_text(stated.gigabits * count / static_cast<double>(topology.node.installed_nics())) +
+        " Gb/s");
+  } else if (stated.port_gigabits > 0 &&
+             stated.port_gigabits * 1e9 / 8 < topology.node.nic_bandwidth.value()) {
+    changes.push_back("topology.node.nic_bandwidth=" + number_text(stated.port_gigabits) + " Gb/s");
+  }
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  const JsonValue changed = *parse_json(changed_scenario_text("{}", library, changes), offer.file)
+                                 .root()
+                                 .member("topology");
+  if (!changed.is_object()) return;
+  copy_json(json, changed);
+  offer.topology = json.text();
+  offer.topology.pop_back();  // Remove the newline that JsonWriter appends.
+}
+
+}  // namespace stepcast

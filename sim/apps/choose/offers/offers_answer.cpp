@@ -1,0 +1,197 @@
+#include "sim/apps/choose/offers/offers_answer.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <span>
+
+#include "sim/apps/choose/offers/decision_text.h"
+#include "sim/apps/choose/offers/fabric_text.h"
+#include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/report/answer_parts.h"
+
+namespace stepcast {
+namespace {
+
+class OffersAnswer {
+ public:
+  OffersAnswer(const OfferComparison& comparison, std::chrono::year_month_day today)
+      : comparison_(comparison),
+        first_(*comparison.first()),
+        today_(today),
+        time_(unit_of_run(first_.bill.run.time)) {}
+
+  void add_to(Document& document) {
+    for (RowNote& note : alternative_lines(comparison_)) {
+      cited_.insert(note.row);
+      document.subtitle(std::move(note.text));
+    }
+    const std::vector<std::string> weak_grounds = weak_ground_lines(comparison_);
+    for (const std::string& line : weak_grounds) document.subtitle(line);
+    const RowNote quote = worth_a_quote(comparison_);
+    cited_.insert(quote.row);
+    // Show the best cost-saving suggestion above the table, since it matters more than which row
+    // the user picks. Do so only if it has no condition for the user to verify, such as that the
+    // model still converges.
+    std::vector<std::string> savings = saving_lines(comparison_);
+    if (!savings.empty() && comparison_.savings.front().condition.empty()) {
+      document.subtitle(savings.front());
+      savings.erase(savings.begin());
+    }
+    document.input_warnings(note_texts(comparison_.warnings));
+    document.gap();
+    document.table(choice_table());
+    document.gap();
+    document.paragraph(ranking_text(comparison_));
+    document.paragraph(assumptions_text());
+    document.paragraph(rental_line());
+    document.optional(Need::kHigh).paragraph(owned_costs_text());
+    document.optional(Need::kLow).paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
+    if (const auto& economies = answer_of(first_).economies; !economies.empty())
+      document.paragraph("The plan uses" + set_options(economies) + ".");
+    document.paragraph(left_out_text(comparison_));
+    document.optional(Need::kHigh).paragraph(quote.text);
+    document.begin_group("cautions");
+    // Skip the first cautions: they are the warnings that were already printed under the title.
+    const std::vector<std::string> cautions = cautions_on_first(comparison_, today_);
+    for (const std::string& caution : std::span(cautions).subspan(weak_grounds.size()))
+      document.optional(Need::kHigh).paragraph(caution);
+    document.end_group();
+    document.optional(Need::kHigh).paragraph(rejected_text());
+    if (!savings.empty()) document.optional(Need::kHigh).paragraph(savings.front());
+  }
+
+ private:
+  const ClusterAnswer& answer_of(const PricedPlan& plan) const {
+    return comparison_.answers[plan.answer];
+  }
+  const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
+
+  /// Returns a sentence that states the setup time and the minimum billed time of the top-ranked
+  /// row. If the user did not specify a setup time, the sentence also names the flags that set both
+  /// values.
+  std::string rental_line() const {
+    return rental_text(
+        comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)");
+  }
+
+  /// Returns a sentence that lists the cost of ownership per 10^12 tokens for each offer's best
+  /// row, followed by any warnings about its network.
+  std::string owned_costs_text() const {
+    std::string costs, warnings;
+    std::set<std::size_t> offers;
+    for (const PricedPlan& plan : comparison_.plans) {
+      const ClusterAnswer& answer = answer_of(plan);
+      if (!plan.refused.empty() || answer.owned_cost == Dollars(0) ||
+          !offers.insert(plan.offer).second)
+        continue;
+      const std::string name = choice_name(comparison_, plan);
+      costs += (costs.empty() ? "" : ", ") + money_text(answer.owned_cost) + " on " + name;
+      for (const std::string& warning : note_texts(answer.network_warnings))
+        warnings += " The network of " + name + kCannotBeBuilt + warning;
+    }
+    if (costs.empty()) return "";
+    return "Owned cost of 1 T " + report_of(first_).facts->unit + ": " + costs + "." + warnings;
+  }
+
+  Table choice_table() const {
+    constexpr std::size_t kEssentialRows = 3;
+    const RunLimits& limits = comparison_.limits;
+    Table table{.columns = {"row", text_column("choice"), "USD/GPU h",
+                            time_.name == "h" ? "hours" : time_.name, "expected", "budget for",
+                            ranking_title(comparison_)},
+                .wraps = true};
+    if (limits.any()) table.columns.emplace_back(limits.budget ? "in limits" : "on time");
+    table.columns.push_back(text_column("remarks"));
+    std::set<std::size_t> offers;
+    for (const PricedPlan& plan : comparison_.plans) {
+      if (!plan.refused.empty()) continue;
+      const double ranked =
+          cautious_objective(comparison_, plan) / (limits.ranks_by_time() ? time_.size : 1);
+      const std::size_t number = row_of(comparison_, plan);
+      Table::Row& row = table.add_choice(
+          number, &plan == &first_ && plan.meets_limits(),
+          {choice_name(comparison_, plan), price_text(plan.bill.price),
+           time_.number(plan.bill.run.time.value()), count_text(plan.bill.money.value()),
+           count_text(budget_for(plan).value()),
+           plan.lacks_utilization ? "-" : count_text(ranked)});
+      if (limits.any()) row.cells.push_back(chance_text(limits, plan.chance));
+      row.cells.push_back(remarks_on(comparison_, plan, today_));
+      row.colour = choice_colour(comparison_, plan);
+      const bool is_new_offer = offers.insert(plan.offer).second;
+      if (number <= kEssentialRows || cited_.contains(&plan))
+        row.need = Need::kEssential;
+      else if (!is_new_offer)
+        row.need = Need::kLow;
+      else
+        row.need = comparison_.offers[plan.offer].file.empty() ? Need::kMedium : Need::kHigh;
+    }
+    return table;
+  }
+
+  std::string assumptions_text() const {
+    const StepFacts& facts = *report_of(first_).facts;
+    const Offer& offer = comparison_.offers[first_.offer];
+    std::string text = "For " + facts.model + ", " + run_length_text(comparison_.run, facts.unit) +
+                       ", " + job_summary(*answer_of(first_).scenario, facts) + "; ";
+    if (!offer.file.empty() || !offer.valid_on.ok()) return text + "at the given prices.";
+    text += "list prices of " + to_text(offer.valid_on);
+    if (offer.market_high > offer.market_low)
+      text += " (" + price_text(offer.market_low) + " to " + price_text(offer.market_high) +
+              " for row 1)";
+    return text + ".";
+  }
+
+  /// Returns a sentence that lists the offers on which the job cannot run, either at all or with a
+  /// GPU count that the user requested. If nothing was rejected, returns "", or "Only NAME was
+  /// considered; ..." if there was a single offer.
+  std::string rejected_text() const {
+    constexpr std::size_t kMaxNames = 2;
+    // Maps each offer's index to whether it has a feasible plan. The offer's first plan decides
+    // this, because infeasible plans are sorted last.
+    std::map<std::size_t, bool> has_choice;
+    std::string text;
+    std::size_t count = 0;
+    for (const PricedPlan& plan : comparison_.plans) {
+      const auto [known, is_new] = has_choice.try_emplace(plan.offer, plan.refused.empty());
+      const bool is_asked_count = known->second && !comparison_.sizes_are_searched;
+      if (plan.refused.empty() || !(is_new || is_asked_count) || ++count > kMaxNames) continue;
+      text += (count == 1 ? "Not possible: " : "; ") + comparison_.offers[plan.offer].name +
+              (is_new ? "" : " with " + counted(answer_of(plan).num_gpus, "GPU")) + " (" +
+              without_fix(plan.refused) + ")";
+    }
+    if (count == 0 && comparison_.offers.size() == 1 && comparison_.left_out.empty())
+      return "Only " + comparison_.offers.front().name +
+             " was considered; --topologies compares others.";
+    if (count > kMaxNames) text += " and " + std::to_string(count - kMaxNames) + " more";
+    return text.empty() ? text : text + ".";
+  }
+
+  const OfferComparison& comparison_;
+  const PricedPlan& first_;
+  const std::chrono::year_month_day today_;
+  const ShownUnit time_;
+  std::set<const PricedPlan*> cited_;
+};
+
+}  // namespace
+
+std::size_t choice_colour(const OfferComparison& comparison, const PricedPlan& plan) {
+  if (!plan.meets_limits()) return kMissingColour;
+  return &plan == comparison.first() ? kRecommendedColour : kAlternativeColour;
+}
+
+void add_offers_answer(Document& document, const OfferComparison& comparison,
+                       std::chrono::year_month_day today) {
+  document.title(summary_text(comparison));
+  if (comparison.first()) return OffersAnswer(comparison, today).add_to(document);
+  document.input_warnings(note_texts(comparison.warnings));
+  for (const PricedPlan& plan : comparison.plans)
+    document.optional(Need::kHigh)
+        .paragraph(choice_name(comparison, plan) + ": " + plan.refused + ".");
+}
+
+}  // namespace stepcast

@@ -1,0 +1,334 @@
+#include "sim/apps/choose/offers/quote_cells.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/text/number_suffix.h"
+#include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+struct QuotedTime {
+  std::string_view units, adverbs;
+  double hours;
+};
+constexpr QuotedTime kQuotedTimes[] = {
+    {"second seconds s sec secs", "", 1.0 / 3600},
+    {"minute minutes min mins", "", 1.0 / 60},
+    {"hour hours h hr hrs", "hourly", 1},
+    {"day days d", "daily", 24},
+    {"week weeks w wk wks", "weekly", 168},
+    {"month months m mo mos mth mths", "monthly", kHoursPerQuotedMonth},
+    {"quarter quarters", "quarterly", 3 * kHoursPerQuotedMonth},
+    {"year years y yr yrs annum", "yearly annual annually", 12 * kHoursPerQuotedMonth}};
+
+constexpr std::string_view kNodeWords = "node nodes instance instances server servers machine vm";
+constexpr std::string_view kTermFillers =
+    "min minimum term terms contract commit commitment committed at least a of for with per by the "
+    "billed billing paid prepaid upfront all partial plan fixed rental lease instance instances "
+    "cloud capacity price pricing plus from use then";
+
+bool begins_with_digit(std::string_view word) { return word.find_first_of("0123456789") == 0; }
+
+/// Returns the length in hours of the period that `word` names, either as a unit ("week") or as an
+/// adverb ("weekly"). Returns 0 for any other word.
+double hours_in_period(std::string_view word) {
+  for (const QuotedTime& time : kQuotedTimes)
+    if (is_listed(word, time.adverbs)) return time.hours;
+  return hours_in_unit(word);
+}
+
+/// Returns the name of the time unit that is `hours` long, such as "day" for 24. `hours` must be a
+/// nonzero result of hours_in_period().
+std::string unit_of_hours(double hours) {
+  return split_at(std::ranges::find(kQuotedTimes, hours, &QuotedTime::hours)->units, " ").front();
+}
+
+std::optional<double> number_in_term(const std::string& word) {
+  constexpr std::pair<std::string_view, double> kSpelled[] = {
+      {"one", 1}, {"two", 2}, {"three", 3}, {"four", 4}, {"five", 5}, {"six", 6}, {"twelve", 12}};
+  for (const auto& [name, number] : kSpelled)
+    if (word == name) return number;
+  if (!begins_with_digit(word)) return std::nullopt;
+  const ParsedNumber parsed =
+      parse_table_number(word, decimal_mark_of(word) == DecimalMark::kComma ? DecimalMark::kComma
+                                                                            : DecimalMark::kPoint);
+  return parsed.bad == BadNumber::kNone ? std::optional(parsed.value) : std::nullopt;
+}
+
+/// Replaces multi-word phrases for rental terms with single keywords, such as "pay as you go" with
+/// "ondemand".
+QuoteWords with_joined_phrases(const QuoteWords& words) {
+  constexpr std::pair<std::string_view, std::string_view> kPhrases[] = {
+      {" on demand ", " ondemand "},     {" pay as you go ", " ondemand "},
+      {" pay per use ", " ondemand "},   {" no upfront ", " "},
+      {" month to month ", " monthly "}, {" non preemptible ", " "},
+      {" non interruptible ", " "},      {" no commitment ", " none "},
+      {" savings plan ", " reserved "},  {" pre emptible ", " spot "},
+      {" long term ", " reserved "},     {" low priority ", " spot "}};
+  std::string text = " ";
+  for (const std::string& word : words) text += word + " ";
+  for (const auto& [phrase, word] : kPhrases)
+    if (const std::size_t at = text.find(phrase); at != std::string::npos)
+      text.replace(at, phrase.size(), word);
+  return split_at(text, " ");
+}
+
+std::optional<Term> term_named(std::string_view word) {
+  if (is_listed(word, "ondemand payg serverless")) return Term::kOnDemand;
+  if (is_listed(word, "spot preemptible interruptible")) return Term::kSpot;
+  if (is_listed(word, "reserved reserve reservation reservations")) return Term::kReserved;
+  if (is_listed(word, "block blocks")) return Term::kBlock;
+  if (word == "owned") return Term::kOwned;
+  return std::nullopt;
+}
+
+/// Returns the length of the number with which `text` begins, such as "2,336.00" or "2.49e+00".
+std::size_t number_length(std::string_view text) {
+  std::size_t end = 0;
+  for (;;) {
+    end = std::min(text.find_first_not_of("0123456789", end), text.size());
+    const std::string_view rest = text.substr(end);
+    std::size_t mark = 0;  // the length of the separator before further digits
+    if (rest.starts_with("e+") || rest.starts_with("e-"))
+      mark = 2;
+    else if (rest.starts_with('.') || rest.starts_with(','))
+      mark = 1;
+    if (mark == 0 || !begins_with_digit(rest.substr(mark))) return end;
+    end += mark;
+  }
+}
+
+/// Returns the keyword for `symbol`: "per" for "/", "plus" for "+", and otherwise the symbol
+/// itself.
+std::string_view word_for_symbol(std::string_view symbol) {
+  if (symbol == "/") return "per";
+  if (symbol == "+") return "plus";
+  return symbol;
+}
+
+}  // namespace
+
+QuoteWords quote_words(const std::string& text) {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz";
+  const std::string lower = lower_case(text);
+  QuoteWords words;
+  for (std::string_view rest = lower; !rest.empty();) {
+    const auto first = static_cast<unsigned char>(rest[0]);
+    std::size_t size = 1;
+    if (begins_with_digit(rest) || (first == '.' && begins_with_digit(rest.substr(1)) &&
+                                    (words.empty() || words.back() == "$"))) {
+      size = number_length(rest);
+      words.push_back((first == '.' ? "0" : "") + std::string(rest.substr(0, size)));
+    } else if (kLetters.find(rest[0]) != std::string_view::npos) {
+      size = std::min(rest.find_first_not_of(kLetters), rest.size());
+      words.emplace_back(rest.substr(0, size));
+    } else if (first >= 0x80) {
+      while (size < rest.size() && (rest[size] & 0xC0) == 0x80) ++size;
+      // The UTF-8 multiplication sign becomes "x". Punctuation (U+2000 to U+203F), such as dashes
+      // and footnote daggers, only separates words.
+      if (rest.starts_with("\xC3\x97"))
+        words.emplace_back("x");
+      else if (!rest.starts_with("\xE2\x80"))
+        words.emplace_back(rest.substr(0, size));
+    } else if (first == '/' || first == '$' || first == '+' || first == '%') {
+      words.emplace_back(word_for_symbol(rest.substr(0, 1)));
+    }
+    rest.remove_prefix(size);
+  }
+  return words;
+}
+
+bool has_word(const QuoteWords& words, std::string_view list) {
+  return std::ranges::any_of(words, [&](const std::string& word) { return is_listed(word, list); });
+}
+
+bool is_blank_cell(const std::string& text) {
+  return quote_words(text).empty() || is_listed(lower_case(text), "n/a na n.a.");
+}
+
+double hours_in_unit(std::string_view word) {
+  for (const QuotedTime& time : kQuotedTimes)
+    if (is_listed(word, time.units)) return time.hours;
+  return 0;
+}
+
+std::string foreign_currency(const QuoteWords& words) {
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (is_listed(
+            words[i],
+            "€ £ ¥ ￥ ₹ ₩ ₽ 元 eur euro euros gbp jpy yen cny rmb inr rs krw chf cad "
+            "aud "
+            "nzd "
+            "sgd hkd twd sek nok dkk kr pln czk brl mxn aed rub"))
+      return words[i];
+    if (i > 0 && words[i] == "$" && is_listed(words[i - 1], "a au c ca s sg hk nz nt r mx"))
+      return words[i - 1] + "$";
+  }
+  return "";
+}
+
+QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
+  const QuoteWords words = with_joined_phrases(given);
+  QuotedTerm quoted;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (const auto number = number_in_term(words[i])) {
+      const double stated = i + 1 < words.size() ? hours_in_unit(words[i + 1]) : 0;
+      const double hours = *number * (stated > 0 ? stated : unit_hours);
+      if ((*number > 0 && hours == 0) || (quoted.hours > 0 && quoted.hours != hours))
+        quoted.is_readable = false;
+      quoted.hours = hours;
+      if (stated > 0) ++i;
+    } else if (const auto term = term_named(words[i])) {
+      // Two different rental terms contradict each other. The exception is a following "block", as
+      // in "reserved block", because a capacity block is a kind of reservation.
+      if (quoted.term && quoted.term != term && term != Term::kBlock) quoted.is_readable = false;
+      quoted.term = term;
+    } else if (words[i] != "min" && hours_in_period(words[i]) > 0) {
+      quoted.billing_hours = hours_in_period(words[i]);
+    } else if (!is_listed(words[i], kTermFillers) && !is_listed(words[i], "no none flexible")) {
+      quoted.has_unknown_words = true;
+    }
+  }
+  if (!quoted.term && has_word(words, "commit commitment committed contract") &&
+      !has_word(words, "no none") && quoted.billing_hours <= 1)
+    quoted.term = Term::kReserved;
+  // A minimum of one hour or less is ordinary hourly billing, not a commitment.
+  if (quoted.hours > 0 && quoted.hours <= 1 && quoted.term == Term::kReserved) quoted.term = {};
+  if (quoted.hours <= 1) quoted.hours = 0;
+  return quoted;
+}
+
+PriceUnit read_price_unit(const QuoteWords& given) {
+  const QuoteWords words = with_joined_phrases(given);
+  PriceUnit unit;
+  bool is_per_gpu = false, names_gpu = false, names_node = false;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
+    const std::string next = i + 1 < words.size() ? words[i + 1] : "";
+    const bool follows_per = i > 0 && words[i - 1] == "per";
+    if (const auto number = number_in_term(word); number && is_listed(next, "gpu gpus x")) {
+      unit.gpus = static_cast<std::int64_t>(std::min(*number, 1e7));
+      ++i;
+    } else if (number && hours_in_unit(next) > 0) {
+      if (*number * hours_in_unit(next) <= 1 || follows_per)
+        unit.hours = *number * hours_in_unit(next);
+      else
+        unit.rest.insert(unit.rest.end(), {word, next});
+      ++i;
+    } else if (is_listed(word, "gpu card accelerator chip")) {
+      names_gpu = true;
+      is_per_gpu |= follows_per;
+    } else if (is_listed(word, kNodeWords)) {
+      names_node = true;
+    } else if (hours_in_period(word) > 0 && unit.hours == 0 &&
+               (word != "min" || follows_per || (next.empty() && unit.rest.empty()))) {
+      // If the text also mentions hours, treat a longer period as the commitment instead of the
+      // price's unit, as in "annual commitment, per hour".
+      if (hours_in_period(word) > 1 && !follows_per && has_word(words, "h hr hour hourly"))
+        unit.rest.insert(unit.rest.end(), {"1", unit_of_hours(hours_in_period(word))});
+      else
+        unit.hours = hours_in_period(word);
+    } else if (!is_listed(word,
+                          "$ us usd dollar dollars per price prices pricing cost rate unit "
+                          "in an each effective total cluster")) {
+      unit.rest.push_back(word);
+    }
+  }
+  // Decide what the price covers. Later rules override earlier ones, so "GPU node" means per
+  // instance, but an explicit "per GPU" always wins.
+  if (names_gpu) unit.basis = PriceBasis::kGpu;
+  if (has_word(words, "total cluster")) unit.basis = PriceBasis::kAllGpus;
+  if (names_node || unit.gpus > 1) unit.basis = PriceBasis::kInstance;
+  if (is_per_gpu || unit.gpus == 1) unit.basis = PriceBasis::kGpu;
+  return unit;
+}
+
+QuotedPrice read_price(const std::string& text, DecimalMark mark) {
+  // Ignore a second price in parentheses, because it only restates the first, as in "$23.92/hr
+  // ($2.99 per GPU)".
+  const std::size_t aside = text.find('(');
+  const bool repeats = aside != std::string::npos && text.find('$') < aside &&
+                       text.find('$', aside) != std::string::npos;
+  QuoteWords words = quote_words(repeats ? text.substr(0, aside) : text);
+  QuotedPrice price;
+  auto number = std::ranges::find_if(words, begins_with_digit);
+  // Skip numbers that are durations, as in "6 months". A number after a dollar sign is always the
+  // price.
+  while (words.end() - number > 1 && hours_in_unit(number[1]) >= 24 &&
+         (number == words.begin() || number[-1] != "$"))
+    number = std::find_if(number + 1, words.end(), begins_with_digit);
+  if (number == words.end()) {
+    price.is_withheld =
+        is_blank_cell(text) ||
+        has_word(words,
+                 "contact call talk ask request quote inquire enquire sales custom tbd tba "
+                 "tbc poa soon unavailable available sold stock waitlist reserve none");
+    return price;
+  }
+  ParsedNumber parsed = parse_table_number(*number, mark);
+  // If parsing fails, retry with the decimal mark that this number itself suggests. The table's
+  // decimal mark is inferred only from purely numeric cells, so it may be wrong here.
+  if (const DecimalMark own = decimal_mark_of(*number);
+      parsed.bad != BadNumber::kNone && own != DecimalMark::kUnknown)
+    parsed = parse_table_number(*number, own);
+  const bool is_negative = text.find('-') < text.find_first_of("0123456789") &&
+                           text.find_first_not_of("$-( ") == text.find_first_of("0123456789");
+  if (parsed.bad != BadNumber::kNone || is_negative) return price;
+  const bool has_thousands = number + 1 != words.end() && number[1] == "k";
+  words.erase(number, number + (has_thousands ? 2 : 1));
+  price.is_lowest = has_word(words, "from starting starts low");
+  std::erase_if(words, [](const std::string& word) {
+    return is_listed(word, "from starting starts low as at");
+  });
+  price.unit = read_price_unit(words);
+  const QuotedTerm term = read_term(price.unit.rest);
+  if (term.is_readable && !term.has_unknown_words)
+    price.amount = parsed.value * (has_thousands ? 1000 : 1);
+  return price;
+}
+
+std::optional<QuotedCount> read_count(const std::string& text) {
+  constexpr double kMaxGpus = 1e7;
+  QuotedCount count;
+  QuoteWords words = quote_words(text);
+  if (is_blank_cell(text) || (words.size() == 1 && has_word(words, "any flexible unlimited")))
+    return count;
+  // Ignore a remark in parentheses, because it only restates the count, as in "256 (32 nodes)".
+  if (const std::size_t aside = text.find('('); aside != std::string::npos && aside > 0)
+    words = quote_words(text.substr(0, aside));
+  std::vector<std::int64_t> numbers;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
+    if (auto number = number_in_term(word)) {
+      if (i + 1 < words.size() && words[i + 1] == "k")
+        number = suffixed_number("gpus", word + words[++i]);
+      if (!number || *number != std::floor(*number) || *number > kMaxGpus ||
+          !ambiguous_point(word).empty())
+        return std::nullopt;
+      numbers.push_back(static_cast<std::int64_t>(*number));
+    } else if (is_listed(word, kNodeWords)) {
+      count.counts_nodes = true;
+    } else if (is_listed(word, "gpu gpus cards")) {
+      count.counts_gpus = true;
+    } else if (is_listed(word, "plus min minimum least from")) {
+      count.bound = CountBound::kAtLeast;
+    } else if (is_listed(word, "up max maximum")) {
+      count.bound = CountBound::kAtMost;
+    } else if (!is_listed(word, "x at to of total")) {
+      return std::nullopt;
+    }
+  }
+  const bool is_product = numbers.size() == 2 && has_word(words, "x of");
+  if ((numbers.size() != 1 && !is_product) || text.starts_with('-')) return std::nullopt;
+  count.number = numbers.front();
+  if (is_product) count.gpus_per_node = numbers.back();
+  count.counts_nodes |= is_product;
+  return count;
+}
+
+}  // namespace stepcast

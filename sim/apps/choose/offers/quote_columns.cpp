@@ -1,0 +1,374 @@
+#include "sim/apps/choose/offers/quote_columns.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "sim/base/file_io.h"
+#include "sim/base/nearest_name.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text/date.h"
+#include "sim/base/text_encoding.h"
+#include "sim/scenario/gpus/gpu_names.h"
+#include "sim/scenario/spellings.h"
+
+namespace stepcast {
+namespace {
+
+/// The column names that identify the GPU column even if its cells name no known GPU, in order of
+/// precedence.
+constexpr std::string_view kGpuHeadings =
+    "topology gpu gpu_type gpu_model gpu_name accelerator cluster";
+constexpr std::string_view kGpuWords = "gpu gpus accelerator accelerators card cards graphics chip";
+constexpr std::string_view kRemarkWords =
+    "note notes remark remarks comment comments conditions details";
+constexpr std::string_view kPriceWords = "price prices pricing cost rate rates $ usd";
+/// A heading with one of these words is not a GPU rental price, even if its cells hold amounts.
+constexpr std::string_view kOtherAmountWords =
+    "storage disk egress ingress transfer traffic setup fee fees deposit discount saving tax vat "
+    "cpu vcpu ram gb gib tb tflop* token tokens electricity power support prepayment interruption*";
+/// A heading with one of these words is not a commitment length, even if its cells hold durations.
+constexpr std::string_view kOtherTimeWords =
+    "payment notice lead start end delivery increment granularity valid validity max maximum sla "
+    "warranty ready eta expires trial";
+constexpr std::string_view kHostWords =
+    "cpu cpus vcpu vcpus pcpus cores processor ram storage disk ssd nvme architecture tflops";
+
+std::string replaced_everywhere(const std::string& text, std::string_view from,
+                                std::string_view to) {
+  std::string result;
+  std::size_t begin = 0;
+  for (std::size_t at = 0; (at = text.find(from, begin)) != std::string::npos;
+       begin = at + from.size())
+    result.append(text, begin, at - begin).append(to);
+  return result.append(text, begin);
+}
+
+/// Splits a lowercased camel-case word, such as "acceleratorcount", into known keywords. Returns an
+/// empty list unless the word consists entirely of such keywords.
+QuoteWords parts_of_word(std::string_view word) {
+  constexpr std::string_view kParts =
+      "gpu gpus accelerator instance node nodes name type model count num price cost spot on "
+      "demand reserved per hour hr hourly month months monthly usd memory vram gib gb min max term "
+      "commitment";
+  for (std::size_t size = std::min<std::size_t>(word.size(), 11); size > 1; --size) {
+    if (!is_listed(word.substr(0, size), kParts)) continue;
+    QuoteWords parts = parts_of_word(word.substr(size));
+    if (parts.empty() && size < word.size()) continue;
+    parts.emplace(parts.begin(), word.substr(0, size));
+    return parts;
+  }
+  return {};
+}
+
+QuoteWords heading_words(const std::string& heading) {
+  constexpr std::size_t kLongestWord = 40;
+  QuoteWords words;
+  for (const std::string& word : quote_words(heading)) {
+    QuoteWords parts = word.size() <= kLongestWord ? parts_of_word(word) : QuoteWords{};
+    if (parts.empty()) parts = {word};
+    words.insert(words.end(), parts.begin(), parts.end());
+  }
+  return words;
+}
+
+/// Reads the table in `path` and splits each heading into words. parse_csv() strips ASCII
+/// punctuation from column names, so "$" is temporarily replaced with a full-width dollar sign to
+/// preserve it.
+QuoteSheet sheet_with_headings(const std::string& path) {
+  constexpr std::string_view kWideDollar = "\xEF\xBC\x84";
+  const std::string text = utf8_text(read_text_file(path, kMaxCsvBytes), path);
+  QuoteSheet sheet;
+  try {
+    sheet.table = parse_csv(replaced_everywhere(text, "$", kWideDollar), path);
+  } catch (const Error&) {
+    // Parse the original text, so that the error message quotes what the user wrote.
+    parse_csv(text, path);
+    throw;
+  }
+  CsvTable& table = sheet.table;
+  for (std::string& name : table.header) {
+    const std::string heading = replaced_everywhere(name, kWideDollar, "$");
+    std::string plain;
+    for (const std::string& word : split_at(heading, "_$"))
+      plain += (plain.empty() ? "" : "_") + word;
+    name = heading.starts_with('$') || table.column(plain) ? heading : plain;
+    sheet.columns.push_back({.name = name, .words = heading_words(heading)});
+  }
+  for (CsvRecord& record : table.records)
+    for (std::string& cell : record.fields) cell = replaced_everywhere(cell, kWideDollar, "$");
+  // Drop rows without values, such as the row of dashes below a Markdown table's header.
+  std::erase_if(table.records, [](const CsvRecord& record) {
+    return std::ranges::all_of(record.fields, is_blank_cell);
+  });
+  return sheet;
+}
+
+class ColumnReader {
+ public:
+  ColumnReader(const QuoteSheet& sheet, std::size_t index)
+      : table_(sheet.table), gpus_(sheet.gpus), column_(sheet.columns[index]), index_(index) {}
+
+  /// Returns the number of cells that name a GPU or a cloud's instance type.
+  std::ptrdiff_t gpu_cells() const {
+    if (has(kRemarkWords)) return 0;
+    return std::ranges::count_if(table_.records, [&](const CsvRecord& record) {
+      const std::string& cell = record.fields[index_];
+      // A plain number such as "4090" could also be a count or a size, so accept it as a GPU name
+      // only in a column with one of kGpuHeadings.
+      const bool is_number = cell.find_first_not_of("0123456789") == std::string::npos;
+      return (!is_number || is_listed(column_.name, kGpuHeadings)) &&
+             (!read_gpu_name(cell, gpus_).model.empty() || !topology_of_instance(cell).empty());
+    });
+  }
+
+  /// Throws Error(kInput) if this otherwise ignored column contains a duration. The duration may be
+  /// a minimum commitment, which must not be dropped silently.
+  void require_no_commitment() const {
+    if (has(kOtherTimeWords) || has("available availability")) return;
+    for (const CsvRecord& record : table_.records)
+      if (const QuotedTerm term = read_term(quote_words(record.fields[index_]));
+          term.hours >= 24 && term.is_readable && !term.has_unknown_words &&
+          !has_word(quote_words(record.fields[index_]), "m d w y"))
+        throw Error(
+            ErrorKind::kInput,
+            {{.file = table_.file,
+              .line = record.line,
+              .path = column_.name,
+              .message = "= \"" + record.fields[index_] +
+                         "\" may be a commitment; name the column \"term\", or remove it"}});
+  }
+
+  ColumnRole role() const {
+    if (is_price()) return ColumnRole::kPrice;
+    if (has("currency") || is_listed(column_.name, "unit units uom per *_unit *_basis unit_of_*"))
+      return ColumnRole::kPriceUnit;
+    if (has("billing billed charged") && any_cell([](const std::string& cell) {
+          const PriceUnit unit = read_price_unit(quote_words(cell));
+          return unit.basis != PriceBasis::kUnstated && unit.rest.empty();
+        }))
+      return ColumnRole::kPriceUnit;
+    if (is_term()) return ColumnRole::kTerm;
+    if (gpu_cells() > 0) return ColumnRole::kProduct;
+    if (has(kRemarkWords)) return ColumnRole::kRemark;
+    if (has("form formfactor socket interface variant")) return ColumnRole::kFormFactor;
+    if (has("vram hbm memory mem ram") && !has("bandwidth bw type speed system host cpu")) {
+      if (has("vram hbm video") || has(kGpuWords)) return ColumnRole::kGpuMemory;
+      if (!has("ram")) return ColumnRole::kSomeMemory;
+    }
+    if (has("network networking interconnect fabric infiniband ib rdma") &&
+        !has("public internet storage egress"))
+      return ColumnRole::kNetwork;
+    return role_of_count();
+  }
+
+ private:
+  bool has(std::string_view list) const { return has_word(column_.words, list); }
+
+  template <typename Test>
+  bool any_cell(const Test& test) const {
+    return std::ranges::any_of(
+        table_.records, [&](const CsvRecord& record) { return test(record.fields[index_]); });
+  }
+
+  bool is_price() const {
+    if (has(kOtherAmountWords) || has("%")) return false;
+    const PriceUnit unit = read_price_unit(column_.words);
+    const QuotedTerm term = read_term(unit.rest);
+    if (has("upfront") && unit.hours == 0) return false;
+    if (has("total subtotal amount extended value") && unit.hours == 0) return false;
+    const bool has_amounts = any_cell([&](const std::string& cell) {
+      return read_price(cell, table_.decimal_mark).amount ||
+             !foreign_currency(quote_words(cell)).empty();
+    });
+    if (has(kPriceWords) || !foreign_currency(column_.words).empty())
+      return has_amounts || (unit.rest.empty() && !has("unit"));
+    // A column without any amount is still a price column if its heading is a rental term, such as
+    // "Spot" or "3-year", and every cell withholds the price ("Contact sales").
+    if (!has_amounts)
+      return (term.hours > 0 || (has("spot reserved demand") && !has("term duration period"))) &&
+             !any_cell([&](const std::string& cell) {
+               return !read_price(cell, table_.decimal_mark).is_withheld;
+             });
+    if (any_cell([](const std::string& cell) { return cell.find('$') != std::string::npos; }))
+      return true;
+    // The cells hold plain numbers. Treat them as prices if the heading is a price unit or a rental
+    // term ("GPU/hr", "Spot", "1 year"), but not if it denotes a duration ("Term (months)").
+    if (has("hours days weeks months years") && term.hours == 0) return false;
+    if (has("term commitment contract duration") && term.hours == 0 && unit.hours == 0)
+      return false;
+    if (any_cell([](const std::string& cell) { return read_term(quote_words(cell)).hours > 0; }))
+      return false;
+    return term.term || term.hours > 0 || (unit.hours > 0 && unit.rest.empty());
+  }
+
+  bool is_term() const {
+    if (has(kOtherTimeWords) || has("price discount %") || has(kOtherAmountWords))
+      return column_.name == "price_type";
+    if (has("term terms commitment commit contract duration tenure reservation reserved lease "
+            "lock") &&
+        !has("gpus nodes size value id number date total"))
+      return !any_cell([](const std::string& cell) { return cell.find('$') != std::string::npos; });
+    if (has("spot preemptible interruptible")) return true;
+    if (is_listed(column_.name, "days weeks months years") ||
+        (has("min minimum rental") && has("hours days weeks months years period length time")))
+      return true;
+    return has("billing type plan tier provisioning pricing model option market purchase rental "
+               "period length min minimum availability offer mode") &&
+           any_cell([&](const std::string& cell) {
+             const QuotedTerm term = read_term(quote_words(cell));
+             return term.is_readable && !term.has_unknown_words &&
+                    (term.term || (!has("availability") && term.hours + term.billing_hours > 0));
+           });
+  }
+
+  ColumnRole role_of_count() const {
+    if (has(kHostWords) || has(kPriceWords) || has("hours hour memory bandwidth"))
+      return ColumnRole::kIgnored;
+    const bool has_node = has("node instance server vm machine host");
+    if (has_node && !has("count qty quantity number total") && (has("gpus") || has("size")) &&
+        any_cell([](const std::string& cell) { return read_count(cell).has_value(); }))
+      return ColumnRole::kInstanceSize;
+    if (has_node && has(kGpuWords) && has("per")) return ColumnRole::kInstanceSize;
+    if (has("gpus count qty quantity nodes servers instances accelerators cards") ||
+        (has("number num no amount") && (has(kGpuWords) || has_node)) ||
+        (has("size scale order") && has("cluster gpu min minimum reservation")))
+      return ColumnRole::kCount;
+    if (has("config configuration size") && any_cell([](const std::string& cell) {
+          return lower_case(cell).ends_with('x') && read_count(cell);
+        }))
+      return ColumnRole::kInstanceSize;
+    if (has("max maximum available") && any_cell([](const std::string& cell) {
+          const QuotedCount count = read_count(cell).value_or(QuotedCount{});
+          return count.counts_gpus || count.counts_nodes;
+        }))
+      return ColumnRole::kCount;
+    const bool has_counts = any_cell([](const std::string& cell) {
+      return read_count(cell).value_or(QuotedCount{}).number > 0;
+    });
+    return has_counts && is_listed(column_.name, "size gpu capacity minimum min")
+               ? ColumnRole::kCount
+               : ColumnRole::kIgnored;
+  }
+
+  const CsvTable& table_;
+  const GpuCatalog& gpus_;
+  const QuoteColumn& column_;
+  std::size_t index_;
+};
+
+/// Returns the index of the column that names the GPU.
+std::size_t gpu_column(const QuoteSheet& sheet) {
+  for (const std::string& heading : split_at(kGpuHeadings, " "))
+    if (const auto index = sheet.table.column(heading)) {
+      const bool has_names = std::ranges::any_of(sheet.table.records, [&](const CsvRecord& record) {
+        return !read_count(record.fields[*index]);
+      });
+      if (has_names || ColumnReader(sheet, *index).gpu_cells() > 0) return *index;
+    }
+  std::optional<std::size_t> best;
+  std::pair<std::ptrdiff_t, bool> most = {0, true};
+  for (std::size_t i = 0; i < sheet.columns.size(); ++i)
+    if (const std::pair score(ColumnReader(sheet, i).gpu_cells(),
+                              has_word(sheet.columns[i].words, kGpuWords));
+        score > most) {
+      most = score;
+      best = i;
+    }
+  if (!best) best = sheet.table.column("topology");
+  if (!best) best = sheet.table.column("gpu");
+  if (best) return *best;
+  throw Error(ErrorKind::kInput,
+              {{.file = sheet.table.file,
+                .line = sheet.table.header_line,
+                .message = "has no column \"gpu\" or \"topology\"; begin the table with a header "
+                           "such as provider,gpu,price"}});
+}
+
+/// Returns the name of the offer field to which the cells of `column` are copied unchanged, or an
+/// empty string if there is none.
+std::string field_of_column(const QuoteColumn& column, const QuoteSheet& sheet,
+                            const std::vector<std::string>& fields) {
+  if (is_listed(column.name, "topology price_per_gpu_hour term months gpus network")) return "";
+  // The offer field "years" is the service life of owned GPUs. Without a "capital" column the GPUs
+  // are rented, so a "years" column is a commitment length and is not copied.
+  if (column.name == "years" && !sheet.table.column("capital")) return "";
+  if (std::ranges::count(fields, column.name) > 0) return column.name;
+  const auto is_free = [&](const std::string& field) {
+    return !sheet.table.column(field) &&
+           std::ranges::count(sheet.columns, field, &QuoteColumn::field) == 0;
+  };
+  if (is_listed(column.name,
+                "cloud vendor supplier company seller *_provider provider_name "
+                "vendor_name supplier_name") &&
+      is_free("provider"))
+    return "provider";
+  if (is_listed(column.name, "location datacenter data_center") && is_free("region"))
+    return "region";
+  if (column.name != "date" || !is_free("valid_on")) return "";
+  const bool are_dates = std::ranges::all_of(sheet.table.records, [&](const CsvRecord& record) {
+    return parse_date(CsvCells(sheet.table, record).text("date")).has_value();
+  });
+  return are_dates ? "valid_on" : "";
+}
+
+/// Marks redundant price columns as ignored. Only the columns with the highest priority are kept:
+/// first "price_per_gpu_hour", then other USD prices, and last totals and other currencies. A USD
+/// column whose heading names a rental term is always kept.
+void ignore_secondary_prices(QuoteSheet& sheet) {
+  const auto rank = [](const QuoteColumn& column) {
+    if (column.role != ColumnRole::kPrice) return 0;
+    if (column.name == "price_per_gpu_hour") return 3;
+    return foreign_currency(column.words).empty() && !has_word(column.words, "total") ? 2 : 1;
+  };
+  const int best = rank(std::ranges::max(sheet.columns, {}, rank));
+  for (QuoteColumn& column : sheet.columns) {
+    const QuotedTerm term = read_term(read_price_unit(column.words).rest);
+    const bool has_own_term = rank(column) == 2 && (term.term || term.hours > 0);
+    if (rank(column) > 0 && rank(column) < best && !has_own_term)
+      column.role = ColumnRole::kIgnored;
+  }
+}
+
+}  // namespace
+
+QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
+                            const Library& library, const NoteListener& note) {
+  QuoteSheet sheet = sheet_with_headings(path);
+  sheet.gpus = gpu_catalog(library);
+  const std::size_t gpu = gpu_column(sheet);
+  for (std::size_t i = 0; i < sheet.columns.size(); ++i) {
+    QuoteColumn& column = sheet.columns[i];
+    column.field = field_of_column(column, sheet, fields);
+    if (i == gpu)
+      column.role = ColumnRole::kGpu;
+    else if (column.name == "price_per_gpu_hour")
+      column.role = ColumnRole::kPrice;
+    else if (column.field == "instance")
+      column.role = ColumnRole::kProduct;
+    else if (!column.field.empty())
+      column.role = ColumnRole::kField;
+    else if (!column.name.empty())
+      column.role = ColumnReader(sheet, i).role();
+  }
+  ignore_secondary_prices(sheet);
+  const bool has_terms =
+      std::ranges::count(sheet.columns, ColumnRole::kTerm, &QuoteColumn::role) > 0;
+  for (std::size_t i = 0; i < sheet.columns.size(); ++i) {
+    const QuoteColumn& column = sheet.columns[i];
+    if (column.role == ColumnRole::kIgnored && !has_terms)
+      ColumnReader(sheet, i).require_no_commitment();
+    const bool is_ignored =
+        column.role == ColumnRole::kIgnored || column.role == ColumnRole::kRemark;
+    const bool describes_host =
+        has_word(column.words, kHostWords) && !has_word(column.words, kPriceWords);
+    if (!is_ignored || column.name.empty() || describes_host) continue;
+    const std::optional<std::string> meant = nearest_name(column.name, fields);
+    note(warning_note("ignored_column",
+                      path + ": column \"" + column.name + "\" is ignored" +
+                          (meant ? ", did you mean \"" + *meant + "\"?" : ""),
+                      {{"file", path}, {"column", column.name}}));
+  }
+  return sheet;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,295 @@
+#include "sim/apps/choose/offers/quote_rows.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/text/file_extension.h"
+#include "sim/base/text_encoding.h"
+#include "sim/scenario/gpus/gpu_names.h"
+#include "sim/scenario/spellings.h"
+
+namespace stepcast {
+namespace {
+
+/// Words that identify a real accelerator. An unknown GPU name that contains one is treated as an
+/// unsupported model, and its row is skipped instead of being reported as a typo.
+constexpr std::string_view kAcceleratorWords =
+    "nvidia amd intel tesla geforce quadro radeon instinct rtx* gtx* ada gaudi* tpu* trainium* "
+    "mi2* mi3* l40 l20 a2 a16 a30 a2000 a4000 a4500 a5000 p4 p40 p100 v100s k80 b100 cpu";
+
+std::optional<Topology> topology_if_known(const std::string& name, const Library& library) {
+  try {
+    return load_topology(name, library);
+  } catch (const Error&) {
+    return std::nullopt;  // require_topology_of() reports the error later.
+  }
+}
+
+/// Parses a memory size such as "80", "80 GB HBM3" or "4x 48 GB", and returns it in GB (48 for the
+/// last example). Returns 0 if `text` contains no size.
+double gigabytes_in(const std::string& text) {
+  const QuoteWords words = quote_words(text);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string unit = i + 1 < words.size() ? words[i + 1] : "gb";
+    const ParsedNumber number = parse_table_number(words[i], DecimalMark::kPoint);
+    if (number.bad != BadNumber::kNone) continue;
+    if (is_listed(unit, "g gb gib")) return number.value;
+    if (is_listed(unit, "tb tib")) return number.value * 1000;
+    if (is_listed(unit, "mb mib")) return number.value / 1024;
+  }
+  return 0;
+}
+
+/// Completes `name` with the GPU's form factor and memory size from the row's other columns.
+/// Returns the text of the form-factor and memory cells that were used, for error messages.
+std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
+  std::string stated;
+  for (const QuoteCell& cell : row.cells(ColumnRole::kFormFactor))
+    if (const std::string form = read_gpu_name(cell.text, row.known_gpus()).form;
+        name.form.empty() && !form.empty()) {
+      name.form = form;
+      stated += ", " + cell.text;
+    }
+  for (const QuoteCell& cell : row.cells(ColumnRole::kProduct))
+    if (const DescribedGpu other = read_gpu_name(cell.text, row.known_gpus());
+        other.model == name.model) {
+      if (name.form.empty()) name.form = other.form;
+      if (name.memory.empty() && !other.has_unknown_words) name.memory = other.memory;
+    }
+  for (const ColumnRole role : {ColumnRole::kGpuMemory, ColumnRole::kSomeMemory})
+    for (const QuoteCell& cell : row.cells(role)) {
+      const double size = gigabytes_in(cell.text);
+      const bool is_of_gpu =
+          role == ColumnRole::kGpuMemory ||
+          !cluster_of(
+               {.model = name.model, .form = "", .memory = {size}, .variants = name.variants})
+               .empty();
+      if (size == 0 || !is_of_gpu) continue;
+      name.memory.push_back(size);
+      stated += ", " + cell.text;
+    }
+  return stated;
+}
+
+/// Returns the first positive number in the row's instance-size or count columns, or 0. The caller
+/// treats it as a GPU count, because a price list may give the total memory of that many GPUs.
+std::int64_t gpus_beside(const QuoteRow& row) {
+  for (const ColumnRole role : {ColumnRole::kInstanceSize, ColumnRole::kCount})
+    for (const QuoteCell& cell : row.cells(role))
+      if (const auto count = read_count(cell.text); count && count->number > 0)
+        return count->number;
+  return 0;
+}
+
+/// Finds the built-in cluster for the GPU `name`, and makes `gpu.topology` refer to it. If there is
+/// none, stores the reason in `gpu.missing`.
+void find_cluster(DescribedGpu name, const QuoteRow& row, const Library& library, QuotedGpu& gpu) {
+  gpu.count = name.count;
+  gpu.is_machine = name.is_machine;
+  const std::string stated = complete_gpu_name(name, row);
+  if (name.count == 0) name.count = gpus_beside(row);
+  require_matching_cluster(name, library);
+  const std::string cluster = cluster_of(name), variants = variants_of(name);
+  if (cluster.empty())
+    gpu.missing = "\"" + gpu.cell.text + stated + "\" is not a shipped GPU" +
+                  (variants.empty() ? "" : " (this model is shipped as " + variants + ")");
+  else if (gpu.count > 0 || library_name(gpu.label, library, &Library::topology_file) != cluster)
+    gpu.topology = cluster;
+}
+
+QuotedCount count_in(const QuoteRow& row, const QuoteCell& cell) {
+  const std::optional<QuotedCount> count = read_count(cell.text);
+  if (!count)
+    throw row.error(cell,
+                    "is not one size; write it as in \"64\", \"8 nodes\" or \"up to 512\", with a "
+                    "row for each size");
+  return *count;
+}
+
+/// Parses the rental term in `cell`. The column heading may supply the time unit, as in "Term
+/// (months)", or the term itself, as in a yes/no column named "Spot".
+QuotedTerm term_in(const QuoteRow& row, const QuoteCell& cell) {
+  const QuoteColumn& column = *cell.column;
+  const bool is_flag = has_word(column.words, "spot preemptible interruptible");
+  if (is_flag && is_listed(lower_case(cell.text), "yes y true 1")) return {.term = Term::kSpot};
+  if (is_blank_cell(cell.text) || is_listed(lower_case(cell.text), "false n")) return {};
+  double unit = is_listed(column.name, "commitment contract") ? kHoursPerQuotedMonth : 0;
+  for (const std::string& word : column.words)
+    if (word != "min" && hours_in_unit(word) >= 1) unit = hours_in_unit(word);
+  const QuotedTerm term = read_term(quote_words(cell.text), unit);
+  // Tolerate unknown words such as "dedicated" next to a recognized term. Reject qualifiers that
+  // change its meaning, as in "12 months or less".
+  const bool is_qualified =
+      has_word(quote_words(cell.text), "or up max maximum under less not except after negotiable");
+  if (!term.is_readable || cell.text.starts_with('-') ||
+      (term.has_unknown_words && (is_qualified || (!term.term && term.hours == 0))))
+    throw row.error(cell,
+                    "is not one term; write it as in \"on demand\", \"spot\", \"6 months\" or "
+                    "\"1 year\"");
+  return term;
+}
+
+}  // namespace
+
+std::vector<QuoteCell> QuoteRow::cells(ColumnRole role) const {
+  std::vector<QuoteCell> found;
+  for (std::size_t i = 0; i < sheet_->columns.size(); ++i)
+    if (sheet_->columns[i].role == role && !record_->fields[i].empty())
+      found.push_back({&sheet_->columns[i], record_->fields[i]});
+  return found;
+}
+
+std::string QuoteRow::field(const std::string& name) const {
+  for (std::size_t i = 0; i < sheet_->columns.size(); ++i)
+    if (sheet_->columns[i].field == name) return record_->fields[i];
+  return "";
+}
+
+Error QuoteRow::error(const QuoteCell& cell, const std::string& rule) const {
+  return {ErrorKind::kInput,
+          {{.file = sheet_->table.file,
+            .line = record_->line,
+            .path = cell.column->name,
+            .message = "= \"" + cell.text + "\" " + rule}}};
+}
+
+QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
+  const std::vector<QuoteCell> cells = row.cells(ColumnRole::kGpu);
+  if (cells.empty()) return {};
+  QuotedGpu gpu{.cell = cells.front()};
+  const std::string& text = gpu.cell.text;
+  const bool has_vendor = is_listed(lower_case(text.substr(0, text.find(' '))), "nvidia amd");
+  gpu.topology = gpu.label = has_vendor ? text.substr(text.find(' ') + 1) : text;
+  if (has_extension(text, ".json") || (is_path(text) && text.find(' ') == std::string::npos))
+    return gpu;
+  const DescribedGpu name = read_gpu_name(text, row.known_gpus());
+  std::error_code failed;
+  const bool is_cluster = std::filesystem::exists(library.topology_file(text), failed) ||
+                          (name.has_unknown_words && topology_if_known(gpu.label, library));
+  if (!is_cluster && !name.model.empty())
+    find_cluster(name, row, library, gpu);
+  else if (!is_cluster && has_word(split_at(lower_case(text), " -_,()"), kAcceleratorWords))
+    gpu.missing = "\"" + text + "\" is not a shipped GPU";
+  if (!gpu.missing.empty()) {
+    gpu.missing += "; to compare it, name a topology file in its place";
+  } else if (const auto topology = topology_if_known(gpu.topology, library)) {
+    gpu.node_gpus = topology->node.gpus;
+    gpu.list_price = topology->price_per_gpu_hour.value();
+    gpu.is_machine |= !topology_of_instance(text).empty();
+    if (!is_cluster && name.has_unknown_words) gpu.reading = topology->device.name;
+  }
+  return gpu;
+}
+
+QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
+  const bool names_cluster =
+      gpu.count > kMaxInstanceGpus || (gpu.count > 8 && gpu.count > gpu.node_gpus);
+  QuotedSize size{.instance_gpus = names_cluster ? 0 : gpu.count};
+  for (const QuoteCell& cell : row.cells(ColumnRole::kInstanceSize)) {
+    const std::int64_t gpus = count_in(row, cell).number;
+    if (size.instance_gpus > 0 && gpus > 0 && gpus != size.instance_gpus)
+      throw row.error(cell, "contradicts \"" + gpu.cell.text + "\"; correct one of them");
+    if (gpus > 0) size.instance_gpus = gpus;
+  }
+  for (const QuoteCell& cell : row.cells(ColumnRole::kCount)) {
+    QuotedCount count = count_in(row, cell);
+    if (count.number == 0) continue;
+    const QuoteWords& heading = cell.column->words;
+    count.counts_nodes |= !count.counts_gpus && !has_word(heading, "gpu gpus") &&
+                          has_word(heading, "node* server* instance* machine*");
+    count.counts_gpus =
+        !count.counts_nodes && (count.counts_gpus || has_word(heading, "gpu* accelerator* card*"));
+    if (has_word(heading, "min minimum")) count.bound = CountBound::kAtLeast;
+    if (has_word(heading, "max maximum available")) count.bound = CountBound::kAtMost;
+    if (count.gpus_per_node > 0) size.instance_gpus = count.gpus_per_node;
+    if (size.count.number == 0) {
+      size.count = count;
+      size.cell = cell;
+      continue;
+    }
+    if (size.count.bound == CountBound::kAtLeast && count.bound == CountBound::kAtMost) {
+      size.least = std::exchange(size.count, count);
+      size.cell = cell;
+      continue;
+    }
+    // An earlier cell of this row already gave a cluster size. Two sizes are valid only if one is a
+    // number of nodes and the other a number of GPUs, either per node or in total.
+    if (count.counts_gpus == size.count.counts_gpus)
+      throw row.error(cell,
+                      "is a second size beside " + size.cell.column->name +
+                          "; keep one, and name it gpus (all are paid) or max_gpus (a limit)");
+    const std::int64_t gpus = (count.counts_gpus ? count : size.count).number;
+    if (!count.counts_gpus) {
+      size.count = count;
+      size.cell = cell;
+    }
+    size.count.counts_nodes = true;
+    if (size.instance_gpus == 0 && gpus > gpu.node_gpus && gpus % size.count.number != 0)
+      throw row.error(cell, "does not give each node the same number of GPUs; correct the sizes");
+    if (size.instance_gpus == 0)
+      size.instance_gpus = gpus > gpu.node_gpus ? gpus / size.count.number : gpus;
+  }
+  if (names_cluster && size.count.number == 0) {
+    size.count = {.number = gpu.count, .counts_gpus = true};
+    size.cell = gpu.cell;
+  }
+  return size;
+}
+
+RowTerm term_of_row(const QuoteRow& row) {
+  RowTerm all;
+  for (const QuoteCell& cell : row.cells(ColumnRole::kTerm)) {
+    const QuotedTerm term = term_in(row, cell);
+    QuotedTerm& known = all.quoted;
+    const bool are_reservations = known.term >= Term::kReserved && term.term >= Term::kReserved;
+    if ((known.hours > 0 && term.hours > 0 && known.hours != term.hours) ||
+        (known.term && term.term && known.term != term.term && !are_reservations))
+      throw row.error(cell, "contradicts \"" + all.cell.text + "\"; correct one of them");
+    if (all.cell.column == nullptr || term.hours > 0 || (term.term && known.hours == 0))
+      all.cell = cell;
+    known.term = std::max(known.term, term.term);
+    known.hours = std::max(known.hours, term.hours);
+    known.billing_hours = std::max(known.billing_hours, term.billing_hours);
+  }
+  if (all.quoted.hours > 0 || all.quoted.term.value_or(Term::kReserved) != Term::kReserved)
+    return all;
+  for (const ColumnRole role : {ColumnRole::kRemark, ColumnRole::kProduct, ColumnRole::kGpu})
+    for (const QuoteCell& cell : row.cells(role))
+      for (const std::string& clause : split_at(cell.text, ",;()")) {
+        // Parse only the clause's first duration, such as "6 months". Other numbers in the clause
+        // may be part of a GPU's name.
+        QuoteWords words = quote_words(clause);
+        const bool commits = has_word(words, "commit* reserv* contract term min minimum");
+        const auto length = std::ranges::adjacent_find(words, [](const auto& a, const auto& b) {
+          return read_term({a, b}).hours >= 24;
+        });
+        if (commits && length != words.end()) return {read_term({length[0], length[1]}), cell};
+        if (role != ColumnRole::kRemark && has_word(words, "spot preemptible interruptible"))
+          return {{.term = Term::kSpot}, cell};
+      }
+  return all;
+}
+
+std::string network_of_row(const QuoteRow& row) {
+  std::string network;
+  for (const QuoteCell& cell : row.cells(ColumnRole::kNetwork)) {
+    if (is_blank_cell(cell.text)) continue;
+    // If the cell is a plain number, take its unit from the heading, as in "InfiniBand (Gbps)".
+    std::string text = cell.text;
+    const QuoteWords& heading = cell.column->words;
+    if (text.find_first_not_of("0123456789.,") == std::string::npos) {
+      if (has_word(heading, "gbps gbit gb"))
+        text += " Gb/s";
+      else if (has_word(heading, "tbps"))
+        text += " Tb/s";
+    }
+    if (has_word(heading, "infiniband ib"))
+      text = lower_case(text) == "yes" ? "InfiniBand" : text + " InfiniBand";
+    network += (network.empty() ? "" : "; ") + text;
+  }
+  return network;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,272 @@
+#include "sim/apps/choose/offers/run_pricing.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "sim/apps/choose/offers/rental.h"
+#include "sim/apps/choose/search/support.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/plain_text.h"
+#include "sim/predict/result/run_step.h"
+#include "sim/report/evidence_report.h"
+
+namespace stepcast {
+namespace {
+
+// The z-scores of the 75th and 90th percentiles of a normal distribution.
+constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;
+
+/// Returns the largest z-score for which `holds(z)` is true. The predicate must be monotonic: true
+/// up to some z-score and false above it.
+template <typename Holds>
+double last_score(const Holds& holds) {
+  // Search the z-scores from -6 to 6, which correspond to probabilities from 1e-9 to 1 - 1e-9. The
+  // result is accurate to 3e-9.
+  constexpr double kMaxScore = 6;
+  constexpr int kBisections = 32;
+  double low = -kMaxScore, high = kMaxScore;
+  for (int i = 0; i < kBisections; ++i) {
+    const double middle = (low + high) / 2;
+    if (holds(middle))
+      low = middle;
+    else
+      high = middle;
+  }
+  return low;
+}
+
+double score_of(double probability) {
+  return last_score([&](double score) { return normal_below(score) <= probability; });
+}
+
+double days_of(const Bill& bill) { return bill.run.time / Seconds(86400); }
+
+double objective_of(const OfferComparison& comparison, Dollars money, const Bill& bill) {
+  return comparison.limits.ranks_by_time() ? money.value() * bill.run.time.value()
+                                           : with_days(comparison, money, bill).value();
+}
+
+/// The probability distribution of a training run's duration and cost. It combines the uncertainty
+/// of the predicted step time, given by its percentiles, with a Poisson-distributed number of
+/// failures.
+class BillOdds {
+ public:
+  BillOdds(const OfferComparison& comparison, const Offer& offer, const ClusterAnswer& answer,
+           std::int64_t gpus, Seconds step)
+      : comparison_(comparison),
+        offer_(offer),
+        topology_(answer.scenario->topology),
+        report_(*answer.best->report),
+        step_(run_step(*answer.scenario, report_)),
+        run_(as_rented(comparison.run, *report_.facts, gpus)),
+        data_(run_data(run_.kept, report_.facts->checkpoint_bytes)) {
+    const double growth = static_cast<double>(gpus) / static_cast<double>(answer.num_gpus);
+    step_.time = step;
+    step_.nodes *= growth;
+    if (offer.ownership && is_owned(topology_))
+      step_.power +=
+          unstated_network_power(topology_, count_switchgear(topology_, answer.num_gpus));
+    step_.power = step_.power * growth;
+    step_.rent_per_gpu_hour = step_.network_price = DollarsPerHour{};
+    expected_ = slowed_by(1);
+  }
+
+  PricedPlan priced() const {
+    PricedPlan plan{.bill = expected_,
+                    .low = at(score_of(comparison_.limits.low_probability())),
+                    .high = at(score_of(comparison_.limits.high_probability()))};
+    plan.lacks_utilization = offer_.ownership && !offer_.share_in_use;
+    plan.lateness = lateness_of(plan.high);
+    plan.overspending = overspending_of(plan.high);
+    if (offer_.max_hours > 0)
+      plan.lateness =
+          std::max(plan.lateness, expected_.run.time / Seconds(3600 * offer_.max_hours));
+    const Bill pessimistic = at(few_runs_on_gpu(report_) ? kUpperDecile : kUpperQuartile);
+    const double ratio = pessimistic.money / expected_.money;
+    if (ratio > 1 && std::isfinite(ratio)) plan.speed_uncertainty = natural_log(ratio);
+    return plan;
+  }
+
+  double chance() const {
+    if (!comparison_.limits.any()) return 1;
+    return normal_below(last_score([&](double score) {
+      const Bill bill = at(score);
+      return lateness_of(bill) <= 1 && overspending_of(bill) <= 1;
+    }));
+  }
+
+ private:
+  Bill slowed_by(double factor) const {
+    RunStep step = step_;
+    step.time = step.time * factor;
+    return bill_of(offer_, run_, step, topology_.electricity_price,
+                   topology_.power_usage_effectiveness, data_);
+  }
+
+  /// Returns the relative standard deviation of the run's duration that is due to failures. A
+  /// Poisson count with mean n has a relative standard deviation of 1 / sqrt(n), and so does the
+  /// time lost to failures.
+  double failure_sigma() const {
+    const WholeRun& run = expected_.run;
+    const double failures = run.time / run.between_failures;
+    if (!run.ends || failures == 0) return 0;
+    // Clamp the expected number of failures to at least 0.1. Below that, over 90 % of runs have no
+    // failure, and the normal approximation would widen the interval because of an event too rare
+    // to fall inside it.
+    constexpr double kMinFailures = 0.1;
+    return (run.repeated + run.restarts) / run.time / std::sqrt(std::max(failures, kMinFailures));
+  }
+
+  /// Returns the run's duration and cost at the percentile that corresponds to the z-score `score`.
+  Bill at(double score) const {
+    const double sigma = report_.relative_sigma, failures = failure_sigma();
+    const double widening = std::sqrt(sigma * sigma + failures * failures) - sigma;
+    return slowed_by(report_.step_time_at(score) / report_.expected_step_time *
+                     exponential(widening * score));
+  }
+
+  double lateness_of(const Bill& bill) const {
+    return comparison_.limits.deadline ? bill.run.time / *comparison_.limits.deadline : 0;
+  }
+  double overspending_of(const Bill& bill) const {
+    return comparison_.limits.budget ? bill.spent / *comparison_.limits.budget : 0;
+  }
+
+  const OfferComparison& comparison_;
+  const Offer& offer_;
+  const Topology& topology_;
+  const Report& report_;
+  RunStep step_;
+  RunSettings run_;
+  RunData data_;
+  Bill expected_;
+};
+
+}  // namespace
+
+std::optional<std::int64_t> few_runs_on_gpu(const Report& report) {
+  constexpr std::int64_t kEnoughRuns = 10;  ///< a heuristic threshold for "few" measured runs
+  const auto is_on_gpu = [&](const Observation& run) {
+    return run.time_ratio > 0 && run.regime.gpu == report.regime.gpu;
+  };
+  const auto& nearest = report.evidence.nearest;
+  if (report.regime.is_calibrated || (report.evidence.nearest_is_own && is_on_gpu(*nearest)))
+    return std::nullopt;
+  const std::int64_t runs = std::ranges::count_if(shipped_runs(), is_on_gpu);
+  return runs < kEnoughRuns ? std::optional(runs) : std::nullopt;
+}
+
+std::string evidence_gap(const Report& report) {
+  if (!is_supported(report))
+    return report.evidence.has_near_run() ? "it is near a limit (" + close_limit_text(report) + ")"
+                                          : "no measured run is near it";
+  const std::optional<std::int64_t> runs = few_runs_on_gpu(report);
+  if (runs == 0) return "stepcast knows no measured run on this GPU";
+  return runs ? "stepcast knows only " + counted(*runs, "measured run") + " on this GPU" : "";
+}
+
+Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill) {
+  const Dollars usual = std::max(kLeastValuePerDay, money * kValuePerDayShare);
+  return money + comparison.value_per_day.value_or(usual) * days_of(bill);
+}
+
+Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill) {
+  const double days = days_of(bill);
+  if (comparison.value_per_day) return score - *comparison.value_per_day * days;
+  return std::min(score - kLeastValuePerDay * days, score / (1 + kValuePerDayShare * days));
+}
+
+Dollars budget_for(const PricedPlan& plan) {
+  return plan.bill.money * (plan.speed_uncertainty > 0 ? exponential(plan.speed_uncertainty) : 1);
+}
+
+double expected_objective(const OfferComparison& comparison, const PricedPlan& plan) {
+  return objective_of(comparison, plan.bill.money, plan.bill);
+}
+
+double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan) {
+  return objective_of(comparison, budget_for(plan), plan.bill);
+}
+
+RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan) {
+  if (!plan.refused.empty()) return {};
+  RankingKey key{.lateness = 1,
+                 .lacks_utilization = plan.lacks_utilization,
+                 .objective = cautious_objective(comparison, plan),
+                 .seconds = plan.bill.run.time.value()};
+  // Runs that miss the deadline are ranked by duration * cost^kCostExponent. A run that costs twice
+  // as much therefore wins only if it is at least 2^0.2 = 1.15 (kClearSpeedup) times as fast.
+  constexpr double kCostExponent = 0.2;
+  if (plan.lateness > 1)
+    key.lateness +=
+        plan.lateness * exponential(kCostExponent * natural_log(1 + plan.bill.money.value()));
+  // When ranking choices that exceed the budget, add the cost of waiting for the run to finish.
+  // Otherwise the choice with the fewest GPUs would rank first, even if it takes years.
+  if (plan.overspending > 1)
+    key.overspending =
+        with_days(comparison, plan.high.spent, plan.bill) / *comparison.limits.budget;
+  return key;
+}
+
+PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
+                       const ClusterAnswer& answer, std::int64_t gpus, Seconds step) {
+  return BillOdds(comparison, offer, answer, gpus, step).priced();
+}
+
+Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
+                      const ClusterAnswer& answer) {
+  Offer terms = comparison.offers[offer];
+  if (answer.scenario && !terms.ownership)
+    terms.rented_in = billing_unit(terms, answer.scenario->topology, answer.num_gpus);
+  return terms;
+}
+
+OfferComparison without_limits(OfferComparison comparison) {
+  comparison.limits = {};
+  return comparison;
+}
+
+PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer) {
+  const ClusterAnswer& cluster = comparison.answers[answer];
+  const Offer terms = offer_as_billed(comparison, offer, cluster);
+  PricedPlan plan;
+  if (!terms.has_price()) {
+    plan.refused =
+        "its topology has no price_per_gpu_hour; to compare it, give a price with --offers";
+  } else if (!cluster.best) {
+    plan.refused = cluster.refused;
+  } else {
+    const BillOdds odds(comparison, terms, cluster, cluster.num_gpus,
+                        cluster.best->expected_step_time);
+    plan = odds.priced();
+    plan.chance = odds.chance();
+    plan.refused = refusal(terms, plan.bill);
+  }
+  plan.offer = offer;
+  plan.answer = answer;
+  return plan;
+}
+
+std::optional<Purchase> purchase_instead_of(const OfferComparison& comparison,
+                                            const PricedPlan& plan) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Topology& topology = answer.scenario->topology;
+  if (plan.bill.owned || topology.price_facts.node_purchase == Dollars(0)) return std::nullopt;
+  const Report& report = *answer.best->report;
+  Ownership terms = kUsualOwnership;
+  terms.capital = topology.price_facts.node_purchase;
+  terms.gpus_per_node = static_cast<double>(topology.node.installed_gpus());
+  terms.power_per_gpu =
+      report.average_power / static_cast<double>(answer.num_gpus + report.idle_gpus);
+  terms.electricity_price = topology.electricity_price;
+  const OwnedHour hour = owned_hour(terms);
+  const std::int64_t nodes = report.num_nodes + comparison.run.spare_nodes;
+  return Purchase{.nodes = nodes,
+                  .capital = terms.capital * static_cast<double>(nodes),
+                  .price = hour.all(),
+                  .pays_above = plan.bill.price > hour.energy
+                                    ? hour.pays_above(plan.bill.price)
+                                    : std::numeric_limits<double>::infinity()};
+}
+
+}  // namespace stepcast

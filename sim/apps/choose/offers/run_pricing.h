@@ -1,0 +1,110 @@
+// Converts a predicted step time into the duration and cost of a run under a GPU price offer. Also
+// computes their ranges, and the probability of meeting a deadline and a budget.
+//
+// Duration and cost never fall as the step gets longer, so a percentile of the cost is the cost at
+// that percentile of the step time. For a standard normal score z, the step time used for pricing
+// is
+//
+//   step(z) * exp(z (sqrt(s^2 + f^2) - s))
+//
+// step(z) is the predicted step time at score z, and s is its relative standard deviation. f is the
+// relative standard deviation of the duration due to the random number of failures. Prediction
+// error and failures are independent, so their variances add. The probability of meeting the
+// deadline and the budget is the normal CDF of the largest z that meets both.
+#pragma once
+
+#include <limits>
+#include <optional>
+
+#include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/report/owned_cost.h"
+
+namespace stepcast {
+
+/// The sort key of a choice (an offer with a GPU count and a plan); smaller is better. Choices are
+/// compared by how far they miss the deadline, then by how far they exceed the budget, and then by
+/// their objective. The default key sorts last and represents a choice without a plan.
+struct RankingKey {
+  /// 1 if the deadline is met. Otherwise it grows with the duration and, weakly, with the cost.
+  double lateness = std::numeric_limits<double>::infinity();
+  /// 1 if the budget is met. Otherwise (cost + cost of waiting) / budget; see with_days().
+  double overspending = 1;
+  /// Whether the offer is a purchase for which the user gave no utilization. Such an offer ranks
+  /// after others that meet the deadline and budget equally well.
+  bool lacks_utilization = false;
+  double objective = 0;  ///< the value to minimize, from cautious_objective()
+  /// The run's duration, which breaks ties when a minimum commitment makes the costs equal.
+  double seconds = 0;
+  auto operator<=>(const RankingKey&) const = default;
+};
+RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan);
+
+/// By default, each day of waiting for a run to finish is valued at the larger of kLeastValuePerDay
+/// (1 USD an hour) and kValuePerDayShare times the run's cost. Both are small on purpose, so that
+/// they only break near-ties in cost. The deadline is the main limit on the duration.
+inline constexpr Dollars kLeastValuePerDay(24);
+inline constexpr double kValuePerDayShare = 0.001;
+
+/// Returns `money` plus the cost of waiting, which is the run's duration in days times the dollar
+/// value of a day.
+Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill);
+/// Returns `score` minus the cost of waiting, which is the run's duration in days times the dollar
+/// value of a day.
+Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
+
+/// Returns the expected cost plus a safety margin for the uncertainty of the predicted speed.
+Dollars budget_for(const PricedPlan& plan);
+
+/// Returns the value to minimize: the expected cost in USD plus the cost of waiting. With a budget
+/// but no stated deadline, it is the expected cost times the duration in seconds.
+double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
+
+/// Returns the value by which cluster choices are ranked; lower is better. It equals
+/// expected_objective(), except that the cost includes a safety margin for the uncertainty of the
+/// predicted speed.
+double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
+
+/// Returns the number of measured runs on the GPU type of `report` if there are too few to validate
+/// the prediction. Returns nullopt if there are enough, or if the user has calibrated or measured
+/// this GPU.
+std::optional<std::int64_t> few_runs_on_gpu(const Report& report);
+
+/// Returns a phrase that explains why the prediction is not backed by measured runs, such as "no
+/// measured run is near it". Returns "" if the prediction is backed by them.
+std::string evidence_gap(const Report& report);
+
+/// Returns a copy of `comparison` without a deadline or budget, so that priced_plan() gives 90 %
+/// prediction intervals. With a deadline or budget, the upper end of each interval is the quantile
+/// RunLimits::confidence instead.
+OfferComparison without_limits(OfferComparison comparison);
+
+/// Returns a copy of `comparison.offers[offer]`. For a rental, sets the copy's billing unit
+/// (`rented_in`) for the cluster and GPU count of `answer`. GPUs are billed in multiples of that
+/// unit.
+Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
+                      const ClusterAnswer& answer);
+
+/// Returns the duration and cost of the run with the plan of `comparison.answers[answer]`, on the
+/// terms of `comparison.offers[offer]`.
+PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
+
+/// Prices the training run of the search result `answer` as if it used `gpus` GPUs and had the step
+/// time `step`. `answer` must have a plan. The fields `chance`, `offer` and `answer` of the
+/// returned PricedPlan are not set.
+PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
+                       const ClusterAnswer& answer, std::int64_t gpus, Seconds step);
+
+/// The cost of buying a run's nodes instead of renting them, under the default financial terms
+/// (kUsualOwnership).
+struct Purchase {
+  std::int64_t nodes = 0;
+  Dollars capital;
+  DollarsPerHour price;   ///< the hourly cost of one GPU at 100 % utilization
+  double pays_above = 0;  ///< the utilization above which buying is cheaper than renting
+};
+/// Returns the cost of buying the nodes that `plan` would rent. Returns nothing if `plan` already
+/// buys its nodes, or if its topology has no purchase price.
+std::optional<Purchase> purchase_instead_of(const OfferComparison& comparison,
+                                            const PricedPlan& plan);
+
+}  // namespace stepcast

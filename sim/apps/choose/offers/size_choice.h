@@ -1,0 +1,36 @@
+// Finds the best GPU count of every offer. Each cluster is searched independently, so no result
+// depends on how many CPU cores run the searches.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/base/json_document.h"
+
+namespace stepcast {
+
+class SizeChoice {
+ public:
+  /// Keeps references to its arguments.
+  SizeChoice(const Library& library, SharedPasses& shared) : library_(library), shared_(shared) {}
+
+  /// Finds the best GPU count and plan for every offer of `question`, and stores them in
+  /// `comparison.plans`. `comparison` must contain the same offers and no plans yet.
+  void add_best(const OfferQuestion& question, OfferComparison& comparison);
+
+  /// Searches plans for the GPU counts just below and just above that of the best choice, and adds
+  /// them to `comparison.plans`. Repeats as long as a neighboring count becomes the new best
+  /// choice. Does not sort `comparison.plans`.
+  void add_neighbors(const OfferQuestion& question, OfferComparison& comparison);
+
+ private:
+  const Library& library_;
+  SharedPasses& shared_;
+  /// The results of the plan searches that add_best() ran, keyed by topology and GPU count.
+  std::map<std::pair<std::string, std::int64_t>, JsonValue> searched_;
+};
+
+}  // namespace stepcast

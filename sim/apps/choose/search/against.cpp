@@ -1,0 +1,273 @@
+#include "sim/apps/choose/search/against.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <limits>
+#include <utility>
+
+#include "sim/apps/choose/search/plan_pattern.h"
+#include "sim/apps/choose/search/rates.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/text_wrap.h"
+#include "sim/plan/plan_summary.h"
+#include "sim/scenario/rank_placement.h"
+#include "sim/scenario/references.h"
+#include "sim/stepcast.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+constexpr double kTokens = 1e12;
+// The root finder's tolerance, on both ln(factor) and ln(time ratio).
+constexpr double kNear = 1e-4;
+
+/// One of the two compared scenarios, with its programs and prediction. time() and time_with()
+/// return the expected time to train on kTokens tokens.
+struct Side {
+  const Scenario& scenario;
+  Job job;
+  Report report;
+
+  explicit Side(const Scenario& of)
+      : scenario(of), job(build_timed_programs(of)), report(predict(of, job, {}).report) {}
+
+  double steps() const { return kTokens / report.facts->tokens; }
+  Seconds time() const { return report.expected_step_time * steps(); }
+  Seconds time_with(const Rate& rate, double factor) const {
+    return report.expected_time_of(step_with(scenario, job, rate, factor)) * steps();
+  }
+};
+
+bool is_shared(Unknown of, const Scenario& a, const Scenario& b) {
+  if (of == Unknown::kNode || of == Unknown::kNetwork) return a.topology.name == b.topology.name;
+  return a.stack.name == b.stack.name &&
+         (of == Unknown::kCpu || a.topology.device.name == b.topology.device.name);
+}
+
+/// Evaluates the gap between two scenarios, ln(slower scenario's time / faster scenario's time),
+/// after scaling one speed parameter (`rate`) by a factor. The gap is zero at the break-even
+/// factor.
+class Gap {
+ public:
+  Gap(const Side& slower, const Side& faster, Seconds faster_time, const Rate& rate)
+      : slower_(slower),
+        faster_(faster),
+        faster_time_(faster_time),
+        rate_(rate),
+        shared_(is_shared(rate.of, slower.scenario, faster.scenario)) {}
+
+  bool is_shared_by_both() const { return shared_; }
+
+  double at(double factor) const {
+    const Seconds other = shared_ ? faster_.time_with(rate_, factor) : faster_time_;
+    return natural_log(slower_.time_with(rate_, factor) / other);
+  }
+
+ private:
+  const Side& slower_;
+  const Side& faster_;
+  Seconds faster_time_;
+  const Rate& rate_;
+  bool shared_;
+};
+
+/// Finds the root of `gap`, and returns it as ln(factor). `inner` and `outer` are values of
+/// ln(factor) that bracket the root, and `gap_inner` and `gap_outer` are the gaps there. The gap is
+/// nearly linear in ln(factor), so this uses regula falsi. Every third iteration bisects, in case
+/// regula falsi stalls.
+double closed_between(const Gap& gap, double inner, double gap_inner, double outer,
+                      double gap_outer) {
+  for (int step = 0; step < 30; ++step) {
+    const double straight = inner + (outer - inner) * gap_inner / (gap_inner - gap_outer);
+    const double middle = step % 3 == 2 ? (inner + outer) / 2 : straight;
+    const double there = gap.at(exponential(middle));
+    if (std::abs(there) < kNear || std::abs(outer - inner) < kNear) return middle;
+    (there > 0 ? inner : outer) = middle;
+    (there > 0 ? gap_inner : gap_outer) = there;
+  }
+  return inner;
+}
+
+/// Returns the factor on a speed parameter at which both scenarios take equally long. Searches
+/// outwards from 1, between 1/8 and 8, and returns the nearest such factor, if any.
+std::optional<double> turning_point(const Gap& gap, double gap_now) {
+  if (gap_now == 0) return 1;
+  constexpr std::array<double, 3> kFactors = {2, 4, 8};
+  struct Side {
+    double sign, last, gap;
+  };
+  std::array<Side, 2> sides{{{1, 0, gap_now}, {-1, 0, gap_now}}};
+  for (const double factor : kFactors) {
+    std::optional<double> nearest;
+    for (Side& side : sides) {
+      const double here = side.sign * natural_log(factor);
+      const double there = gap.at(exponential(here));
+      if (there <= 0) {
+        const double found = closed_between(gap, side.last, side.gap, here, there);
+        if (!nearest || std::abs(found) < std::abs(*nearest)) nearest = found;
+      }
+      side.last = here;
+      side.gap = there;
+    }
+    if (nearest) return exponential(*nearest);
+  }
+  return std::nullopt;
+}
+
+std::optional<DollarsPerHour> even_price(const Side& slower, Seconds slower_time,
+                                         const Side& faster, Seconds faster_time) {
+  const DollarsPerHour price = faster.scenario.topology.price_per_gpu_hour;
+  if (price == DollarsPerHour{}) return std::nullopt;
+  const auto rented = [](const Side& side) {
+    return static_cast<double>(side.scenario.num_gpus + idle_gpus(side.scenario));
+  };
+  return price * (faster_time * rented(faster) / (slower_time * rented(slower)));
+}
+
+/// Formats a break-even factor, such as "20.0 % faster". If the factor scales a network bandwidth,
+/// appends the scaled and the original bandwidth.
+std::string meaning(const Scenario& scenario, const TurningPoint& point) {
+  const Node& node = scenario.topology.node;
+  BytesPerSec rate;
+  if (point.rate == kBetweenNodes) rate = node.nic_bandwidth;
+  if (point.rate == kInsideNodes) rate = node.intra_bandwidth;
+  const double factor = *point.factor;
+  const char* const direction = factor > 1 ? "faster" : "slower";
+  std::string change = factor > 2 || factor < 0.5
+                           ? printed("%.3g times as fast", factor)
+                           : printed("%.1f %% %s", 100 * std::abs(factor - 1), direction);
+  if (rate == BytesPerSec{}) return change;
+  return change + " (" + to_text(rate * factor) + " instead of " + to_text(rate) + ")";
+}
+
+/// Formats the name, training time, GPUs and plan of one compared scenario. `who` is its label,
+/// "faster" or "slower".
+std::string contender_text(const std::string& who, const Scenario& scenario, Seconds time) {
+  constexpr int kIndent = 10;
+  const std::string label = "  " + who + ": ";
+  return label +
+         wrap_text(scenario.name + ": " + duration_text(time) + " for " + count_text(kTokens) +
+                       " tokens on " + gpus_label(scenario.topology, scenario.num_gpus),
+                   kIndent) +
+         std::string(kIndent, ' ') + wrap_text(plan_summary(scenario.plan), kIndent, ", ");
+}
+
+}  // namespace
+
+BreakEven find_break_even(const Scenario& scenario, const Scenario& other) {
+  const Side first(scenario), second(other);
+  const Seconds first_time = first.time(), second_time = second.time();
+  const bool other_is_faster = second_time < first_time;
+  const Side& faster = other_is_faster ? second : first;
+  const Side& slower = other_is_faster ? first : second;
+  BreakEven break_even{.faster_time = std::min(first_time, second_time),
+                       .slower_time = std::max(first_time, second_time),
+                       .other_is_faster = other_is_faster,
+                       .points = {}};
+  for (const Rate& rate : rates_of(slower.scenario)) {
+    if (!rate.part_of.empty()) continue;
+    const Gap gap(slower, faster, break_even.faster_time, rate);
+    TurningPoint point{.rate = rate.name, .of_both = gap.is_shared_by_both()};
+    point.factor = turning_point(gap, natural_log(break_even.slower_time / break_even.faster_time));
+    point.sigmas = std::numeric_limits<double>::infinity();
+    const double sigma = sigma_of_rates(rate.of, slower.report.regime, slower.report.evidence);
+    if (point.factor && sigma > 0) point.sigmas = std::abs(natural_log(*point.factor)) / sigma;
+    break_even.points.push_back(point);
+  }
+  std::ranges::stable_sort(break_even.points, {}, &TurningPoint::sigmas);
+  break_even.even_at = even_price(slower, break_even.slower_time, faster, break_even.faster_time);
+  return break_even;
+}
+
+Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library) {
+  const bool is_plan =
+      other.find_first_of(" =,") != std::string::npos && !is_path(other) && !other.starts_with('{');
+  if (!is_plan) return load_scenario(other, library);
+  require_described(scenario, "another plan");
+  const PlanPattern pattern = read_plan_pattern(other);
+  Scenario changed = scenario;
+  changed.plan = pattern.applied_to(scenario.plan);
+  changed.name = "with " + other;
+  return changed;
+}
+
+std::string break_even_table(const Scenario& scenario, const Scenario& other,
+                             const BreakEven& break_even) {
+  const Scenario& faster = break_even.other_is_faster ? other : scenario;
+  const Scenario& slower = break_even.other_is_faster ? scenario : other;
+  std::string text =
+      wrap_text(
+          "\"" + slower.name + "\" takes " +
+              printed("%.1f %%", 100 * (break_even.slower_time / break_even.faster_time - 1)) +
+              " longer than \"" + faster.name + "\".",
+          0) +
+      "\n" + contender_text("faster", faster, break_even.faster_time) +
+      contender_text("slower", slower, break_even.slower_time) + "\n";
+  std::string never;
+  for (const TurningPoint& point : break_even.points) {
+    if (!point.factor) {
+      never += (never.empty() ? "" : ", ") + rate_label(point.rate);
+      continue;
+    }
+    if (&point == &break_even.points.front())
+      text += "  Any one of these changes would make both equally fast:\n";
+    text +=
+        "    " + wrap_text(rate_label(point.rate) + " " + meaning(slower, point) +
+                               (point.of_both ? " for both" : " for the slower one") +
+                               printed(", which is %.1f standard deviations away", point.sigmas),
+                           6);
+  }
+  if (!break_even.points.front().factor)
+    text += "  No single factor, scaled by 1/8 to 8, makes the slower one as fast.\n";
+  else if (!never.empty())
+    text += "  " + wrap_text("No break-even point when scaled by 1/8 to 8: " + never + ".", 2);
+  if (break_even.even_at)
+    text += printed(
+        "  The slower one breaks even in cost per token at %.2f USD per GPU hour (%.2f now).\n",
+        break_even.even_at->value(), slower.topology.price_per_gpu_hour.value());
+  return text;
+}
+
+std::string break_even_json(const Scenario& scenario, const Scenario& other,
+                            const BreakEven& break_even) {
+  const auto write = [](JsonWriter& json, const Scenario& one, Seconds time) {
+    json.begin_object();
+    json.member("scenario", one.name);
+    json.member("num_gpus", one.num_gpus);
+    json.member("topology", one.topology.name);
+    json.key("plan");
+    write_plan(json, one.plan);
+    json.member("time_per_trillion_tokens_s", time.value());
+    json.end_object();
+  };
+  JsonWriter json;
+  json.begin_object();
+  json.member("schema", "stepcast.duel/1");
+  json.key("faster");
+  write(json, break_even.other_is_faster ? other : scenario, break_even.faster_time);
+  json.key("slower");
+  write(json, break_even.other_is_faster ? scenario : other, break_even.slower_time);
+  json.key("turning_points");
+  json.begin_array();
+  for (const TurningPoint& point : break_even.points) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("name", point.rate);
+    json.member("of_both", point.of_both);
+    json.key("factor");
+    point.factor ? json.value(*point.factor) : json.null();
+    if (point.factor && !std::isinf(point.sigmas)) json.member("sigmas", point.sigmas);
+    json.end_object();
+  }
+  json.end_array();
+  if (break_even.even_at) json.member("even_at_usd_per_gpu_hour", break_even.even_at->value());
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,164 @@
+#include "sim/apps/choose/search/bounds/memory_bounds.h"
+
+#include <algorithm>
+#include <limits>
+#include <numeric>
+#include <set>
+
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
+#include "sim/predict/stage_memory.h"
+
+namespace stepcast {
+namespace {
+
+bool may_save_more(Scenario scenario) {
+  scenario.plan.says_recompute = true;
+  return !unmodelled_savings(scenario).empty();
+}
+
+}  // namespace
+
+MemoryBounds::MemoryBounds(const Scenario& scenario, UpdateTable& updates)
+    : scenario_(scenario),
+      updates_(updates),
+      saves_more_(may_save_more(scenario)),
+      floor_(scenario) {}
+
+double MemoryBounds::of_weights(const Plan& plan, const ModelCut& cut) const {
+  return share_of(plan, floor_of_stage(plan, cut, static_cast<std::uint32_t>(plan.pp / 2)), 0);
+}
+
+double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole) const {
+  const bool keeps_less = differs_by_layer(plan.recompute) || plan.replicas.offload_activations;
+  const auto stages = static_cast<double>(plan.pp);
+  std::int64_t optimizer = whole.optimizer / (plan.zero_stage == 1 ? plan.sharers() * plan.tp : 1);
+  if (plan.replicas.offload != Offload::kNone || scenario_.training.formats.paged_optimizer)
+    optimizer = 0;
+  // The weight and optimizer sizes in `whole` assume a data-parallel size of whole.dp. With ZeRO-2
+  // or ZeRO-3, rescale them to plan.dp. Assume perfectly even sharding, so that the result remains
+  // a lower bound.
+  const double shards =
+      plan.zero_stage > 1 ? static_cast<double>(plan.dp) / static_cast<double>(whole.dp) : 1;
+  return share_of(plan, static_cast<double>(whole.weights + optimizer) / stages / shards,
+                  keeps_less ? 0 : static_cast<double>(whole.kept) / stages);
+}
+
+/// Replays the schedule of `stage` to find the peak number of microbatches in flight. A long
+/// schedule is shortened, which still gives a lower bound because more microbatches never lower the
+/// peak. GPipe is replayed in full, because all its microbatches are in flight at once.
+const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uint32_t stage,
+                                                      std::int64_t count) {
+  const Schedule& schedule = find_schedule(plan);
+  // Replay this many microbatches times the number of pipeline stages. That covers a schedule's
+  // warm-up phase, plus an arbitrary margin.
+  constexpr std::int64_t kReplayedPerStage = 4;
+  const std::int64_t replayed = plan.pp * kReplayedPerStage;
+  if (!schedule.forward_passes_first && count > replayed) {
+    const bool has_partial_round = count % plan.pp != 0 && schedule.copies <= 1;
+    count = has_partial_round ? replayed + 1 : replayed;
+  }
+  const auto [at, is_new] =
+      in_flight_.try_emplace({plan.schedule, plan.pp, plan.virtual_stages, stage, count});
+  InFlight& most = at->second;
+  if (!is_new) return most;
+  const auto chunks = static_cast<std::uint32_t>(plan.virtual_stages) * schedule.copies;
+  std::vector<double> kept(chunks);
+  double all = 0, height = 0;
+  most.of_chunk = kept;
+  // With EP overlap, a backward pass frees memory while the paired forward pass allocates. Counting
+  // both microbatches in full would exceed the peak, so replay the schedule without the overlap.
+  Plan unpaired = plan;
+  unpaired.experts.overlap = false;
+  for (const Action& action : schedule.actions(position_of(
+           unpaired, scenario_.traits, schedule, stage, static_cast<std::uint32_t>(count)))) {
+    if (action.pass == Pass::kForward) {
+      ++kept[action.chunk];
+      ++all;
+    }
+    if (action.pass != Pass::kBackward) continue;
+    if (all > height) {
+      height = all;
+      most = {.of_chunk = kept, .next = action.chunk};
+    }
+    --kept[action.chunk];
+    --all;
+  }
+  return most;
+}
+
+double MemoryBounds::floor_of_stage(const Plan& plan, const ModelCut& cut,
+                                    std::uint32_t stage) const {
+  double bytes = 0;
+  for (const ModelCut::Part& part : cut.parts)
+    if (part.stage == stage) bytes += floor_.bytes(plan, part.layers);
+  return bytes;
+}
+
+double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut,
+                        bool has_update) {
+  const std::int64_t count = microbatches(plan, scenario_.training);
+  double fullest = 0;
+  const std::size_t head = passes.kinds.size() - 1;
+  const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
+  // Besides the first and last stages, check the one that holds the virtual stage with the most
+  // layers (the first, if several tie). With uneven stages, the memory peak is often there.
+  const std::uint32_t longer =
+      std::ranges::max_element(cut.parts, {}, [](const ModelCut::Part& part) {
+        return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
+      })->stage;
+  for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
+    // Treat the final stage as `last` only if it holds the LM head, because the memory that
+    // UpdateTable lists for a last stage includes the head. A V-shaped schedule puts the head on
+    // the first stage instead.
+    const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
+    const InFlight& most = in_flight(plan, stage, count);
+    double layers = 0, moving = 0;
+    for (const ModelCut::Part& part : cut.parts) {
+      if (part.stage != stage) continue;
+      double kept = 0;
+      for (std::size_t kind = 1; kind < head; ++kind) {
+        kept += part.layers[kind] * static_cast<double>(passes.kinds[kind].kept);
+        layers += part.layers[kind];
+      }
+      // Count the embedding's output only if this virtual stage also has the head. Otherwise the
+      // sum above is already one tensor too large: it includes the last layer's output, which is
+      // sent to the next stage.
+      if (part.embedding && part.head) kept += static_cast<double>(passes.kinds.front().kept);
+      if (part.head) kept += static_cast<double>(passes.kinds[head].kept);
+      moving += most.of_chunk[part.chunk] * kept;
+      if (part.chunk == most.next)
+        moving += static_cast<double>(passes.kinds[part.head ? head : part.last_layer].extra);
+    }
+    double resident = floor_of_stage(plan, cut, stage);
+    if (has_update && (stage == 0 || last))
+      resident = std::max(
+          resident,
+          static_cast<double>(
+              std::ranges::min_element(updates_.of(plan, last, static_cast<std::int64_t>(layers)),
+                                       {}, &StageUpdate::resident)
+                  ->resident));
+    fullest =
+        std::max(fullest, share_of(plan, resident, plan.replicas.offload_activations ? 0 : moving));
+  }
+  return fullest;
+}
+
+/// Returns a lower bound on the fraction of GPU memory that `resident` and transient (`moving`)
+/// bytes need. It is the minimum over the scenario's GPU types. Measured runs can rescale a memory
+/// prediction, so the smallest possible scale factor is applied too.
+double MemoryBounds::share_of(const Plan& plan, double resident, double moving) const {
+  double least = std::numeric_limits<double>::infinity(), transient_share = 1;
+  for (std::uint32_t device = 0; device <= scenario_.further_devices.size(); ++device) {
+    const StackProfile& stack = stack_on(scenario_, device);
+    const double transient = saves_more_ ? 0 : moving * stack.fragmentation;
+    const double reserved =
+        resident + transient + static_cast<double>(stack.context_memory.value());
+    transient_share = std::min(transient_share, 1 - resident / reserved);
+    least =
+        std::min(least, reserved / static_cast<double>(memory_of_rank(scenario_, device).value()));
+  }
+  return least * least_memory_correction(scenario_, plan, transient_share);
+}
+
+}  // namespace stepcast

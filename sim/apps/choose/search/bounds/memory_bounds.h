@@ -1,0 +1,67 @@
+// Lower bounds on the memory of a plan, as fractions of a GPU's capacity.
+//
+// At the start of a backward pass, a pipeline stage holds at least
+//
+//   transient = sum over its virtual stages c of n[c] * saved[c] + working
+//   reserved  = resident + fragmentation * transient + context
+//
+// n[c] is the number of microbatches in flight, saved[c] the activations that each has saved, and
+// `working` the temporary memory of the first module of the pass. `resident` is the weights,
+// gradients and optimizer state. The stack profile gives the fragmentation factor and the size of
+// the CUDA context. The peak is a maximum over all stages and times, so any one stage at any one
+// time bounds it from below.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "sim/apps/choose/search/bounds/cut_table.h"
+#include "sim/apps/choose/search/bounds/pass_table.h"
+#include "sim/apps/choose/search/bounds/resident_floor.h"
+#include "sim/apps/choose/search/bounds/update_table.h"
+
+namespace stepcast {
+
+class MemoryBounds {
+ public:
+  /// Keeps references to both arguments.
+  MemoryBounds(const Scenario& scenario, UpdateTable& updates);
+
+  /// Returns a cheap lower bound that counts only the weights and optimizer state of the middle
+  /// pipeline stage. It does not generate any program.
+  double of_weights(const Plan& plan, const ModelCut& cut) const;
+  /// Returns a lower bound that includes activations. It is the maximum over three pipeline stages:
+  /// the first, the last, and the stage that holds the virtual stage with the most layers. If
+  /// `has_update` is true, the bound also includes all buffers that persist across steps.
+  double of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
+  /// Returns a lower bound for a model composed of several components. The bound is the mean memory
+  /// per pipeline stage with one microbatch in flight, since at least one stage needs that much.
+  double of_composed_model(const Plan& plan, const WholeModel& whole) const;
+
+ private:
+  /// The state of a pipeline stage at its memory peak. of_chunk[c] is the number of microbatches in
+  /// flight in virtual stage c, and `next` is the virtual stage whose backward pass runs next.
+  struct InFlight {
+    std::vector<double> of_chunk;
+    std::uint32_t next = 0;
+  };
+
+  const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
+  double floor_of_stage(const Plan& plan, const ModelCut& cut, std::uint32_t stage) const;
+  double share_of(const Plan& plan, double resident, double moving) const;
+
+  const Scenario& scenario_;
+  UpdateTable& updates_;
+  /// True if the training software may save memory in ways that are not modeled. To stay valid, the
+  /// lower bounds then omit transient memory, such as activations.
+  const bool saves_more_;
+  const ResidentFloor floor_;
+  std::map<std::tuple<std::string, std::int64_t, std::int64_t, std::uint32_t, std::int64_t>,
+           InFlight>
+      in_flight_;
+};
+
+}  // namespace stepcast

@@ -1,0 +1,143 @@
+#include "sim/apps/choose/search/economies.h"
+
+#include <algorithm>
+#include <memory>
+#include <type_traits>
+#include <utility>
+
+#include "sim/model/composition.h"
+#include "sim/model/parts.h"
+#include "sim/plan/fields/adapter_fields.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/microbatches.h"
+#include "sim/plan/objective.h"
+
+namespace stepcast {
+namespace {
+
+bool chunk_the_loss(Scenario& scenario) {
+  // A DPO trainer that takes the logits from the model, as LLaMA-Factory's, has no chunked loss.
+  if (scenario.traits.dpo_casts_logits && is_dpo(scenario.training)) return false;
+  return std::exchange(scenario.training.loss, Loss::kChunked) != Loss::kChunked;
+}
+
+/// Switches to padding-free batching, which concatenates the samples of each microbatch. Unlike
+/// packing to seq_len, it does not change which samples a step trains on.
+///
+/// It is not applicable to DPO or images, which TRL always pads, or to recurrent layers, which
+/// would carry their state from one sample to the next. It also needs FlashAttention 2, and
+/// therefore a GPU with bf16.
+bool remove_padding(Scenario& scenario) {
+  Training& training = scenario.training;
+  if (!has_lengths(training) || !training.lengths->pads() || is_dpo(training) ||
+      embeds_images(scenario.model) || has_recurrent_mixer(scenario.model) ||
+      size_of(training.precision) > 2 || scenario.topology.device.peak_bf16 == FlopsPerSec{})
+    return false;
+  SequenceLengths lengths = *training.lengths;
+  lengths.batching = Batching::kPaddingFree;
+  lengths.attention_skips_padding = false;
+  training.lengths = std::make_shared<const SequenceLengths>(std::move(lengths));
+  return true;
+}
+
+bool load_frozen_weights_in_bf16(Scenario& scenario) {
+  std::shared_ptr<const Adapters>& adapters = scenario.training.adapters;
+  if (!adapters || !adapters->upcast_frozen) return false;
+  Adapters changed = *adapters;
+  changed.upcast_frozen = false;
+  adapters = std::make_shared<const Adapters>(std::move(changed));
+  return true;
+}
+
+/// Drops the fp32 master weights. This is applicable only with bf16 and FSDP2, because DeepSpeed
+/// and fp16 loss scaling both require master weights.
+bool train_in_bf16(Scenario& scenario) {
+  Training& training = scenario.training;
+  return !training.adapters && training.precision == Dtype::kBf16 && scenario.traits.fsdp2 &&
+         std::exchange(training.formats.master_weights, false);
+}
+
+/// Switches fp32 training to bf16, for both the weights and the computation.
+bool compute_in_bf16(Scenario& scenario) {
+  if (size_of(scenario.training.precision) < 4) return false;
+  scenario.training.precision = Dtype::kBf16;
+  load_frozen_weights_in_bf16(scenario);
+  train_in_bf16(scenario);
+  return true;
+}
+
+/// Replaces Adam or AdamW with 8-bit Adam, and returns whether it did. Applies only to FSDP2,
+/// because DeepSpeed substitutes its own optimizer when it offloads.
+bool use_8_bit_adam(Scenario& scenario) {
+  std::string& optimizer = scenario.training.optimizer;
+  if ((optimizer != "adam" && optimizer != "adamw") || !scenario.traits.fsdp2) return false;
+  optimizer = "adam_8bit";
+  return true;
+}
+
+constexpr Economy kEconomies[] = {
+    {"training.loss", chunk_the_loss},
+    {"training.batching", remove_padding, true},
+    {"training.precision", compute_in_bf16},
+    {"training.adapters.upcast_frozen", load_frozen_weights_in_bf16},
+    {"training.master_weights", train_in_bf16},
+    {"training.optimizer", use_8_bit_adam},
+};
+
+template <typename Owner>
+void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owner& before,
+                  const Owner& after, std::vector<std::string>& settings) {
+  for (const FieldRow<Owner>& row : table) {
+    if (row.spec.key == kAdaptersField.spec.key || same_value(row, before, after)) continue;
+    const FieldValue value = row.get(after);
+    // Write a plan field that has its default value as `null`. A default of 1 is written as a
+    // number, because "tp=1" is clearer than "tp=null".
+    const bool is_unset = has_default(row, after) && std::is_same_v<Owner, Plan> &&
+                          value != FieldValue(std::int64_t{1});
+    settings.push_back(prefix + std::string(row.spec.key) + "=" +
+                       (is_unset ? "null" : value_text(row.spec, value)));
+  }
+}
+
+}  // namespace
+
+std::span<const Economy> economies() { return kEconomies; }
+
+std::vector<std::string> settings_between(const Scenario& before, const Scenario& after) {
+  std::vector<std::string> settings;
+  add_settings("plan.", plan_fields(), before.plan, after.plan, settings);
+  add_settings("training.", training_fields(), before.training, after.training, settings);
+  add_settings<Training>("training.adapters.", kAdapterFields, before.training, after.training,
+                         settings);
+  add_settings("stack.traits.", trait_fields(), before.traits, after.traits, settings);
+  return settings;
+}
+
+Scenario with_economies(Scenario scenario, const std::vector<std::string>& settings) {
+  if (settings.empty()) return scenario;
+  const auto is_wanted = [&](const std::string& setting) {
+    return std::ranges::count(settings, setting) > 0;
+  };
+  for (const Economy& economy : economies())
+    if (Scenario changed = scenario;
+        economy.apply(changed) &&
+        std::ranges::all_of(settings_between(scenario, changed), is_wanted))
+      scenario = std::move(changed);
+  return scenario;
+}
+
+std::string set_options(const std::vector<std::string>& settings) {
+  std::string text;
+  for (const std::string& setting : settings) text += " --set " + setting;
+  return text;
+}
+
+void write_economies(JsonWriter& json, const std::vector<std::string>& settings) {
+  if (settings.empty()) return;
+  json.key("settings");
+  json.begin_array(JsonWriter::Layout::kOneLine);
+  for (const std::string& setting : settings) json.value(setting);
+  json.end_array();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,309 @@
+#include "sim/apps/choose/search/explain.h"
+
+#include <algorithm>
+#include <cmath>
+#include <functional>
+
+#include "sim/apps/choose/advice/advice_report.h"
+#include "sim/apps/choose/search/rates.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
+#include "sim/stepcast.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+
+namespace {
+
+constexpr double kNudge = 1.1;
+/// The non-verbose report omits a speed parameter if varying it over its uncertainty interval
+/// changes the step time by less than this fraction.
+constexpr double kLeastEffect = 0.002;
+
+/// Removes all Alloc and Free ops to speed up repeated simulation. They take no simulated time, but
+/// make up most of the ops of a captured step.
+void remove_allocations(Job& job) {
+  for (Program& program : job.programs)
+    for (Block& block : program.blocks)
+      std::erase_if(block.ops, [](const Op& op) {
+        return std::holds_alternative<Alloc>(op.what) || std::holds_alternative<Free>(op.what);
+      });
+}
+
+/// Simulates a predicted step again with one throughput, bandwidth or latency scaled, to measure
+/// that parameter's effect on the step time.
+class ScaledStep {
+ public:
+  ScaledStep(const Scenario& scenario, const Job& job, const Report& report)
+      : scenario_(scenario),
+        job_(job),
+        report_(report),
+        busy_(report.facts->is_captured ? simulate_busy_time(scenario, job) : report.busy_time) {}
+
+  InputEffect effect_of(const Rate& rate) const {
+    const double sigma = sigma_of_rates(rate.of, report_.regime, report_.evidence);
+    const double end = exponential(kSigmasOf90Percent * sigma);
+    const Seconds step = report_.expected_step_time;
+    InputEffect effect{.name = rate.name,
+                       .sigma = sigma,
+                       .fast = step,
+                       .slow = step,
+                       .simulated_fast = report_.step_time,
+                       .simulated_slow = report_.step_time};
+    // If even the largest slowdown leaves the step time unchanged, this parameter never limits the
+    // step, so skip the remaining simulations.
+    const Point lowest = at(rate, 1 / std::max(end, kNudge));
+    if (lowest.busy == busy_) return effect;
+    const Point next = at(rate, 1 / std::min(end, kNudge));
+    const Seconds faster = at(rate, kNudge).expected;
+    const Seconds slower = (end >= kNudge ? next : lowest).expected;
+    effect.elasticity = natural_log(faster / slower) / (2 * natural_log(kNudge));
+    effect.gain = faster / step - 1;
+    const Point fast = inside_interval(rate, at(rate, end));
+    const Point slow = inside_interval(rate, end >= kNudge ? lowest : next);
+    effect.fast = fast.expected;
+    effect.slow = slow.expected;
+    effect.simulated_fast = std::max(fast.busy, report_.loader_time);
+    effect.simulated_slow = std::max(slow.busy, report_.loader_time);
+    effect.slowest_rate = slow.factor;
+    return effect;
+  }
+
+ private:
+  struct Point {
+    double factor;
+    Seconds busy, expected;
+  };
+
+  Point at(const Rate& rate, double factor) const {
+    const Seconds busy = step_with(scenario_, job_, rate, factor);
+    return {factor, busy, report_.expected_time_of(busy)};
+  }
+
+  /// `outer` is a simulation with the speed parameter `rate` scaled by some factor. Moves that
+  /// factor towards 1 until the step time lies within the prediction's uncertainty interval, and
+  /// returns the result. The interval comes from a linear error model, but near a bottleneck the
+  /// step time changes more than linearly. Without this limit, one parameter could appear to cause
+  /// more uncertainty than the whole prediction has.
+  Point inside_interval(const Rate& rate, Point outer) const {
+    constexpr int kBisections = 6;
+    const auto is_inside = [&](const Point& point) {
+      return point.expected >= report_.step_time_low && point.expected <= report_.step_time_high;
+    };
+    if (is_inside(outer)) return outer;
+    Point inner{1, report_.busy_time, report_.expected_step_time};
+    for (int i = 0; i < kBisections; ++i) {
+      const Point middle = at(rate, std::sqrt(inner.factor * outer.factor));
+      (is_inside(middle) ? inner : outer) = middle;
+    }
+    return inner;
+  }
+
+  const Scenario& scenario_;
+  const Job& job_;
+  const Report& report_;
+  // The simulated time of job_ with no parameter scaled. If Alloc and Free ops were removed from
+  // job_, it can differ from report_.busy_time by a rounding error.
+  Seconds busy_;
+};
+
+/// Writes the sensitivity of the step time to one bandwidth, latency or FLOP/s as a JSON object. If
+/// this effect is a component of another, `part_of` names that one: "NICs" is part of "bandwidth
+/// between nodes".
+void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
+  json.begin_object(JsonWriter::Layout::kOneLine);
+  json.member("name", effect.name);
+  json.member("label", rate_label(effect.name));
+  if (!part_of.empty()) json.member("part_of", part_of);
+  json.member("elasticity", effect.elasticity);
+  json.member("relative_sigma", effect.sigma);
+  json.member("fast_s", effect.simulated_fast.value());
+  json.member("slow_s", effect.simulated_slow.value());
+  json.member("expected_fast_s", effect.fast.value());
+  json.member("expected_slow_s", effect.slow.value());
+  json.member("change_if_faster", effect.gain);
+  json.end_object();
+}
+
+}  // namespace
+
+double gain_of(double elasticity) { return exponential(elasticity * natural_log(kNudge)) - 1; }
+
+std::string gain_text(double gain) {
+  return printed("%.1f %%", std::abs(gain) < 0.0005 ? 0 : 100 * gain);
+}
+
+std::vector<ExplanationRow> explanation_rows(const Explanation& explanation) {
+  std::vector<ExplanationRow> rows;
+  for (const InputEffect& input : explanation.inputs) {
+    rows.push_back({rate_label(input.name), false, &input});
+    for (const InputEffect& link : input.links)
+      rows.push_back({rate_label(link.name), true, &link});
+  }
+  return rows;
+}
+
+const InputEffect& bottleneck_of(const Explanation& explanation) {
+  const InputEffect& input = *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
+  const auto link = std::ranges::min_element(input.links, {}, &InputEffect::gain);
+  return link != input.links.end() && link->gain < input.gain / 2 ? *link : input;
+}
+
+const InputEffect* close_limit_of(const Explanation& explanation) {
+  constexpr double kWorthNaming = 0.05;
+  const InputEffect& bottleneck =
+      *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
+  for (const InputEffect& input : explanation.inputs) {
+    const double loss = input.slow / explanation.step_time - 1;
+    // Estimate by linear extrapolation how much longer the step gets if the parameter is scaled by
+    // `slowest_rate`. A 10 % speedup saves 1/11 of the time that depends on the parameter, so that
+    // time is the fraction -11 * gain of the step.
+    const double by_slope = -input.gain * kNudge / (kNudge - 1) * (1 / input.slowest_rate - 1);
+    const bool is_widest = &input == &explanation.inputs.front();
+    if (&input != &bottleneck && loss - (is_widest ? 0 : by_slope) >= kWorthNaming) return &input;
+  }
+  return nullptr;
+}
+
+std::string bound_by_text(const Explanation& explanation) {
+  if (explanation.report.is_limited_by_loader())
+    return "Bound by the data loader: faster hardware does not shorten the step.";
+  const InputEffect& most = bottleneck_of(explanation);
+  const InputEffect* const limit = close_limit_of(explanation);
+  const std::string gain = "makes the step " + gain_text(-most.gain) + " shorter.";
+  return "Bound by " + rate_label(most.name) + ": a 10 % speedup there " + gain +
+         (limit ? " A slowdown of " + rate_label(limit->name) + " would also matter." : "");
+}
+
+std::string limit_text(const Explanation& explanation) {
+  const InputEffect* const limit = close_limit_of(explanation);
+  if (!limit) return "";
+  return printed("A slowdown of %s by %.0f %% makes the step %.0f %% longer.",
+                 rate_label(limit->name).c_str(), 100 * (1 - limit->slowest_rate),
+                 100 * (limit->slow / explanation.step_time - 1));
+}
+
+Explanation explain(const Scenario& scenario, const AdviceOptions& options) {
+  Job job = build_timed_programs(scenario);
+  Explanation explanation{
+      .step_time = {}, .inputs = {}, .other = -1, .report = predict(scenario, job, {}).report};
+  explanation.step_time = explanation.report.expected_step_time;
+  if (explanation.report.facts->is_captured) remove_allocations(job);
+  const ScaledStep step(scenario, job, explanation.report);
+  for (const Rate& rate : rates_of(scenario)) {
+    const InputEffect effect = step.effect_of(rate);
+    if (!rate.part_of.empty()) {
+      explanation.inputs.back().links.push_back(effect);
+      continue;
+    }
+    explanation.inputs.push_back(effect);
+    explanation.other -= effect.elasticity;
+  }
+  std::ranges::stable_sort(explanation.inputs, std::ranges::greater(),
+                           [](const InputEffect& effect) { return effect.slow - effect.fast; });
+  if (explanation.report.facts->is_captured)
+    explanation.advice = advise(scenario, explanation.report, options);
+  return explanation;
+}
+
+Document explanation_document(const Scenario& scenario, const Explanation& explanation,
+                              Detail detail) {
+  Document document(detail);
+  const Report& report = explanation.report;
+  const std::optional<Advice>& advice = explanation.advice;
+  const bool has_edits = advice && advice->has_findings();
+  document.title(has_edits ? report.facts->model + " on " +
+                                 gpus_label(scenario.topology, scenario.num_gpus) + ": " +
+                                 advice_headline(*advice) + "."
+                           : bound_by_text(explanation));
+  document.input_warnings(report.warnings);
+  if (advice) {
+    document.gap();
+    if (!has_edits) document.paragraph("In the script, " + advice_headline(*advice) + ".");
+    add_advice(document, *advice);
+  }
+  if (has_edits) {
+    document.page_heading("The bottleneck as captured");
+    if (!document.shows(Detail::kVerbose))
+      document.optional(Need::kMedium)
+          .paragraph("As captured: " + expected_step_text(report) + ".");
+    document.optional(Need::kLow).paragraph(bound_by_text(explanation));
+    if (!document.shows(Detail::kVerbose)) return document;
+  }
+  document.gap();
+  document.line("job",
+                report.facts->model + " on " + gpus_label(scenario.topology, scenario.num_gpus) +
+                    ", " + job_summary(scenario, *report.facts),
+                ", ");
+  document.line("plan", report.facts->plan_summary, ", ");
+  document.line("step time", expected_step_text(report));
+  if (const std::string limit = limit_text(explanation); !limit.empty())
+    document.line("limit", limit);
+  for (const auto& [label, text] : decisive_evidence_lines(report))
+    document.optional(Need::kHigh).line(label, text);
+  document.gap();
+  document.figure("tornado");
+  const ShownUnit unit = unit_of_step(explanation.step_time);
+  const Seconds widest = explanation.inputs.front().slow - explanation.inputs.front().fast;
+  Table table{{text_column("resource, varied alone", 24), "10 % faster",
+               text_column("step in its 90 % range")}};
+  for (const ExplanationRow& row : explanation_rows(explanation)) {
+    const InputEffect& effect = *row.effect;
+    const char* const link_indent = document.shows(Detail::kPage) ? "\u2003" : "  ";
+    const char* const indent = row.is_link ? link_indent : "";
+    const bool has_effect = effect.slow - effect.fast > explanation.step_time * kLeastEffect;
+    if (!has_effect && !document.shows(Detail::kVerbose) && &effect != &explanation.inputs.front())
+      continue;
+    Table::Row& added = table.add({indent + row.label, gain_text(effect.gain),
+                                   unit.range(effect.fast.value(), effect.slow.value())});
+    added.bar = widest > Seconds(0) ? std::min((effect.slow - effect.fast) / widest, 1.0) : 0;
+    added.need = row.is_link ? Need::kLow : Need::kMedium;
+    if (&effect == &bottleneck_of(explanation)) added.need = Need::kEssential;
+  }
+  if (std::abs(explanation.other) >= 0.01)
+    table.add({"other", gain_text(gain_of(explanation.other)), ""});
+  document.table(std::move(table));
+  if (!document.shows(Detail::kVerbose)) return document;
+  document.begin_details();
+  document.page_heading("Plan and evidence");
+  document.paragraph(scenario.name + ": " + report.facts->plan, ", ");
+  document.paragraph("Nearest measured run: " + nearest_run_text(report) + ".");
+  document.paragraph(own_runs_paragraph(scenario));
+  return document;
+}
+
+std::string explanation_json(const Scenario& scenario, const Explanation& explanation) {
+  JsonWriter json;
+  json.begin_object();
+  json.member("schema", "stepcast.explanation/1");
+  json.member("scenario", scenario.name);
+  json.member("step_time_s", explanation.report.step_time.value());
+  write_expected_time(json, explanation.report);
+  write_evidence(json, explanation.report);
+  write_own_runs(json, scenario);
+  write_warnings(json, explanation.report.warnings, explanation.report.coded_warnings);
+  json.key("inputs");
+  json.begin_array();
+  for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");
+  json.end_array();
+  json.member("other_elasticity", explanation.other);
+  json.key("links");
+  json.begin_array();
+  for (const InputEffect& input : explanation.inputs)
+    for (const InputEffect& link : input.links) write_effect(json, link, input.name);
+  json.end_array();
+  json.member("bottleneck", bottleneck_of(explanation).name);
+  if (const InputEffect* limit = close_limit_of(explanation))
+    json.member("close_limit", limit->name);
+  if (explanation.advice) write_advice(json, *explanation.advice);
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast

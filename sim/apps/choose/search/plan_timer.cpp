@@ -1,0 +1,47 @@
+#include "sim/apps/choose/search/plan_timer.h"
+
+#include "sim/engine/job_run.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+
+PlanTimer::PlanTimer(const Scenario& question, MixDetail detail)
+    : models_(cost_models(question)), detail_(detail) {
+  if (models_.size() > 1 || question.topology.ranks_per_gpu > 1) return;
+  network_.emplace(Fabric(question.topology, question.num_gpus), Bytes(100 << 20));
+  ways_ = scheduled_ways(models_.front().network().choices);
+}
+
+SimulateOptions PlanTimer::options() {
+  SimulateOptions options;
+  options.ways = ways_;
+  options.known_channels = &*network_;
+  return options;
+}
+
+std::size_t PlanTimer::count_simulated_ranks(const Job& job) {
+  if (!network_) return 0;
+  return PreparedJob(job, network_->fabric(), options()).folded.quotient().ranks.count();
+}
+
+Simulation PlanTimer::run(const Job& job) {
+  EngineChoices choices;
+  choices.solver = solver_.get();
+  const PreparedJob prepared(job, network_->fabric(), options());
+  Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
+  simulated_ranks_ = simulation.ranks.size();
+  ++simulations_;
+  return simulation;
+}
+
+Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report& memory) {
+  if (!network_) return predict(scenario, job, SimulateOptions{}, memory).report;
+  const auto simulate_job = [&](const Job& of_shape, const SimulateOptions&) {
+    std::vector<SimulatedStep> steps(1);
+    steps.front().simulation = run(of_shape);
+    return steps;
+  };
+  return make_report(scenario, job, simulate_mix(scenario, job, {}, simulate_job, detail_), memory);
+}
+
+}  // namespace stepcast

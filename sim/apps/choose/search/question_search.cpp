@@ -1,0 +1,616 @@
+#include "sim/apps/choose/search/question_search.h"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <tuple>
+#include <utility>
+
+#include "sim/apps/choose/search/family_walk.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/plan/rules/feasibility.h"
+#include "sim/plan/schedules/schedules.h"
+#include "sim/plan/stage_plan.h"
+#include "sim/scenario/rank_placement.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+namespace {
+
+constexpr double kInfinity = std::numeric_limits<double>::infinity();
+/// The tolerance factor for comparing a lower bound with a simulated time. The two add up the same
+/// times in different orders, so their rounding errors differ.
+constexpr double kRounding = 1 + 1e-9;
+
+// Work budgets of the search's phases, such as computing bounds and simulating. One unit of work is
+// the cost of generating one program op. A phase examines every plan until its kThorough* budget is
+// spent, and then only promising plans until its kMax* budget is spent. All values are tuning
+// choices.
+constexpr std::int64_t kThoroughBounding = 250'000, kMaxBoundingWork = 3'000'000;
+constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
+/// Lower bounds are computed for at least this many plan families (sets of plans that differ only
+/// in their pipelines), even after the kThoroughBounding budget is spent. Large MoE layers can
+/// spend that budget on only a few families.
+constexpr double kThoroughFamilies = 300;
+/// With SearchAim::kNearBest, the bounds end after kThoroughBounding and kEnoughFamilies, which
+/// scale with the effort, but not before kLeastBounding. In 79 searches for five MoE models, the
+/// best plan had always been bounded within kThoroughBounding.
+constexpr std::int64_t kLeastBounding = 160'000;
+constexpr double kEnoughFamilies = 150;
+constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
+/// The search tries at least this many plans before it dismisses the remaining plans on the basis
+/// of their estimated costs.
+constexpr std::size_t kThoroughTrials = 6;
+/// A shortened search for a framework that has only data parallelism needs fewer. Its plans differ
+/// in few ways, so their estimates rank them well.
+constexpr std::size_t kThoroughReplicaTrials = 3;
+constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
+constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
+
+/// A plan family (plans that differ only in their pipelines) is promising if its expected score is
+/// within this factor of the best score with the same ZeRO stage. The search computes lower bounds
+/// for the promising families.
+constexpr double kFamilySlack = 1.1;
+/// The search has a quick cost estimate for each plan before it simulates the plan. Once the
+/// kThoroughSimulation budget is spent, it simulates only plans whose estimate is within a margin
+/// of the best result. The margin is kErrorOfEstimates times the relative difference between the
+/// best plan's estimate and its simulated cost, but at most kMaxEstimateSlack.
+constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
+/// Once half of the budget kThoroughSimulation is spent, a plan that differs only in details from
+/// simulated plans is skipped unless it might beat the best plan by this fraction.
+constexpr double kLeastGainOfVariant = 0.005;
+/// The gain that a plan must promise over simulated plans of its kind, with SearchAim::kNearBest.
+constexpr double kLeastGainNearBest = 0.01;
+/// A plan's lower bound on memory is usually below its simulated peak by about this fraction of the
+/// GPU's capacity.
+constexpr double kMemoryBoundGap = 0.02;
+/// The number of additional plans to try if the time limit or work budget runs out before any plan
+/// has fit in memory.
+constexpr int kLastTries = 5;
+
+/// Returns one DeviceUse per device type, with that type's GPU count and with `compute` as its
+/// kernel time per step.
+std::vector<DeviceUse> devices_busy_for(const Scenario& scenario, Seconds compute) {
+  std::vector<DeviceUse> devices(scenario.further_devices.size() + 1);
+  for (DeviceUse& device : devices) device.compute = compute;
+  const std::int64_t shared = scenario.topology.ranks_per_gpu;
+  if (devices.size() == 1)
+    devices.front().gpus = (scenario.num_gpus + shared - 1) / shared;
+  else
+    for (const std::uint32_t device : scenario.device_of_rank) ++devices[device].gpus;
+  return devices;
+}
+
+double figure_of(const Scenario& scenario, const SearchOptions& options, Seconds step_time,
+                 Seconds compute) {
+  switch (options.goal) {
+    case Goal::kTime:
+      return step_time.value();
+    case Goal::kRent:
+      return (scenario.topology.price_per_gpu_hour * step_time *
+                  static_cast<double>(scenario.num_gpus + idle_gpus(scenario)) +
+              options.value_per_day * (step_time.value() / 86400))
+          .value();
+    case Goal::kEnergy:
+      return energy_of_step(scenario, step_time, devices_busy_for(scenario, compute)).value();
+  }
+  STEPCAST_CHECK(false, "goal out of range");
+}
+
+double simulated_figure(const FoundPlan& found) {
+  return found.figure * (found.step_time / found.expected_step_time);
+}
+
+std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
+  std::int64_t executed = 0;
+  for (const Program& program : job.programs)
+    for (const Call& call : program.calls) executed += std::ssize(program.blocks[call.block].ops);
+  const auto programs = std::ssize(job.programs);
+  return executed * std::max(static_cast<std::int64_t>(ranks), programs) / programs /
+         kExecutedOpsPerWork;
+}
+
+/// Returns whether two plans exceed their lower bounds by about the same factor. That factor is set
+/// by the pipeline's depth, the sharding, the expert-parallel traffic and the length of the
+/// kernels.
+bool have_same_bottlenecks(const Plan& a, const Plan& b) {
+  const auto key = [](const Plan& plan) {
+    return std::tuple(plan.tp, plan.pp, plan.cp, plan.cp_exchange, plan.experts.ranks,
+                      plan.micro_batch_size, plan.zero_stage, plan.replicas.shard_group,
+                      plan.replicas.offload, plan.replicas.offload_activations);
+  };
+  return key(a) == key(b);
+}
+
+PlanMemory memory_of_plan(const Job& job, const Report& report) {
+  const bool just_misses = report.fit == Fit::kMayFit && report.memory_savings.empty();
+  PlanMemory memory{.fullest = report.memory[report.fullest_stage],
+                    .never_fits = report.fit == Fit::kDoesNotFit || just_misses};
+  for (const StageMemory& stage : report.memory)
+    memory.occupied_share = std::max(memory.occupied_share, stage.occupied_share());
+  for (const Program& program : job.programs) memory.work += count_block_ops(program);
+  return memory;
+}
+
+}  // namespace
+
+QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
+                               const Deadline& deadline)
+    : question_(question),
+      index_(index),
+      options_(std::move(options)),
+      deadline_(deadline),
+      memory_limit_(kDoesNotFitFrom - options_.headroom),
+      space_(question, options_.pattern, options_.techniques),
+      queue_(memory_limit_),
+      least_memory_(kInfinity),
+      least_correction_(kInfinity) {}
+
+/// Returns the simulator and the lower-bound calculator for the rank placement of `plan`. They are
+/// cached by the number of GPUs per node that the plan uses.
+QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
+  std::unique_ptr<Placed>& known = placed_[gpus_per_node(question_, plan)];
+  if (!known) {
+    Scenario scenario = question_;
+    scenario.plan = plan;
+    place_ranks(scenario);
+    scenario.plan = question_.plan;
+    known = std::make_unique<Placed>(std::move(scenario), options_);
+  }
+  return *known;
+}
+
+std::int64_t QuestionSearch::work() const {
+  std::int64_t work = work_;
+  for (const auto& [gpus, on] : placed_) work += on->bounds.work();
+  return work;
+}
+
+bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
+  return !options_.exhaustive &&
+         static_cast<double>(work() - since) > static_cast<double>(budget) * options_.effort;
+}
+
+/// Returns the pruning threshold: a plan whose lower bound exceeds it is discarded. Plans are
+/// ranked by expected time (simulated time times a correction factor), but the bounds apply to
+/// simulated time. The best result is therefore divided by the smallest correction factor seen so
+/// far.
+double QuestionSearch::limit() const {
+  if (options_.exhaustive) return kInfinity;
+  if (!best_) return options_.to_beat.value_or(kInfinity);
+  return result_.plans[*best_].figure / least_correction_ * (1 + options_.within) * kRounding;
+}
+
+Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
+                                       std::size_t order) {
+  const Scenario& scenario = placed(plan).scenario;
+  return {
+      .plan = plan,
+      .bound = bound,
+      .least = figure_of(scenario, options_, bound.step_time, bound.compute),
+      .likely = figure_of(scenario, options_, bound.step_time + bound.likely_delay, bound.compute),
+      .order = order};
+}
+
+/// Computes the lower bounds of `plan`, queues it for simulation if it may fit in memory, and
+/// returns its score (lower is better). The local search (FamilyWalk) explores the neighbors of
+/// plans with good scores, so the score includes a penalty for excess memory to steer it towards
+/// plans that fit.
+double QuestionSearch::bound_plan(const Plan& plan) {
+  const auto order = static_cast<std::size_t>(result_.counts.plans++);
+  Candidate candidate = candidate_of(plan, placed(plan).bounds.of(plan), order);
+  const double memory = candidate.bound.likely_memory_share() + kMemoryBoundGap;
+  constexpr double kWithoutTime = 1e30;
+  const double score = candidate.bound.step_time == Seconds(0) && !candidate.bound.may_fit()
+                           ? kWithoutTime * memory
+                           : candidate.likely * (1 + 2 * std::max(memory - memory_limit_, 0.0));
+  if (candidate.bound.memory_share <= memory_limit_) {
+    queue_.push(std::move(candidate));
+  } else {
+    ++result_.counts.too_large;
+    least_memory_ = std::min(least_memory_, candidate.bound.memory_share);
+  }
+  return score;
+}
+
+/// Computes lower bounds for all plans of `family`, which differ only in their pipeline settings,
+/// and queues those that may fit in memory. Returns their lowest (best) score from bound_plan(), or
+/// nullopt if the family has no plans.
+std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
+  std::optional<double> score;
+  const auto add = [&](const Plan& member) {
+    if (options_.admits && !options_.admits(member)) return;
+    work_ += kWorkOfPlan;
+    const std::optional<Plan> plan =
+        member.recompute == Recompute::kToFit
+            ? placed(member).bounds.with_layers_recomputed(member, memory_limit_ - kMemoryBoundGap)
+            : member;
+    if (plan) score = std::min(score.value_or(kInfinity), bound_plan(*plan));
+  };
+  work_ += kWorkOfFamily;
+  space_.for_each_plan(family, add, [&](const Plan& member) {
+    return placed(member).bounds.weights_exceed_memory(member);
+  });
+  return score;
+}
+
+void QuestionSearch::bound_shortlist() {
+  std::set<std::string> seen;
+  for (const Plan& listed : options_.shortlist)
+    if (const auto plan = space_.resized(listed); plan && seen.insert(to_text(*plan)).second)
+      bound_plan(*plan);
+  result_.is_exact = false;
+}
+
+/// Returns whether the plans of `family` use offloading and should be postponed until
+/// try_offload(). On one GPU, offloading helps only if memory is short. A search that needs only
+/// the best plan therefore tries the plans without offloading first.
+bool QuestionSearch::is_deferred(const PlanFamily& family) const {
+  return question_.num_gpus == 1 && options_.within == 0 && options_.pattern.fields.empty() &&
+         !options_.exhaustive && (family[kOffloadAxis] > 0 || family[kActivationOffloadAxis] > 0);
+}
+
+/// Searches the plans with offloading, which is_deferred() postponed. Does nothing if the best plan
+/// fits without recomputation, because offloading helps only if memory is short.
+void QuestionSearch::try_offload() {
+  if (question_.num_gpus > 1 || (best_ && result_.plans[*best_].plan.recompute == Recompute::kNone))
+    return;
+  const std::int64_t plans = result_.counts.plans;
+  for (PlanFamily family{}; space_.next(family);)
+    if (is_deferred(family)) bound_family(family);
+  if (result_.counts.plans > plans) simulate_candidates();
+}
+
+void QuestionSearch::bound_families() {
+  if (!has_precision(question_.topology, question_.num_gpus, question_.training)) return;
+  FamilyWalk walk(space_);
+  for (double families = 0;
+       !has_spent(queue_.size() == 0 ? kMaxWorkWithoutFit : kMaxBoundingWork);) {
+    // Stop at half of the time limit, to leave time for simulations. Continue if no plan has been
+    // found yet, since the search would otherwise have no result.
+    if (deadline_.has_passed(0.5) && result_.counts.plans > 0) {
+      result_.complete = false;
+      break;
+    }
+    if (options_.aim != SearchAim::kBest && queue_.size() > 0 && work() > kLeastBounding &&
+        has_spent(kThoroughBounding) && families >= kEnoughFamilies * options_.effort)
+      break;
+    std::optional<PlanFamily> family = walk.next_promising(kFamilySlack);
+    const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0 ||
+                             families < kThoroughFamilies * options_.effort;
+    if (!family && is_thorough && !options_.techniques.every_switch)
+      family = walk.next_promising(kInfinity);
+    if (!family && (is_thorough || options_.techniques.every_switch)) family = walk.next_of_rest();
+    if (!family) break;
+    const std::optional<double> score = is_deferred(*family) ? std::nullopt : bound_family(*family);
+    families += score ? 1 : 0;
+    walk.record(*family, score);
+    if (options_.progress) options_.progress(static_cast<std::size_t>(result_.counts.plans), 0);
+  }
+  result_.is_exact = !walk.next_of_rest();
+}
+
+/// Returns whether one trial that costs `work` exceeds the whole simulation budget of a shortened
+/// search, as a very deep pipeline can.
+bool QuestionSearch::exceeds_short_budget(std::int64_t work) const {
+  return options_.effort < 1 && !options_.exhaustive &&
+         static_cast<double>(work) > kMaxSimulationWork * options_.effort;
+}
+
+/// Returns whether a plan that fits need not be simulated, because no other plan has been and none
+/// would be afterwards. The conditions exclude the phases that follow simulate_candidates() with
+/// separate budgets, and the searches with memory-saving settings, which compare times.
+bool QuestionSearch::is_unrivaled(std::int64_t work_of_trial) const {
+  return !options_.needs_time && !best_ && exceeds_short_budget(work_of_trial) &&
+         question_.num_gpus > 1 && !options_.finds_supported && options_.economies.empty();
+}
+
+QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_limit) {
+  const std::string key = to_text(plan);
+  if (const auto known = known_memory_.find(key);
+      known != known_memory_.end() && !known->second.fits(memory_limit)) {
+    work_ += known->second.work;
+    return {known->second};
+  }
+  Placed& on = placed(plan);
+  Scenario& scenario = on.scenario;
+  scenario.plan = plan;
+  const std::int64_t work_before = work_, simulations_before = on.timer.simulations();
+  const Job job = write_programs(scenario);
+  const Report memory = predict_memory(scenario, job);
+  Trial trial{known_memory_[key] = memory_of_plan(job, memory)};
+  work_ += trial.memory.work;
+  if (!trial.memory.fits(memory_limit)) return trial;
+  if (is_unrivaled(trial.memory.work + work_of_simulating(job, job.programs.size()))) {
+    result_.unrivaled = plan;
+    return trial;
+  }
+  FoundPlan& found = trial.found.emplace();
+  found.question = index_;
+  found.plan = plan;
+  found.memory_share = trial.memory.fullest.share();
+  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
+  found.step_time = report.step_time;
+  found.expected_step_time = report.expected_step_time;
+  least_correction_ = std::min(least_correction_, 1 / report.expected_speed());
+  work_ += work_of_simulating(job, on.timer.simulated_ranks());
+  // With variable-length samples, a plan takes one simulation per microbatch shape. Count the extra
+  // simulations in the reported work (result_.work) but not in `work_`, so that they do not use up
+  // this search's budgets.
+  if (const std::int64_t shapes = on.timer.simulations() - simulations_before; shapes > 1)
+    result_.work += (shapes - 1) * (work_ - work_before);
+  found.figure = options_.goal == Goal::kEnergy
+                     ? report.energy_per_step.value()
+                     : figure_of(scenario, options_, report.expected_step_time, Seconds(0));
+  return trial;
+}
+
+void QuestionSearch::simulate(const Candidate& candidate) {
+  tried_.insert(to_text(candidate.plan));
+  try {
+    const std::int64_t work_before = work_;
+    Trial trial = run_trial(candidate.plan, memory_limit_);
+    if (result_.unrivaled) return;
+    least_memory_ = std::min(least_memory_, trial.memory.fullest.share());
+    if (!options_.exhaustive)
+      queue_.learn(candidate,
+                   trial.found ? std::optional(simulated_figure(*trial.found)) : std::nullopt,
+                   trial.memory.occupied_share);
+    if (!trial.found) {
+      ++result_.counts.too_large;
+      return retry_with_more_recomputed(candidate);
+    }
+    ++result_.counts.simulated;
+    trial.found->bound = candidate.bound;
+    if (!best_ || trial.found->figure < result_.plans[*best_].figure) {
+      best_ = result_.plans.size();
+      work_of_best_ = work_ - work_before;
+    }
+    trial.found->order = candidate.order;
+    result_.plans.push_back(std::move(*trial.found));
+  } catch (const Error& error) {
+    // Skip a plan that stepcast does not support, and record the first such error in the result.
+    if (error.kind() != ErrorKind::kUnsupported) throw;
+    if (result_.counts.failed++ == 0)
+      result_.failure = to_text(candidate.plan) + ": " + error.what();
+  }
+}
+
+/// If a plan that recomputes its first N layers did not fit in memory, queues it again with N + 1,
+/// because N was only an estimate.
+void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
+  Plan plan = candidate.plan;
+  if (plan.recompute != Recompute::kBlock || !options_.techniques.refinements) return;
+  const std::int64_t layers = ++plan.recompute_detail.layers;
+  if (layers * plan.pp * plan.virtual_stages >= question_.model.num_layers ||
+      !matches(options_.pattern, plan, question_))
+    return;
+  queue_.push(candidate_of(plan, placed(plan).bounds.of(plan),
+                           static_cast<std::size_t>(result_.counts.plans++)));
+}
+
+/// Returns whether `candidate` cannot beat the best plan by the fraction `gain`. Its cost is
+/// extrapolated from each simulated plan that `is_similar` to it, and the spread of these
+/// extrapolations serves as the error margin.
+bool QuestionSearch::cannot_gain(const Candidate& candidate, double gain,
+                                 bool (*is_similar)(const Plan&, const Plan&)) {
+  std::vector<double> estimates;
+  bool has_room = options_.aim == SearchAim::kNearBest;
+  for (const FoundPlan& found : result_.plans) {
+    if (!is_similar(found.plan, candidate.plan)) continue;
+    if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
+      estimates.push_back(found.figure * candidate.likely / likely);
+    // Keep the candidate if all of its simulated variants nearly fill the GPU's memory and the
+    // candidate needs less memory than they do. It is then useful even if it is slower.
+    has_room |= found.memory_share <= kTightFrom ||
+                found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
+  }
+  if (!best_ || estimates.size() < 2 || !has_room) return false;
+  const auto [least, most] = std::ranges::minmax(estimates);
+  return least - (most - least) > result_.plans[*best_].figure * (1 - gain);
+}
+
+/// Returns the highest estimated cost at which a plan is still worth simulating: the best result so
+/// far plus a margin. The margin is smaller if the best plan's estimate was close to its simulated
+/// cost.
+double QuestionSearch::highest_promising_estimate() {
+  const FoundPlan& best = result_.plans[*best_];
+  const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
+  const double slack = std::min(kErrorOfEstimates * std::abs(missed), kMaxEstimateSlack);
+  return best.figure / least_correction_ * (1 + slack);
+}
+
+/// Returns whether the search can stop simulating. `estimate` is the next plan's estimated cost,
+/// `trials` the number of plans tried, and `begin` the work counter before the first of them.
+bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
+  const bool ranks_well =
+      options_.effort < 1 && is_data_parallel_only(options_.techniques.framework);
+  return best_ && trials >= (ranks_well ? kThoroughReplicaTrials : kThoroughTrials) &&
+         has_spent(kThoroughSimulation, begin) && estimate > highest_promising_estimate();
+}
+
+/// Replaces the candidate's quick lower bounds with tighter, more expensive ones. Returns whether
+/// its plan may still fit in memory.
+bool QuestionSearch::sharpen(Candidate& candidate) {
+  const PlanBound bound = placed(candidate.plan).bounds.sharpened(candidate.plan, candidate.bound);
+  candidate = candidate_of(candidate.plan, bound, candidate.order);
+  candidate.is_sharp = true;
+  if (bound.memory_share <= memory_limit_) return true;
+  ++result_.counts.too_large;
+  least_memory_ = std::min(least_memory_, bound.memory_share);
+  return false;
+}
+
+void QuestionSearch::simulate_candidates() {
+  std::vector<Candidate> skipped;
+  const std::int64_t begin = work();
+  int last_tries = 0;
+  for (std::size_t done = 0;
+       const std::optional<double> estimate = queue_.best_estimate(limit());) {
+    const bool is_late = deadline_.has_passed();
+    const bool is_over = is_late || has_spent(kMaxSimulationWork, begin);
+    result_.complete &= !is_late;
+    if (result_.unrivaled || (best_ && options_.aim == SearchAim::kFirstFit)) break;
+    if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
+    Candidate candidate = queue_.pop();
+    if (!candidate.is_sharp) {
+      if (!sharpen(candidate)) continue;
+      if (!is_over && !options_.exhaustive) {
+        queue_.push(std::move(candidate));
+        continue;
+      }
+    }
+    if (has_spent(kThoroughSimulation / 2, begin) &&
+        cannot_gain(candidate, kLeastGainOfVariant, CandidateQueue::are_variants)) {
+      skipped.push_back(std::move(candidate));
+      continue;
+    }
+    if (options_.aim == SearchAim::kNearBest && !is_over &&
+        cannot_gain(candidate, kLeastGainNearBest, have_same_bottlenecks)) {
+      // The skipped plan is charged like a simulation. Otherwise the search would spend the saved
+      // time on ever less promising plans.
+      work_ += work_of_best_;
+      skipped.push_back(std::move(candidate));
+      continue;
+    }
+    if (options_.progress) options_.progress(done, done + 1 + queue_.size());
+    ++done;
+    last_tries += is_over ? 1 : 0;
+    simulate(candidate);
+    if (!options_.exhaustive) queue_.prune(limit());
+  }
+  for (Candidate& candidate : skipped) queue_.push(std::move(candidate));
+}
+
+void QuestionSearch::try_variant(const Plan& plan) {
+  const auto order = static_cast<std::size_t>(result_.counts.plans++);
+  const Candidate candidate = candidate_of(plan, placed(plan).bounds.of(plan), order);
+  if (candidate.bound.memory_share > memory_limit_)
+    ++result_.counts.too_large;
+  else
+    simulate(candidate);
+}
+
+/// Tries to improve the best plan by changing one minor option at a time, such as
+/// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
+void QuestionSearch::try_switches() {
+  if (exceeds_short_budget(work_of_best_)) return;
+  const std::int64_t begin = work();
+  for (std::optional<std::size_t> from; best_ != from;) {
+    from = best_;
+    for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
+      if (tried_.contains(to_text(plan)) || (options_.admits && !options_.admits(plan))) continue;
+      result_.complete &= !deadline_.has_passed();
+      if (!result_.complete || has_spent(kMaxSwitchWork, begin)) return;
+      try_variant(plan);
+      if (best_ != from) break;
+    }
+  }
+}
+
+/// Returns whether `plan` uses ZeRO-2 or ZeRO-3 with a larger shard group than every simulated plan
+/// of the same ZeRO stage. Returns false if no plan of that stage has been simulated.
+bool QuestionSearch::has_untried_shard_group(const Plan& plan) const {
+  const auto gpus = [](const Plan& of) { return of.sharers() * of.tp; };
+  std::int64_t largest = 0;
+  for (const FoundPlan& found : result_.plans)
+    if (found.plan.zero_stage == plan.zero_stage) largest = std::max(largest, gpus(found.plan));
+  return plan.zero_stage > 1 && largest > 0 && gpus(plan) > largest;
+}
+
+/// Simulates one plan for each ZeRO shard group size that is larger than the sizes tried so far. If
+/// one of them becomes the best plan, the search resumes.
+///
+/// The main search can miss these plans, because it raises a plan's estimate by the amount by which
+/// similar plans exceeded their lower bounds. A plan with a small shard group can take twice as
+/// long as its bound, which inflates the estimates of all plans with its ZeRO stage. This function
+/// therefore picks plans whose estimate without that correction (Candidate::likely) is below
+/// `to_beat`.
+void QuestionSearch::try_larger_shard_groups(double to_beat) {
+  const auto suits = [&](const Candidate& candidate) {
+    return candidate.likely < to_beat && has_untried_shard_group(candidate.plan) &&
+           !tried_.contains(to_text(candidate.plan));
+  };
+  const std::optional<std::size_t> before = best_;
+  const std::int64_t begin = work();
+  while (!has_spent(kMaxShardGroupWork, begin) && !deadline_.has_passed()) {
+    std::optional<Candidate> candidate = queue_.pop_lowest_bound(suits);
+    if (!candidate) break;
+    if (candidate->is_sharp)
+      simulate(*candidate);
+    else if (sharpen(*candidate))
+      queue_.push(std::move(*candidate));
+  }
+  if (best_ == before) return;
+  simulate_candidates();
+  try_switches();
+}
+
+/// If the best plan has uneven pipeline stages, also simulates it with evenly split layers. Users
+/// want to compare the two, and the search may have skipped the even plan because of its estimate.
+void QuestionSearch::try_even_stages() {
+  if (!best_ || queue_.size() == 0 || !result_.complete) return;
+  Plan even = result_.plans[*best_].plan;
+  if (!even.stages || !even.stages->places_layers()) return;
+  even.stages = for_any_stages(question_.plan.stages);
+  int tries = 2;
+  for (; even.virtual_stages > 0 && tries > 0; --even.virtual_stages) {
+    if (even.virtual_stages == 1 && schedule_properties(even.schedule).chunks == kAnyChunks)
+      even.schedule = kDefaultSchedule;
+    const std::optional<Plan> plan = space_.resized(even);
+    if (!plan) continue;
+    --tries;
+    if (!tried_.contains(to_text(*plan))) try_variant(*plan);
+  }
+}
+
+SearchResult QuestionSearch::run(KnownMemory known) {
+  known_memory_ = std::move(known);
+  const bool is_open = options_.shortlist.empty();
+  is_open ? bound_families() : bound_shortlist();
+  simulate_candidates();
+  const bool improves = is_open && !(best_ && options_.aim == SearchAim::kFirstFit);
+  if (improves) try_offload();
+  if (improves && best_) {
+    // Save the best plan's estimate before try_switches() tunes minor options such as
+    // reshard_after_forward. It is compared with queued plans, which still have the defaults for
+    // those options.
+    const FoundPlan& best = result_.plans[*best_];
+    const double likely = candidate_of(best.plan, best.bound, 0).likely;
+    try_switches();
+    if (options_.effort >= 1) try_larger_shard_groups(likely * (1 - kLeastGainOfVariant));
+  }
+  if (is_open && options_.finds_supported) try_even_stages();
+  result_.work += work();
+  for (const auto& [gpus, on] : placed_)
+    result_.uses_one_route_draw |= on->timer.uses_one_route_draw();
+  const std::optional<double> least_left = queue_.prune(limit());
+  result_.counts.bounded = queue_.num_discarded();
+  (result_.complete ? result_.counts.estimated : result_.counts.left) =
+      static_cast<std::int64_t>(queue_.size());
+  // Report a lower bound for the unsimulated plans only if all plan families were visited
+  // (is_exact), because an unvisited family has no bound.
+  if (!result_.complete && result_.is_exact)
+    result_.least_left = least_left.value_or(limit()) * (best_ ? least_correction_ : 1);
+  result_.is_exact &= !least_left;
+  return std::move(result_);
+}
+
+OwnPlan QuestionSearch::try_own_plan() {
+  const Scenario& scenario = placed(question_.plan).scenario;
+  OwnPlan own{.refused = check_plan(scenario.model, question_.plan, scenario.training,
+                                    scenario.topology, scenario.num_gpus, scenario.traits)};
+  if (!own.refused.empty()) return own;
+  Trial trial = run_trial(question_.plan, kDoesNotFitFrom);
+  own.found = std::move(trial.found);
+  if (!own.found) own.too_large = std::move(trial.memory.fullest);
+  return own;
+}
+
+void QuestionSearch::verify_programs(const Plan& plan) {
+  Scenario& scenario = placed(plan).scenario;
+  scenario.plan = plan;
+  build_timed_programs(scenario);
+}
+
+}  // namespace stepcast

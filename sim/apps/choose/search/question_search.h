@@ -1,0 +1,143 @@
+// Searches for the best plan of one "question", which is a scenario with a fixed GPU count.
+// search.cpp combines and ranks the results of several such searches.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/apps/choose/search/candidates.h"
+#include "sim/apps/choose/search/plan_timer.h"
+#include "sim/apps/choose/search/search.h"
+
+namespace stepcast {
+
+/// A wall-clock timer for the time limit of a plan search (SearchOptions::time_limit). It starts
+/// when it is constructed.
+class Deadline {
+ public:
+  explicit Deadline(std::optional<double> seconds) : seconds_(seconds) {}
+  double elapsed() const {
+    return std::chrono::duration<double>(std::chrono::steady_clock::now() - start_).count();
+  }
+  bool has_passed(double share = 1) const { return seconds_ && elapsed() > share * *seconds_; }
+
+ private:
+  std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
+  std::optional<double> seconds_;
+};
+
+/// The peak memory of a plan that was lowered.
+struct PlanMemory {
+  StageMemory fullest;  ///< the pipeline stage with the highest peak
+  /// The highest fraction of GPU memory that any stage uses, including cached blocks.
+  double occupied_share = 0;
+  bool never_fits = false;  ///< It does not fit even without a safety margin.
+  std::int64_t work = 0;    ///< the ops of its programs
+
+  bool fits(double memory_limit) const {
+    return !never_fits && (occupied_share <= memory_limit || memory_limit >= kDoesNotFitFrom);
+  }
+};
+/// The memory of the plans that searches of one scenario have lowered, keyed by to_text(Plan).
+using KnownMemory = std::map<std::string, PlanMemory>;
+
+class QuestionSearch {
+ public:
+  /// Prepares the search for the best parallelism plan of the scenario `question`. `index` is
+  /// stored in each result (FoundPlan::question) to identify that scenario. Keeps references to
+  /// `question` and `deadline`. Throws Error(kInfeasible) if the cluster has too few GPUs.
+  QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
+                 const Deadline& deadline);
+
+  /// Runs the plan search; call it only once. The result has all simulated plans, unsorted, and the
+  /// plan counts. It also records whether the search finished within its time limit (`complete`),
+  /// and whether every plan was simulated or pruned by a lower bound (`is_exact`).
+  ///
+  /// `known` spares the search from lowering a plan again that did not fit in an earlier search of
+  /// this scenario. It changes no result.
+  SearchResult run(KnownMemory known = {});
+  const KnownMemory& known_memory() const { return known_memory_; }
+  /// Returns the smallest memory requirement of any plan that run() examined, as a fraction of GPU
+  /// memory.
+  double least_memory_share() const { return least_memory_; }
+  /// Evaluates the plan that the scenario itself specifies. Unlike searched plans, it may use all
+  /// GPU memory, without a safety margin.
+  OwnPlan try_own_plan();
+  /// Builds the programs of `plan` with verification, which the search skips for its candidates.
+  void verify_programs(const Plan& plan);
+
+ private:
+  /// A copy of the scenario that uses a specific number of GPUs on each node, with its own
+  /// simulator and lower bounds.
+  struct Placed {
+    Placed(Scenario placed, const SearchOptions& options)
+        : scenario(std::move(placed)),
+          timer(scenario, options.mix_detail),
+          bounds(scenario, options.shared_passes) {}
+    Scenario scenario;
+    PlanTimer timer;
+    PlanBounds bounds;
+  };
+  /// The outcome of trying one plan. `found` is the simulation result, and is set only if the plan
+  /// fits in memory and is not SearchResult::unrivaled.
+  struct Trial {
+    PlanMemory memory;
+    std::optional<FoundPlan> found = {};
+  };
+
+  Placed& placed(const Plan& plan);
+  std::int64_t work() const;
+  bool has_spent(std::int64_t budget, std::int64_t since = 0) const;
+  double limit() const;
+  Candidate candidate_of(const Plan& plan, const PlanBound& bound, std::size_t order);
+  double bound_plan(const Plan& plan);
+  void bound_shortlist();
+  std::optional<double> bound_family(const PlanFamily& family);
+  bool is_deferred(const PlanFamily& family) const;
+  void try_offload();
+  void bound_families();
+  bool cannot_gain(const Candidate& candidate, double gain,
+                   bool (*is_similar)(const Plan&, const Plan&));
+  double highest_promising_estimate();
+  bool has_enough(double estimate, std::size_t trials, std::int64_t begin);
+  bool sharpen(Candidate& candidate);
+  void simulate_candidates();
+  void try_variant(const Plan& plan);
+  void try_switches();
+  bool has_untried_shard_group(const Plan& plan) const;
+  void try_larger_shard_groups(double to_beat);
+  void try_even_stages();
+  bool exceeds_short_budget(std::int64_t work) const;
+  bool is_unrivaled(std::int64_t work_of_trial) const;
+  Trial run_trial(const Plan& plan, double memory_limit);
+  void simulate(const Candidate& candidate);
+  void retry_with_more_recomputed(const Candidate& candidate);
+
+  const Scenario& question_;
+  const std::size_t index_;
+  const SearchOptions options_;
+  const Deadline& deadline_;
+  const double memory_limit_;
+  const PlanSpace space_;
+  std::map<std::int64_t, std::unique_ptr<Placed>> placed_;  // keyed by the GPUs used per node
+  CandidateQueue queue_;
+  SearchResult result_;
+  std::set<std::string> tried_;
+  KnownMemory known_memory_;
+  std::optional<std::size_t> best_;  // index of the best plan so far in result_.plans
+  double least_memory_;
+  // The lowest ratio seen so far of the expected step time (corrected with measured runs) to the
+  // simulated step time.
+  double least_correction_;
+  // The search effort so far, measured as the number of ops generated. It excludes the effort for
+  // lower bounds (PlanBounds::work()).
+  std::int64_t work_ = 0;
+  std::int64_t work_of_best_ = 0;  // of lowering and simulating the best plan
+};
+
+}  // namespace stepcast

@@ -1,0 +1,146 @@
+#include "sim/apps/choose/search/ranking.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+
+#include "sim/apps/choose/search/simple_plans.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/plan/plan_summary.h"
+
+namespace stepcast {
+namespace {
+
+using FoundPlans = std::vector<FoundPlan>;
+
+bool has_room(const FoundPlan& plan) { return plan.memory_share <= kTightFrom; }
+
+/// Returns the user's own plan if it may be recommended for the searched scenario with index
+/// `question`: the plan must belong to that scenario, and satisfy the search's constraints.
+/// Otherwise returns null.
+const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& options,
+                               std::size_t question) {
+  if (!result.own || !result.own->found) return nullptr;
+  const FoundPlan& own = *result.own->found;
+  const Scenario& scenario = result.questions[question];
+  const bool is_allowed =
+      own.question == question && result.economies[question].empty() &&
+      own.memory_share <= 1 - result.headroom &&
+      matches(options.pattern, canonical(own.plan, scenario), scenario) &&
+      reasons_not_to_run(options.techniques.framework, scenario, own.plan).empty();
+  return is_allowed ? &own : nullptr;
+}
+
+/// Returns the plan to recommend for one searched scenario, whose best-scoring plan is `fastest`.
+/// Plans that score at most the fraction kEqualWithin worse count as ties. Among ties, the user's
+/// own plan or a simpler plan is preferred.
+FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
+                      const SearchOptions& options) {
+  const double most = fastest.figure * (1 + std::min(kEqualWithin, options.within));
+  if (const FoundPlan* const own = own_candidate(result, options, fastest.question);
+      own && own->figure <= most)
+    return *own;
+  return *std::ranges::min_element(result.plans, {}, [&](const FoundPlan& plan) {
+    return std::tuple(plan.question != fastest.question || plan.figure > most, !has_room(plan),
+                      complexity_of(plan.plan));
+  });
+}
+
+/// The kinds of parallelism and memory saving that a plan uses, regardless of their degrees.
+using Strategy = std::array<bool, 6>;
+Strategy strategy_of(const Plan& plan) {
+  return {plan.tp > 1,         plan.pp > 1,
+          plan.cp > 1,         plan.experts.ranks > 1,
+          plan.zero_stage > 1, plan.recompute == Recompute::kFull};
+}
+
+/// Returns up to three plans to show as alternatives although their objective value exceeds the
+/// cutoff `most`. Each is the best plan with a distinct combination of techniques (TP, PP, CP, EP,
+/// ZeRO-2/3, full recomputation), on the same number of GPUs as the winner. `plans` must be sorted,
+/// best first.
+FoundPlans alternatives_among(const FoundPlans& plans, double most) {
+  constexpr std::size_t kMaxAlternatives = 3;
+  std::set<Strategy> seen;
+  FoundPlans alternatives;
+  for (const FoundPlan& found : plans)
+    if (found.question == plans.front().question && seen.insert(strategy_of(found.plan)).second &&
+        found.figure > most && alternatives.size() < kMaxAlternatives)
+      alternatives.push_back(found);
+  return alternatives;
+}
+
+/// Removes near-duplicate plans, and returns the number removed. A plan is a near-duplicate if a
+/// better plan has the same parallel degrees and uses the same techniques (Strategy). It is still
+/// kept if it is simpler, or if it saves memory where the better plan is nearly out of memory.
+/// `plans` must be sorted, best first.
+std::int64_t remove_variants(FoundPlans& plans) {
+  // A plan counts as saving memory if it needs less than the better plan by more than this fraction
+  // of the GPU's memory.
+  constexpr double kRelief = 0.03;
+  struct Kept {
+    double memory_share;
+    int complexity;
+  };
+  std::map<std::tuple<std::array<std::int64_t, 5>, Strategy>, std::vector<Kept>> kept;
+  return static_cast<std::int64_t>(std::erase_if(plans, [&](const FoundPlan& found) {
+    const Plan& plan = found.plan;
+    std::vector<Kept>& earlier =
+        kept[{{plan.tp, plan.pp, plan.dp, plan.cp, plan.experts.ranks}, strategy_of(plan)}];
+    const bool is_variant = std::ranges::any_of(earlier, [&](const Kept& other) {
+      const bool relieves = other.memory_share > kTightFrom &&
+                            (has_room(found) || found.memory_share < other.memory_share - kRelief);
+      return !relieves && other.complexity <= complexity_of(plan);
+    });
+    if (!is_variant) earlier.push_back({found.memory_share, complexity_of(plan)});
+    return is_variant;
+  }));
+}
+
+}  // namespace
+
+bool is_same_choice(const FoundPlan& a, const FoundPlan& b) {
+  return a.question == b.question && a.figure == b.figure && a.memory_share == b.memory_share &&
+         plan_summary(a.plan) == plan_summary(b.plan);
+}
+
+void compare_with_best(const SearchResult& result, FoundPlan& plan) {
+  const FoundPlan& best = result.plans.front();
+  if (!plan.report || !best.report) return;
+  plan.chance =
+      chance_of_better(best.report->regime, plan.report->regime, plan.figure / best.figure,
+                       result.questions[best.question].software.measured_runs);
+  plan.tied = plan.chance >= kTiedFrom &&
+              plan.figure <= best.figure * (1 + std::max(result.within, kSearchMargin));
+}
+
+void rank_plans(SearchResult& result, const SearchOptions& options) {
+  FoundPlans& plans = result.plans;
+  result.best_of_question.resize(result.questions.size());
+  if (plans.empty()) return;
+  std::ranges::sort(plans, {}, [](const FoundPlan& plan) {
+    return std::tuple(plan.figure, plan.memory_share, plan.question, plan.order);
+  });
+  for (std::size_t question = 0; question < result.questions.size(); ++question) {
+    const auto fastest = std::ranges::find(plans, question, &FoundPlan::question);
+    if (fastest == plans.end()) continue;
+    result.best_of_question[question] = recommended(result, *fastest, options);
+  }
+  const double most = plans.front().figure * (1 + options.within);
+  if (options.finds_supported) result.alternatives = alternatives_among(plans, most);
+  std::erase_if(plans, [&](const FoundPlan& plan) { return plan.figure > most; });
+  if (!options.keeps_variants) result.variants = remove_variants(plans);
+  const FoundPlan& first = *result.best_of_question[plans.front().question];
+  std::erase_if(plans, [&](const FoundPlan& plan) { return is_same_choice(plan, first); });
+  plans.insert(plans.begin(), first);
+  for (std::size_t i = options.top; i < plans.size(); ++i) plans[i].report.reset();
+  for (FoundPlan& plan : plans) compare_with_best(result, plan);
+  while (!result.alternatives.empty() && plans.size() + result.alternatives.size() > options.top)
+    result.alternatives.pop_back();
+  for (FoundPlan& plan : result.alternatives) compare_with_best(result, plan);
+  for (std::optional<FoundPlan>& plan : result.best_of_question)
+    if (plan) compare_with_best(result, *plan);
+  if (result.own && result.own->found) compare_with_best(result, *result.own->found);
+}
+
+}  // namespace stepcast

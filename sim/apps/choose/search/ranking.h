@@ -1,0 +1,27 @@
+// Puts the simulated plans of a search into the order in which they are recommended.
+#pragma once
+
+#include "sim/apps/choose/search/search.h"
+
+namespace stepcast {
+
+/// Plans within this fraction of the best plan count as equally good. The user's own plan is
+/// recommended if it is among them. Otherwise the simplest plan that is not nearly out of memory is
+/// recommended.
+inline constexpr double kEqualWithin = 0.02;
+
+/// Sorts `result.plans`, best first. Removes plans that are worse than the best by more than the
+/// fraction `options.within`, and plans that are slower variants of another plan. Stores the best
+/// plan for each GPU count in `result.best_of_question`. Only the first `options.top` plans keep
+/// their reports, and they are compared with the best plan.
+void rank_plans(SearchResult& result, const SearchOptions& options);
+
+/// Returns whether `a` and `b` are the same plan for the same scenario, ignoring fields that have
+/// no effect.
+bool is_same_choice(const FoundPlan& a, const FoundPlan& b);
+
+/// Sets plan.chance, the probability that `plan` beats the recommended plan (result.plans.front()),
+/// and plan.tied.
+void compare_with_best(const SearchResult& result, FoundPlan& plan);
+
+}  // namespace stepcast

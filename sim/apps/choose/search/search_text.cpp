@@ -1,0 +1,322 @@
+#include "sim/apps/choose/search/search_text.h"
+
+#include <algorithm>
+
+#include "sim/apps/choose/search/plan_table.h"
+#include "sim/apps/choose/search/ranking.h"
+#include "sim/apps/choose/search/support.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/predict/facts.h"
+#include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+std::string count(std::int64_t number) { return with_thousands(static_cast<double>(number)); }
+
+std::string percent(double share) { return number_text(100 * share, 3) + " %"; }
+
+/// Returns the adjective for a plan that is better under `goal`.
+std::string noun(Goal goal) {
+  switch (goal) {
+    case Goal::kTime:
+      return "faster";
+    case Goal::kRent:
+      return "cheaper";
+    case Goal::kEnergy:
+      return "more energy-efficient";
+  }
+  return "";
+}
+
+std::string row_name(const std::vector<PlanRow>& rows, const FoundPlan& plan) {
+  return std::to_string(row_of(rows, plan));
+}
+
+/// Returns a warning if the recommended plan's prediction is not backed by similar measured runs,
+/// or else "".
+std::string support_warning(const SearchResult& result, const std::vector<PlanRow>& rows) {
+  const Report& report = *result.plans.front().report;
+  if (is_supported(report)) return "";
+  const std::string limit = close_limit_text(report);
+  std::string warning = report.evidence.has_near_run() ? "" : "no measured run is near this plan";
+  if (!limit.empty()) warning += (warning.empty() ? "" : ", and ") + limit;
+  return "Time it before you rely on it: " + warning + "." +
+         (result.supported ? " Row " + row_name(rows, *result.supported) +
+                                 " is the best plan that measured runs support."
+                           : "");
+}
+
+/// Returns a sentence that explains the recommendation if it is the user's own plan or is not the
+/// best-scoring row. Otherwise returns "".
+std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>& rows) {
+  const PlanRow &chosen = *std::ranges::find_if(rows, &PlanRow::is_recommended),
+                &first = rows.front();
+  const std::string within =
+      " within " + percent(std::min(kEqualWithin, result.within)) + " of the best";
+  const std::string row = "Row " + std::to_string(chosen.number);
+  if (chosen.is_own) return row + " is your plan. It is" + within + ", so keep it.";
+  if (&chosen == &first) return "";
+  if (first.is_own && first.plan->memory_share > 1 - result.headroom)
+    return "Your plan leaves less than " + percent(result.headroom) + " of the memory free.";
+  if (first.is_own) return "Your plan is not among those that this search may choose.";
+  const bool avoids_tight = std::ranges::any_of(rows,
+                                                [&](const PlanRow& other) {
+                                                  return other.number < chosen.number &&
+                                                         other.plan->memory_share > kTightFrom;
+                                                }) &&
+                            chosen.plan->memory_share <= kTightFrom;
+  return row + " is the simplest plan" + within +
+         (avoids_tight ? " that needs at most " + percent(kTightFrom) + " of the memory." : ".");
+}
+
+std::string job_text(const SearchResult& result) {
+  const Scenario& scenario = result.questions.front();
+  const bool is_mixed = !scenario.topology.has_one_device();
+  std::string gpus;
+  for (const Scenario& question : result.questions)
+    gpus +=
+        (gpus.empty() ? "" : ", ") +
+        (is_mixed ? devices_text(question.topology, question.num_gpus) : count(question.num_gpus));
+  if (!is_mixed) gpus += " x " + scenario.topology.device.name;
+  const WorkloadFacts facts = workload_facts(scenario);
+  return facts.model + " on " + gpus + " (" + scenario.topology.name + "), " + scenario.stack.name +
+         ", global batch " + facts.batch + ", " + facts.precision_name;
+}
+
+/// If the user's own plan is invalid or does not fit in memory, returns a message that explains
+/// why. Otherwise returns "".
+std::string own_text(const SearchResult& result) {
+  if (!result.own || result.own->found) return "";
+  const OwnPlan& own = *result.own;
+  if (own.too_large)
+    return "yours does not fit: " + own.too_large->name + " needs " +
+           to_text(own.too_large->reserved) + " of " + to_text(own.too_large->capacity);
+  return "yours can't run: " + own.refused.front().text();
+}
+
+void add_plans(Document& document, const SearchResult& result, const std::vector<PlanRow>& rows) {
+  document.gap();
+  document.table(plan_table(result, rows, document.shows(Detail::kVerbose)));
+  document.gap();
+  document.paragraph(choice_reason(result, rows));
+  document.paragraph(support_warning(result, rows));
+  document.paragraph(own_text(result));
+  for (std::size_t i = 0; i < result.questions.size(); ++i) {
+    const std::string gpus = counted(result.questions[i].num_gpus, "GPU");
+    if (!result.best_of_question[i])
+      document.optional(Need::kHigh).paragraph("No plan fits on " + gpus + ".");
+    else if (!result.economies[i].empty())
+      document.optional(i == result.plans.front().question ? Need::kEssential : Need::kMedium)
+          .paragraph("The plans on " + gpus + economies_text(result.economies[i]) + ".");
+  }
+  if (result.techniques.offload)
+    document.paragraph("Offloading was tried because no plan fits without it.");
+  if (result.value_per_day > Dollars(0))
+    document.paragraph("Cost includes " + money_text(result.value_per_day) +
+                       " per day of training in addition to the rent.");
+}
+
+/// Describes the recommended plan in full.
+void add_best(Document& document, const SearchResult& result) {
+  const FoundPlan& best = result.plans.front();
+  document.paragraph(job_text(result));
+  document.paragraph("Best: " + to_text(best.plan));
+  document.paragraph(own_runs_paragraph(result.questions.front()));
+  if (best.report->evidence.has_near_run() || is_supported(*best.report))
+    document.paragraph("Nearest measured run: " + nearest_run_text(*best.report) + ".");
+  if (const std::optional<FoundPlan>& safer = result.supported)
+    document.paragraph("Safer: " + to_text(safer->plan) + ". It takes " +
+                       to_text(safer->expected_step_time) +
+                       ". Nearest measured run: " + nearest_run_text(*safer->report) + ".");
+  if (std::ranges::count_if(result.plans, &FoundPlan::tied) > 1)
+    document.paragraph("A tied plan is " + noun(result.goal) +
+                       " than the recommended one with a probability of at least 10 %. To decide, "
+                       "run each for 20 steps.");
+  if (const std::int64_t more =
+          std::ranges::count_if(result.plans, [](const FoundPlan& plan) { return !plan.report; }))
+    document.paragraph(count(more) + " more within " + percent(result.within) +
+                       "; --top shows them.");
+  if (!result.alternatives.empty())
+    document.paragraph("Rows beyond " + percent(result.within) +
+                       " are the best simulated plans of other strategies; --why searches one "
+                       "thoroughly.");
+  document.paragraph(memory_assumptions_text(workload_facts(result.questions[best.question])));
+}
+
+std::string counts_text(const SearchResult& result) {
+  const SearchCounts& counts = result.counts;
+  std::string text =
+      count(counts.plans) + " plans: " + count(counts.too_large) + " don't fit in memory";
+  if (result.headroom > 0) text += " with " + percent(result.headroom) + " headroom";
+  if (counts.bounded > 0)
+    text += ", " + count(counts.bounded) + " can't come within " + percent(result.within) +
+            " of the best";
+  if (counts.estimated > 0)
+    text += ", " + count(counts.estimated) + " were left out by their estimates";
+  text += ", " + count(counts.simulated) + " simulated";
+  if (counts.failed > 0) text += ", " + count(counts.failed) + " can't be timed";
+  if (counts.left > 0) text += ", " + count(counts.left) + " not simulated within the time limit";
+  return text + "." + (counts.failed > 0 ? " The first that can't: " + result.failure : "");
+}
+
+/// Returns a sentence on the restrictions of the search space. For a search that is not tied to a
+/// framework, it lists the omitted techniques that the --free flag would add.
+std::string left_out(const OptionalSearchAxes& axes) {
+  if (is_data_parallel_only(axes.framework))
+    return "Tried: the microbatch sizes, checkpointing, sharding and offload that the stack has.";
+  if (axes.framework != Framework::kAny)
+    return "Tried: only plans that " + std::string(name_of(axes.framework)) + " can run" +
+           (axes.every_switch
+                ? "."
+                : ", with TP inside a node, at least " + count(kLeastTokensPerCpRank) +
+                      " tokens per CP rank and at most " + count(kMaxTokensPerMicrobatch) +
+                      " per microbatch. Sequence parallelism, ZeRO-1 and data-parallel overlap "
+                      "are on where possible, and only the best plan is also tried without them. "
+                      "ZeRO-1 shards "
+                      "over all replicas.");
+  std::string text;
+  const auto add = [&](bool is_in, const char* what) {
+    if (!is_in) text += (text.empty() ? "" : ", ") + std::string(what);
+  };
+  add(axes.context_parallel, "context parallelism (cp)");
+  add(axes.shared_gradients, "zero_stage 2 and 3");
+  add(axes.split_backward, "zero-bubble schedules");
+  return text.empty() ? "" : "Not tried: " + text + ". --free includes them.";
+}
+
+/// Lists the plan fields that the search does not vary.
+std::string not_searched_text(const SearchResult& result) {
+  std::string text = "Not tried, unless the scenario's plan sets them: ";
+  for (const std::string_view field :
+       fields_not_searched(result.questions.front(), result.techniques))
+    text += std::string(field) + ", ";
+  return text + (result.techniques.refinements ? "and recompute of other modules."
+                                               : "and recompute of single modules or layers.");
+}
+
+std::string certificate(const SearchResult& result) {
+  if (!result.complete) {
+    const double gain = 1 - result.least_left / result.plans.front().figure;
+    if (result.least_left == 0)
+      return "Time limit reached: " + noun(result.goal) + " plans may remain.";
+    return "Time limit reached: " + (gain <= 0 ? "no remaining plan is " + noun(result.goal) + "."
+                                               : "plans that are at most " + percent(gain) + " " +
+                                                     noun(result.goal) + " may remain.");
+  }
+  if (!result.is_exact)
+    return "Only the plans with the best estimates were simulated. A " + noun(result.goal) +
+           " plan is possible, but unlikely to gain more than " + percent(kSearchMargin) +
+           "; --effort 10 looks further.";
+  return std::string(result.variants > 0 ? "Apart from slower --variants, no" : "No") +
+         " other plan is within " + percent(result.within) + " of the best.";
+}
+
+std::string snippet(const Plan& plan) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  write_plan(json, plan);
+  std::string text = json.text();
+  while (!text.empty() && text.back() == '\n') text.pop_back();
+  return "\"plan\": " + text;
+}
+
+}  // namespace
+
+std::string economies_text(const std::vector<std::string>& settings) {
+  return " use" + set_options(settings) + "; they are slower or do not fit otherwise";
+}
+
+std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
+  std::vector<std::string> paragraphs = {counts_text(result)};
+  if (result.variants > 0)
+    paragraphs.push_back(counted(result.variants, "slower variant") +
+                         " of these plans hidden; --variants shows them.");
+  paragraphs.push_back(certificate(result));
+  if (result.uses_one_route_draw)
+    paragraphs.emplace_back(
+        "Plans were timed with one sample of ECMP routes; predict takes the median of several.");
+  paragraphs.push_back(left_out(result.techniques));
+  if (!is_data_parallel_only(result.techniques.framework))
+    paragraphs.push_back(not_searched_text(result));
+  std::erase(paragraphs, "");
+  return paragraphs;
+}
+
+Document search_document(const SearchResult& result, Detail detail, const std::string& why) {
+  Document document(detail);
+  if (result.plans.empty()) {
+    document.title("No plan fits: " + job_text(result));
+    document.paragraph(own_text(result));
+    document.paragraph(counts_text(result));
+    return document;
+  }
+  const FoundPlan& best = result.plans.front();
+  const Scenario& scenario = result.questions[best.question];
+  const Report& report = *best.report;
+  const std::vector<PlanRow> rows = shown_plans(result);
+  document.title(report.facts->model + " on " + gpus_label(scenario.topology, scenario.num_gpus) +
+                 ": " + expected_step_text(report) + ", with the plan of row " +
+                 row_name(rows, best) +
+                 (report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)) + ".");
+  document.input_warnings(result.questions.front().input_warnings);
+  document.gap();
+  document.line("job", job_summary(scenario, *report.facts) + ", on " + scenario.topology.name,
+                ", ");
+  document.line("plan", report.facts->plan_summary, ", ");
+  add_speed_line(document, report);
+  add_run_line(document, scenario, report);
+  add_assumed_memory(document, *report.facts);
+  for (const auto& [label, text] : correction_lines(report))
+    document.optional(Need::kHigh).line(label, text);
+  add_warnings(document, with_texts({}, weak_grounds_of_winner(result)));
+  add_plans(document, result, rows);
+  document.paragraph(why);
+  if (!document.shows(Detail::kVerbose)) {
+    if (!result.complete) document.paragraph(certificate(result));
+    if (result.counts.failed > 0) document.optional(Need::kMedium).paragraph(counts_text(result));
+    return document;
+  }
+  document.figure("plans");
+  document.begin_details();
+  document.page_heading("The recommended plan");
+  add_best(document, result);
+  document.gap();
+  document.paragraph("For the scenario" +
+                     (result.questions.size() > 1
+                          ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
+                          : "") +
+                     " (-o saves it, --launch prints its command):");
+  document.paragraph(snippet(best.plan));
+  document.gap();
+  document.figure("more plans");
+  document.page_heading("Method");
+  for (const std::string& line : certificate_paragraphs(result)) document.paragraph(line);
+  return document;
+}
+
+std::string why_text(const SearchResult& result, const SearchResult& why) {
+  const SearchCounts& counts = why.counts;
+  std::string text = counts.plans == 1 ? "1 plan has these settings. "
+                                       : with_thousands(static_cast<double>(counts.plans)) +
+                                             " plans have these settings. ";
+  if (why.plans.empty())
+    return text + (counts.failed > 0 ? why.failure : "None of them fits in memory.");
+  const FoundPlan& best = why.plans.front();
+  text += "The best takes " + to_text(best.expected_step_time);
+  if (!result.plans.empty()) {
+    const double behind = best.figure / result.plans.front().figure - 1;
+    text += behind <= 0 ? ", and no other plan is " + noun(result.goal)
+                        : ", " + printed("%.1f %%", 100 * behind) + " worse than the overall best";
+  }
+  return text + ": " + best.report->facts->plan_summary + ".";
+}
+
+}  // namespace stepcast

@@ -1,0 +1,75 @@
+#include "sim/apps/choose/search/support.h"
+
+#include <set>
+#include <string>
+#include <utility>
+
+#include "sim/apps/choose/search/ranking.h"
+#include "sim/base/printed.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns whether `winner` is faster than `own` only because the GPUs of `own` wait for the CPU.
+bool only_escapes_cpu_limit(const Report& winner, const Report& own) {
+  if (own.cpu_load < kCloseCpuLoad ||
+      own.expected_step_time <= winner.expected_step_time * (1 + kEqualWithin))
+    return false;
+  double busy_share = own.communication_share;
+  for (const Share& kernels : own.compute) busy_share += kernels.time / own.step_time;
+  return own.step_time * busy_share <= winner.step_time * (1 + kEqualWithin);
+}
+
+}  // namespace
+
+bool is_supported(const Report& report) {
+  return report.regime.is_calibrated ||
+         (report.evidence.has_near_run() &&
+          (report.evidence.nearest_is_own || !close_limit(report.regime)));
+}
+
+std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result) {
+  if (result.plans.empty()) return {};
+  const FoundPlan& winner = result.plans.front();
+  std::vector<WeakGround> grounds = weak_grounds(result.questions[winner.question], *winner.report);
+  if (!result.own) return grounds;
+  const std::optional<FoundPlan>& own = result.own->found;
+  if (own && own->report && own->question == winner.question &&
+      only_escapes_cpu_limit(*winner.report, *own->report))
+    grounds.push_back({WeakGround::Code::kEscapesCpuLimit,
+                       "the gain over your plan only escapes a predicted CPU limit, which a faster "
+                       "CPU or CUDA graphs also remove; time both plans before you switch"});
+  return grounds;
+}
+
+Seconds measured_own_step(const SearchResult& result) {
+  if (!result.own || !result.own->found) return Seconds(0);
+  return result.questions[result.own->found->question].published.step_time;
+}
+
+std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const Observation> own,
+                                          const PlanPattern& fixed) {
+  constexpr std::size_t kMaxLayouts = 4;
+  const RegimePoint point(regime);
+  std::set<std::pair<double, std::string>> near;
+  for (const std::span<const Observation> runs : {own, shipped_runs()})
+    for (const Observation& run : runs) {
+      const Regime& other = run.regime;
+      const double distance = point.workload_distance_to(RegimePoint(other));
+      if (run.time_ratio > 0 && distance <= kNearRunDistance && other.experts == regime.experts)
+        near.emplace(distance,
+                     printed("tp %.0f, pp %.0f, cp %.0f, ep %.0f, zero_stage %d", other.tp,
+                             other.pp, other.cp, other.ep, other.zero_stage > 1 ? 3 : 1));
+    }
+  std::set<std::string> seen;
+  std::vector<PlanPattern> layouts;
+  for (const auto& [distance, text] : near) {
+    if (layouts.size() == kMaxLayouts || !seen.insert(text).second) continue;
+    PlanPattern& layout = layouts.emplace_back(read_plan_pattern(text));
+    layout.values = fixed.applied_to(layout.values);
+    for (const FieldRow<Plan>* const field : fixed.fields) layout.pin(field->spec.key);
+  }
+  return layouts;
+}
+
+}  // namespace stepcast

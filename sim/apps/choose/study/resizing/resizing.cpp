@@ -1,0 +1,55 @@
+#include "sim/apps/choose/study/resizing/resizing.h"
+
+#include <algorithm>
+
+#include "sim/apps/choose/study/resizing/steps.h"
+#include "sim/topology/parts/sizing.h"
+
+namespace stepcast {
+namespace {
+
+std::int64_t nodes_of_job(const Topology& topology, std::int64_t num_gpus) {
+  if (num_gpus <= 0) return topology.num_nodes;
+  std::int64_t nodes = 0;
+  for (const NodeGroup& group : topology.groups_for(std::min(num_gpus, topology.num_gpus())))
+    nodes += group.num_nodes;
+  return nodes;
+}
+
+void set_network_kind(NetworkEdit& edit, const NetworkKind& kind) {
+  for (const std::string& change : network_changes(kind, edit.current())) {
+    const std::size_t start = change.find('.') + 1, equals = change.find('=');
+    const std::string path = change.substr(start, equals - start),
+                      value = change.substr(equals + 1);
+    if (value == "null")
+      edit.remove(path);
+    else
+      edit.set(path, value);
+  }
+}
+
+}  // namespace
+
+double nic_speed_ratio(NetworkEdit& edit) {
+  return nics_of(edit.current()).bandwidth / nics_of(edit.base()).bandwidth;
+}
+
+VariedNetwork resize_network(NetworkEdit edit, const NetworkVariant& variant) {
+  const NetworkKind* const kind = variant.kind;
+  const bool has_nics = nics_of(edit.base()).count > 0 && nics_of(edit.current()).count > 0;
+  if (kind != nullptr && has_nics) drop_foreign_switch(edit, *kind);
+  if (kind != nullptr) set_network_kind(edit, *kind);
+  if (has_nics) {
+    const std::int64_t nodes = nodes_of_job(edit.current(), variant.num_gpus);
+    follow_port_speed(edit);
+    if (kind != nullptr) choose_ecmp_switches(edit, *kind, nodes);
+    note_kept_quote(edit);
+    follow_link_speeds(edit);
+    follow_leaves(edit, nodes);
+  }
+  if (!variant.nvlink_domain.empty()) regroup_nodes(edit, variant.nvlink_domain);
+  follow_server_price(edit);
+  return edit.result();
+}
+
+}  // namespace stepcast

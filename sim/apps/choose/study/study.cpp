@@ -1,0 +1,194 @@
+#include "sim/apps/choose/study/study.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "sim/apps/choose/search/plan_pattern.h"
+#include "sim/base/fingerprint.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/printed.h"
+#include "sim/base/version.h"
+#include "sim/base/worker_pool.h"
+#include "sim/predict/load/load_scenario.h"
+#include "sim/report/owned_cost.h"
+#include "sim/scenario/scenario_reader.h"
+#include "sim/scenario/written_out.h"
+
+namespace stepcast {
+namespace {
+
+/// One configuration of a sweep, with all inputs that determine its result.
+struct Question {
+  std::size_t number = 0;
+  std::string scenario;  ///< JSON text, with the files that it refers to inlined
+  std::string changes;
+};
+
+OpenScenario open(const Question& question, const Library& library) {
+  OpenScenario open =
+      read_open_scenario(parse_json(question.scenario, "the study's scenario").root(), library);
+  // Ignore the scenario's parallelism plan, because one plan cannot suit all configurations of the
+  // sweep.
+  open.has_plan = false;
+  return open;
+}
+
+std::string answer_of(const SearchResult& result) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_object();
+  if (result.plans.empty()) {
+    json.member("refused",
+                result.counts.failed > 0 ? result.failure : std::string("no plan fits in memory"));
+  } else {
+    const FoundPlan& best = result.plans.front();
+    const Report& report = *best.report;
+    json.member("num_gpus", result.questions.front().num_gpus);
+    json.key("plan");
+    write_plan(json, best.plan);
+    json.member("plan_text", to_text(best.plan));
+    json.member("step_time_s", best.step_time.value());
+    json.member("expected_step_time_s", best.expected_step_time.value());
+    json.member("relative_sigma", report.relative_sigma);
+    json.member("reserved_memory_bytes", report.memory[report.fullest_stage].reserved.value());
+    json.member("time_per_trillion_tokens_s",
+                (report.expected_step_time * report.steps_per_trillion_tokens).value());
+    json.member("rent_per_trillion_tokens_usd",
+                (report.rent_per_step * report.steps_per_trillion_tokens).value());
+    const auto owned = owned_cost(result.questions.front(), report);
+    if (owned)
+      json.member("owned_cost_per_trillion_tokens_usd",
+                  (owned->per_step * report.steps_per_trillion_tokens).value());
+    json.member("energy_per_trillion_tokens_j",
+                (report.energy_per_step * report.steps_per_trillion_tokens).value());
+    if (report.run && report.run->ends) {
+      json.member("run_time_s", report.run->time.value());
+      json.member("run_rent_usd", report.run->rent.value());
+      if (owned) json.member("run_owned_cost_usd", owned->run.value());
+    }
+  }
+  json.end_object();
+  std::string text = json.text();
+  text.pop_back();
+  return text;
+}
+
+std::string refused(const std::string& why) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_object();
+  json.member("refused", why);
+  json.end_object();
+  std::string text = json.text();
+  text.pop_back();
+  return text;
+}
+
+std::string answer_to(const Question& question, const Library& library,
+                      const StudyOptions& options) {
+  try {
+    const OpenScenario scenario = open(question, library);
+    if (scenario.scenario.num_gpus > scenario.scenario.topology.num_gpus())
+      return refused("the cluster has fewer GPUs");
+    SearchOptions search_options =
+        options.options_for ? options.options_for(scenario.scenario) : SearchOptions{};
+    search_options.within = 0;
+    search_options.top = 1;
+    return answer_of(search({scenario}, search_options));
+  } catch (const Error& error) {
+    const Problem& problem = error.problems().front();
+    return refused(problem.path + (problem.path.empty() ? "" : " ") + problem.message);
+  }
+}
+
+std::vector<Question> questions_of(const Study& study, const Library& library,
+                                   const StudyOptions& options) {
+  std::vector<Question> questions;
+  for (std::size_t i = options.shard.index; i < study.num_questions(); i += options.shard.count) {
+    Question question{.number = i,
+                      .scenario = write_out(study.scenario, library, study.changes(i)).text,
+                      .changes = ""};
+    for (const std::string& change : study.changes(i)) question.changes += change + "; ";
+    questions.push_back(std::move(question));
+  }
+  return questions;
+}
+
+/// Returns the key under which stepcast `version` stores the result of a configuration: the
+/// overrides, followed by a hash of the search options, the version and the scenario.
+std::string key_of(const Question& question, const StudyOptions& options,
+                   std::string_view version = stepcast_version()) {
+  const std::uint64_t print =
+      fingerprint(options.options_text + "\n" + std::string(version) + "\n" + question.scenario);
+  return question.changes + printed("%016llx", static_cast<unsigned long long>(print));
+}
+
+/// Returns `question` as the keys of stepcast 0.7.0 and earlier have it.
+Question without_schedule_rows(Question question) {
+  std::string& text = question.scenario;
+  if (const std::size_t rows = text.find("\"schedule_rows\": "); rows != std::string::npos) {
+    const std::size_t comma = text.rfind(',', rows);
+    text.erase(comma, text.find(']', rows) + 1 - comma);
+  }
+  return question;
+}
+
+std::vector<StudyAnswer> matched(const std::vector<Question>& questions,
+                                 const StudyOptions& options,
+                                 const std::map<std::string, std::string>& known) {
+  std::vector<StudyAnswer> answers;
+  for (const Question& question : questions) {
+    StudyAnswer& answer = answers.emplace_back(StudyAnswer{.number = question.number});
+    const auto find = [&](std::string_view version) {
+      const auto entry = known.find(key_of(question, options, version));
+      return entry != known.end()
+                 ? entry
+                 : known.find(key_of(without_schedule_rows(question), options, version));
+    };
+    auto found = find(stepcast_version());
+    for (const std::string_view version : kEarlierVersions) {
+      if (found != known.end()) break;
+      found = find(version);
+      if (found != known.end()) answer.earlier_version = version;
+    }
+    if (found != known.end()) answer.answer = found->second;
+  }
+  return answers;
+}
+
+}  // namespace
+
+std::vector<StudyAnswer> known_answers(const Study& study, const Library& library,
+                                       const StudyOptions& options, AnswerStore& store) {
+  return matched(questions_of(study, library, options), options, store.all());
+}
+
+std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
+                                   const StudyOptions& options, AnswerStore* store) {
+  const std::vector<Question> questions = questions_of(study, library, options);
+  // Load one configuration first, so that an unknown field is reported once, before any search.
+  if (!questions.empty()) open(questions.front(), library);
+  std::vector<StudyAnswer> answers =
+      matched(questions, options, store ? store->all() : std::map<std::string, std::string>{});
+  // Retry failed configurations once, since a worker may be killed for an unrelated reason.
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    std::vector<std::size_t> open_ones;
+    for (std::size_t i = 0; i < answers.size(); ++i)
+      if (!answers[i].answer) open_ones.push_back(i);
+    if (open_ones.empty()) break;
+    WorkerPoolOptions pool{.workers = options.workers, .progress = options.progress};
+    pool.finished = [&](std::size_t piece, const WorkResult& result) {
+      const std::size_t i = open_ones[piece];
+      answers[i].failure = result.failure;
+      if (!result.ok()) return;
+      if (store) store->keep(key_of(questions[i], options), result.bytes);
+      answers[i].answer = result.bytes;
+    };
+    map_in_workers(
+        open_ones.size(),
+        [&](std::size_t piece) { return answer_to(questions[open_ones[piece]], library, options); },
+        pool);
+  }
+  return answers;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,130 @@
+#include <algorithm>
+
+#include "sim/apps/choose/study/study.h"
+#include "sim/base/csv/csv_line.h"
+#include "sim/base/document/table.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+
+namespace stepcast {
+namespace {
+
+std::string joined(const std::vector<std::string>& changes) {
+  std::string text;
+  for (const std::string& change : changes) text += (text.empty() ? "" : ", ") + change;
+  return text;
+}
+
+/// Returns whether the results include the duration and rental cost of a whole training run.
+bool has_runs(const std::vector<StudyAnswer>& answers) {
+  bool found = false;
+  for (const StudyAnswer& answer : answers) {
+    const JsonValue root = parse_json(answer.answer.value_or("{}"), "answer").root();
+    if (!root.member("plan")) continue;
+    if (!root.member("run_time_s")) return false;
+    found = true;
+  }
+  return found;
+}
+
+bool has_owned_clusters(const std::vector<StudyAnswer>& answers) {
+  return std::ranges::any_of(answers, [](const StudyAnswer& answer) {
+    return parse_json(answer.answer.value_or("{}"), "answer")
+        .root()
+        .member("owned_cost_per_trillion_tokens_usd")
+        .has_value();
+  });
+}
+
+std::string cost_of_answer(const JsonValue& root, bool of_run) {
+  if (const auto owned =
+          root.member(of_run ? "run_owned_cost_usd" : "owned_cost_per_trillion_tokens_usd"))
+    return to_text(Dollars(*owned->as_number())) + " owned";
+  const double rent =
+      *root.member(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd")->as_number();
+  return rent > 0 ? to_text(Dollars(rent)) : "no price";
+}
+
+/// Returns the table cells of a result: step time, duration, cost and plan. For a missing or
+/// rejected result, returns one cell with the reason.
+std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
+  if (!answer.answer) return {answer.failure.empty() ? "not answered yet" : answer.failure};
+  const JsonValue root = parse_json(*answer.answer, "answer").root();
+  if (const auto why = root.member("refused")) return {*why->as_string()};
+  const auto number = [&](const char* key) { return *root.member(key)->as_number(); };
+  // Results stored by an earlier release lack the expected step time, so fall back to the simulated
+  // time.
+  const char* const time =
+      root.member("expected_step_time_s") ? "expected_step_time_s" : "step_time_s";
+  return {to_text(Seconds(number(time))),
+          of_run ? duration_text(Seconds(number("run_time_s")))
+                 : printed("%.3g", number("time_per_trillion_tokens_s") / 86400),
+          cost_of_answer(root, of_run), *root.member("plan_text")->as_string()};
+}
+
+}  // namespace
+
+std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers) {
+  const bool of_run = has_runs(answers);
+  Table table{
+      {text_column("variant"), text_column("step"), of_run ? "run" : "days/1 T tokens",
+       std::string(has_owned_clusters(answers) ? "cost" : "rent") + (of_run ? "" : "/1 T tokens"),
+       text_column("plan")}};
+  for (const StudyAnswer& answer : answers) {
+    std::vector<std::string>& cells = table.add(outcome(answer, of_run)).cells;
+    cells.insert(cells.begin(), joined(study.changes(answer.number)));
+  }
+  return study.name + "\n  " + counted(std::ssize(answers), "variant") +
+         "; each row shows the best plan for one variant\n\n" + to_text(table);
+}
+
+std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers) {
+  std::vector<const char*> keys = {"step_time_s",
+                                   "relative_sigma",
+                                   "reserved_memory_bytes",
+                                   "time_per_trillion_tokens_s",
+                                   "rent_per_trillion_tokens_usd",
+                                   "energy_per_trillion_tokens_j",
+                                   "plan_text",
+                                   "refused"};
+  if (has_runs(answers)) keys.insert(keys.end() - 2, {"run_time_s", "run_rent_usd"});
+  if (has_owned_clusters(answers)) {
+    keys.insert(keys.end() - 2, "owned_cost_per_trillion_tokens_usd");
+    if (has_runs(answers)) keys.insert(keys.end() - 2, "run_owned_cost_usd");
+  }
+  std::vector<std::string> cells;
+  for (const std::string& change : study.changes(0))
+    cells.push_back(change.substr(0, change.find('=')));
+  cells.insert(cells.end(), keys.begin(), keys.end());
+  std::string text = csv_line(cells);
+  for (const StudyAnswer& answer : answers) {
+    cells.clear();
+    for (const std::string& change : study.changes(answer.number))
+      cells.push_back(change.substr(change.find('=') + 1));
+    const JsonValue root = parse_json(answer.answer.value_or("{}"), "answer").root();
+    for (const char* const key : keys) {
+      const std::optional<JsonValue> value = root.member(key);
+      cells.push_back(value ? value->as_string().value_or(value->excerpt()) : "");
+    }
+    if (!answer.answer) cells.back() = outcome(answer, false).front();
+    text += csv_line(cells);
+  }
+  return text;
+}
+
+std::string study_json(const Study& study, const std::vector<StudyAnswer>& answers) {
+  std::string text = "{\n  \"schema\": \"stepcast.study/1\",\n  \"name\": ";
+  append_json_string(text, study.name);
+  text += ",\n  \"answers\": [";
+  for (const StudyAnswer& answer : answers) {
+    text += (text.back() == '[' ? "\n    {\"question\": " : ",\n    {\"question\": ");
+    append_json_string(text, joined(study.changes(answer.number)));
+    text += ", \"answer\": " + answer.answer.value_or("null") + "}";
+  }
+  return text + "\n  ]\n}\n";
+}
+
+}  // namespace stepcast

@@ -1,0 +1,132 @@
+#include "sim/apps/choose/study/tuned_fields.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "sim/base/error.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/numerics/random_draws.h"
+#include "sim/base/printed.h"
+#include "sim/base/text/number_suffix.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::size_t kMaxCombinations = 100'000;
+
+Error usage(const std::string& text, const std::string& why) {
+  return {ErrorKind::kUsage, "--vary \"" + text + "\": " + why +
+                                 "; expected a field and its values, as in "
+                                 "plan.between_sites.period=10,50,500 or learning_rate=1e-4..1e-1"};
+}
+
+std::string_view without_outer_spaces(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+  return text.substr(0, text.find_last_not_of(" \t") + 1);
+}
+
+std::optional<double> range_end(std::string_view text) {
+  text = without_outer_spaces(text);
+  double number = 0;
+  const auto end = text.data() + text.size();
+  const auto parsed = std::from_chars(text.data(), end, number);
+  if (parsed.ec != std::errc() || parsed.ptr != end) return suffixed_number("batch_size", text);
+  return number;
+}
+
+std::vector<std::string> split(std::string_view list) {
+  std::vector<std::string> parts;
+  for (std::size_t begin = 0; begin <= list.size();) {
+    const std::size_t end = std::min(list.find(',', begin), list.size());
+    parts.emplace_back(without_outer_spaces(list.substr(begin, end - begin)));
+    begin = end + 1;
+  }
+  return parts;
+}
+
+template <typename Value>
+void shuffle(std::vector<Value>& values, RandomDraws& draws) {
+  for (std::size_t i = values.size(); i > 1; --i)
+    std::swap(values[i - 1],
+              values[static_cast<std::size_t>(draws.uniform() * static_cast<double>(i))]);
+}
+
+/// Returns the field's value at the quantile `position`, in (0, 1). A range is log-uniform.
+std::string value_at(const TunedField& field, double position) {
+  if (field.is_range())
+    return printed("%.3g", field.from * exponential(position * natural_log(field.to / field.from)));
+  const double size = static_cast<double>(field.values.size());
+  return field.values[static_cast<std::size_t>(position * size)];
+}
+
+}  // namespace
+
+TunedField read_tuned_field(const std::string& text) {
+  const std::size_t equals = text.find('=');
+  if (equals == std::string::npos || equals == 0) throw usage(text, "names no field");
+  TunedField field{
+      .name = std::string(without_outer_spaces(std::string_view(text).substr(0, equals))),
+      .values = {}};
+  const std::string_view said = std::string_view(text).substr(equals + 1);
+  const bool has_paths = said.find("../") != std::string_view::npos;
+  if (const std::size_t dots = said.find(".."); dots != std::string_view::npos && !has_paths) {
+    const auto from = range_end(said.substr(0, dots)), to = range_end(said.substr(dots + 2));
+    if (!from || !to || !(*from > 0 && *from < *to && *to <= 1e300))
+      throw usage(text, "a range goes from one positive number to a larger one");
+    field.from = *from;
+    field.to = *to;
+    return field;
+  }
+  field.values = split(said);
+  if (std::ranges::any_of(field.values, &std::string::empty)) throw usage(text, "lacks a value");
+  return field;
+}
+
+std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields) {
+  std::size_t count = 1;
+  for (const TunedField& field : fields) {
+    count *= field.values.size();
+    if (count > kMaxCombinations)
+      throw Error(ErrorKind::kUsage, "--vary: more than " + std::to_string(kMaxCombinations) +
+                                         " combinations; vary fewer fields at once");
+  }
+  std::vector<TunedValues> all(count, TunedValues(fields.size()));
+  for (std::size_t i = 0; i < count; ++i)
+    for (std::size_t f = fields.size(), rest = i; f-- > 0; rest /= fields[f].values.size())
+      all[i][f] = fields[f].values[rest % fields[f].values.size()];
+  return all;
+}
+
+std::vector<TunedValues> some_combinations(const std::vector<TunedField>& fields, std::size_t count,
+                                           std::uint64_t seed) {
+  RandomDraws draws(seed);
+  if (std::ranges::none_of(fields, &TunedField::is_range)) {
+    std::vector<TunedValues> all = all_combinations(fields);
+    if (all.size() <= count) return all;
+    shuffle(all, draws);
+    all.resize(count);
+    return all;
+  }
+  std::vector<TunedValues> some(count, TunedValues(fields.size()));
+  for (std::size_t f = 0; f < fields.size(); ++f) {
+    std::vector<std::size_t> parts(count);
+    for (std::size_t i = 0; i < count; ++i) parts[i] = i;
+    if (f > 0) shuffle(parts, draws);
+    for (std::size_t i = 0; i < count; ++i)
+      some[i][f] =
+          value_at(fields[f], (static_cast<double>(parts[i]) + 0.5) / static_cast<double>(count));
+  }
+  return some;
+}
+
+std::string tuned_text(const std::vector<TunedField>& fields, const TunedValues& values) {
+  std::string text;
+  for (std::size_t f = 0; f < fields.size(); ++f)
+    text += (f == 0 ? "" : ", ") + fields[f].name + "=" + values[f];
+  return text;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,55 @@
+// Compares the networks that result from varying fields of a scenario's topology.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/apps/choose/offers/compare_offers.h"
+#include "sim/apps/choose/study/resizing/network_edit.h"
+#include "sim/apps/choose/study/tuned_fields.h"
+
+namespace stepcast {
+
+/// A scenario whose fields are varied.
+struct VariedScenario {
+  std::string scenario;           ///< a name, a path or JSON text
+  std::vector<std::string> sets;  ///< the user's overrides, which `scenario` already includes
+  std::int64_t num_gpus = 0;      ///< the number of GPUs; 0 keeps the scenario's number
+};
+
+/// Returns the scenario overrides that set `fields` to `values` and resize the network to match
+/// (resizing/resizing.h). Throws the errors of resize_network(). A field's name is one of:
+/// - a path in the scenario;
+/// - a short name for a topology field, such as "oversubscription" or "nic_bandwidth";
+/// - "network", whose value is a technology (topology/network_kinds.h) with an optional "=PRICE";
+/// - "nvlink_domain", the number of GPUs per node.
+VariedNetwork varied_network(const VariedScenario& varied, const Library& library,
+                             const std::vector<TunedField>& fields, const TunedValues& values);
+
+/// Prices and ranks the candidate networks with compare_fabrics(). `candidates[i]` was built by
+/// setting `fields` to the values `all[i]`, and is named after those values. `margin` is the
+/// fraction by which the chosen network may be slower than the fastest.
+FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
+                                  const std::vector<TunedField>& fields,
+                                  const std::vector<TunedValues>& all,
+                                  std::optional<double> margin);
+
+struct NetworkSearch {
+  FabricComparison comparison;
+  /// For each network: its overrides, followed by the settings that its best plan adds to the
+  /// scenario.
+  std::vector<std::vector<std::string>> changes;
+};
+
+/// Builds a network for each combination of the fields' values, finds its best parallelism plan,
+/// and compares the networks. The best plan of each network is also tried on the other networks, so
+/// that errors in the search's estimates do not bias the comparison. If the field "network" is
+/// varied, each network is also simulated with a failed uplink.
+///
+/// `question` must have at most one GPU count, and its offers and limits are ignored. `sets` holds
+/// the user's overrides, as in VariedScenario. Throws Error(kUsage) if a field is a range or does
+/// not belong to the topology.
+NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedField>& fields,
+                              const Library& library, const std::vector<std::string>& sets = {});
+
+}  // namespace stepcast

@@ -1,0 +1,93 @@
+#include "sim/apps/fit/calibration/prepared_row_model.h"
+
+#include <cstring>
+#include <limits>
+
+#include "sim/predict/result/expectation.h"
+
+namespace stepcast {
+namespace {
+
+std::string to_bytes(double number) {
+  return std::string(reinterpret_cast<const char*>(&number), sizeof number);
+}
+
+double from_bytes(const std::string& bytes) {
+  double number = 0;
+  STEPCAST_CHECK(bytes.size() == sizeof number, "a worker's answer has another size");
+  std::memcpy(&number, bytes.data(), sizeof number);
+  return number;
+}
+
+/// Returns a worker's output. Throws Error(kUnsupported) if the worker failed.
+const std::string& answer_of(const WorkResult& result, const PreparedRow& row) {
+  if (!result.ok()) throw Error(ErrorKind::kUnsupported, row.scenario.name + ": " + result.failure);
+  return result.bytes;
+}
+
+}  // namespace
+
+FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
+                      const std::vector<double>& values, const Scenario& row,
+                      const Scenario& reference) {
+  FittedProfiles profiles{.stack = row.stack, .network = row.network_profile};
+  for (std::size_t j = 0; j < parameters.size(); ++j) {
+    const FitParameter& parameter = *parameters[j];
+    const double own = value_of(parameter, row.stack, row.network_profile);
+    const double given = value_of(parameter, reference.stack, reference.network_profile);
+    set_value(parameter, own == given ? values[j] : values[j] * (own / given), profiles.stack,
+              profiles.network);
+  }
+  return profiles;
+}
+
+std::vector<std::vector<double>> PreparedRowModel::predict(
+    const std::vector<std::vector<double>>& points) {
+  // Each task predicts one measured run (a row) with one vector of parameter values (a point). The
+  // tasks of a row are consecutive, so a row that is slow to simulate is spread over all workers.
+  const auto work = [&](std::size_t i) {
+    const PreparedRow& row = rows_[i / points.size()];
+    const FittedProfiles profiles =
+        put_in(parameters_, points[i % points.size()], row.scenario, rows_.front().scenario);
+    return to_bytes(row.predict(profiles.stack, profiles.network).value());
+  };
+  const std::vector<WorkResult> results = map_in_workers(rows_.size() * points.size(), work, pool_);
+  std::vector<std::vector<double>> times(points.size(), std::vector<double>(rows_.size()));
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    const std::size_t row = i / points.size();
+    times[i % points.size()][row] = from_bytes(answer_of(results[i], rows_[row]));
+  }
+  return times;
+}
+
+std::vector<double> PreparedRowModel::predict_unchanged() const {
+  const auto work = [&](std::size_t i) {
+    const Scenario& scenario = rows_[i].scenario;
+    return to_bytes(rows_[i].predict(scenario.stack, scenario.network_profile).value());
+  };
+  std::vector<double> times;
+  for (const WorkResult& result : map_in_workers(rows_.size(), work, pool_))
+    times.push_back(result.ok() ? from_bytes(result.bytes)
+                                : std::numeric_limits<double>::quiet_NaN());
+  return times;
+}
+
+std::vector<Observation> PreparedRowModel::observations(const std::vector<double>& values) const {
+  const auto work = [&](std::size_t i) {
+    Scenario scenario = rows_[i].scenario;
+    FittedProfiles profiles = put_in(parameters_, values, scenario, rows_.front().scenario);
+    scenario.stack = std::move(profiles.stack);
+    scenario.network_profile = std::move(profiles.network);
+    scenario.software.measured_runs.clear();
+    const Report report = stepcast::predict(scenario, rows_[i].job, {}).report;
+    return to_json(std::vector{observation_of("", scenario, report)});
+  };
+  const std::vector<WorkResult> results = map_in_workers(rows_.size(), work, pool_);
+  std::vector<Observation> runs;
+  runs.reserve(results.size());
+  for (std::size_t i = 0; i < results.size(); ++i)
+    runs.push_back(parse_observations(answer_of(results[i], rows_[i])).front());
+  return runs;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,48 @@
+// Prepared rows as a RowModel: each prediction is a simulation, spread over worker processes.
+#pragma once
+
+#include <vector>
+
+#include "sim/apps/fit/calibration/fit_parameters.h"
+#include "sim/apps/fit/calibration/log_fit.h"
+#include "sim/apps/fit/calibration/prepared_row.h"
+#include "sim/base/worker_pool.h"
+
+namespace stepcast {
+
+/// Profiles with parameters put in. A parameter is given as its value in the reference row. Rows
+/// with another network, or with the costs of another GPU generation, have their own value changed
+/// in the same proportion.
+struct FittedProfiles {
+  StackProfile stack;
+  NetworkProfile network;
+};
+FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
+                      const std::vector<double>& values, const Scenario& row,
+                      const Scenario& reference);
+
+class PreparedRowModel : public RowModel {
+ public:
+  /// `rows` and what it holds must outlive the model and not change. The first row is the
+  /// reference.
+  PreparedRowModel(const std::vector<PreparedRow>& rows,
+                   std::vector<const FitParameter*> parameters, WorkerPoolOptions pool)
+      : rows_(rows), parameters_(std::move(parameters)), pool_(std::move(pool)) {}
+
+  std::size_t num_rows() const override { return rows_.size(); }
+  /// Throws Error(kUnsupported) with the row's name when a worker fails.
+  std::vector<std::vector<double>> predict(const std::vector<std::vector<double>>& points) override;
+
+  /// Predictions with the profiles as they are; a row that fails is NaN.
+  std::vector<double> predict_unchanged() const;
+  /// Compares each row's measurements with its simulation at the parameter `values`. Throws as
+  /// predict().
+  std::vector<Observation> observations(const std::vector<double>& values) const;
+
+ private:
+  const std::vector<PreparedRow>& rows_;
+  std::vector<const FitParameter*> parameters_;
+  WorkerPoolOptions pool_;
+};
+
+}  // namespace stepcast

@@ -1,0 +1,120 @@
+#include "sim/apps/fit/validation/tables/step_stack.h"
+
+#include <cmath>
+
+#include "sim/apps/fit/validation/tables/step_cells.h"
+#include "sim/base/json_writer.h"
+
+namespace stepcast {
+namespace {
+
+/// The relative standard deviation added to a prediction for each year between the measured
+/// software and the release that the stack describes. For reference, published step times of the
+/// same plan change by 6 % between consecutive releases of a framework.
+constexpr double kSigmaOfAYear = 0.03;
+
+/// The first year in which Megatron-LM is taken to have FP8 GEMMs (through Transformer Engine).
+constexpr std::int64_t kYearOfFp8 = 2024;
+
+struct BaseStack {
+  std::string name;
+  const Stack* stack = nullptr;  ///< null if no stack matches the row
+  std::int64_t years_apart = 0;
+};
+
+BaseStack find_base(const StepRow& row, const std::string& name, const std::string& generation,
+                    RowLibrary& library) {
+  BaseStack base{.name = name, .stack = library.stack(name, generation)};
+  if (!base.stack) {
+    base.name = library.nearest_year(name, base.years_apart);
+    base.stack = library.stack(base.name, generation);
+    return base;
+  }
+  // If the row uses FP8 or FP4 but the named stack predates FP8 support, switch to the same
+  // framework's stack for kYearOfFp8, if one exists.
+  const std::int64_t year = base.stack->software.year;
+  if (size_of(precision_of(row.precision)->dtype) > 1 || year == 0 || year >= kYearOfFp8)
+    return base;
+  const std::string later = name + "-" + std::to_string(kYearOfFp8);
+  const Stack* const stack = library.stack(later, generation);
+  return stack ? BaseStack{.name = later, .stack = stack} : base;
+}
+
+/// Writes the name of the base stack. If that stack describes a release from a different year than
+/// the measured run, writes an object that inherits from the stack and increases its uncertainty.
+void write_base(JsonWriter& json, const BaseStack& base, const RowLibrary& library) {
+  if (base.years_apart == 0) return json.value(library.reference(base.name));
+  const double own = base.stack->profile.relative_sigma;
+  const double added = kSigmaOfAYear * static_cast<double>(base.years_apart);
+  json.begin_object();
+  json.member("like", base.name);
+  json.key("costs");
+  json.begin_object();
+  json.member("grade", name_of(worst(base.stack->profile.grade, Grade::kTransferred)));
+  json.member("relative_sigma", std::fmin(std::sqrt(own * own + added * added), 1.0));
+  json.end_object();
+  json.end_object();
+}
+
+}  // namespace
+
+bool is_tuned_recipe(const Traits& traits) {
+  return traits.tensor_overlap && traits.p2p_overlap && !traits.fp32_gradients;
+}
+
+std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
+                                            const std::string& generation, RowLibrary& library,
+                                            std::vector<std::string>& assumptions) {
+  const std::string name = stack_name.empty() ? library.stack_name(row) : stack_name;
+  const BaseStack base = find_base(row, name, generation, library);
+  if (!base.stack) return SkipReason{"no stack profile for framework \"" + name + "\""};
+  if (row.sharding == "zero3" && !base.stack->profile.fitted_plans.empty())
+    return SkipReason{"stack \"" + base.stack->profile.name +
+                      "\" was fitted to runs with unsharded weights, so its cost of sharding them "
+                      "(zero3) is unknown"};
+  if (base.name != name)
+    assumptions.push_back("stack " + base.name + " (its year, or the precision, asks for another)");
+
+  RowStack result{.json = "", .stack = *base.stack};
+  std::vector<std::pair<std::string_view, std::string>> choices;
+  const auto add_choice = [&](std::string_view key, const std::string& value) {
+    if (value.empty()) return;
+    choose(result.stack, key, value);
+    choices.emplace_back(key, value);
+  };
+  try {
+    add_choice("attention", row.attention);
+    add_choice("overlap", row.overlap);
+    if (row.power_limit_watts)
+      add_choice("power_limit", std::to_string(*row.power_limit_watts) + " W");
+  } catch (const Error& error) {
+    return SkipReason{error.what()};
+  }
+  // An MoE capacity factor makes the experts' tensor shapes static, which CUDA graphs require.
+  // Assume that NVIDIA's tuned recipes then run the layers as CUDA graphs.
+  if (row.capacity_factor && is_tuned_recipe(result.stack.traits) &&
+      !result.stack.profile.captured) {
+    add_choice("launch", "captured_layers");
+    assumptions.emplace_back("layers as CUDA graphs (not published)");
+  }
+
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  const bool is_changed = !choices.empty() || row.scatter_gather_p2p;
+  if (is_changed) {
+    json.begin_object();
+    json.key("like");
+  }
+  write_base(json, base, library);
+  for (const auto& [key, value] : choices) json.member(key, value);
+  if (row.scatter_gather_p2p) {
+    json.key("traits");
+    json.begin_object();
+    json.member("scatter_gather_p2p", *row.scatter_gather_p2p);
+    json.end_object();
+  }
+  if (is_changed) json.end_object();
+  result.json = json.text();
+  return result;
+}
+
+}  // namespace stepcast

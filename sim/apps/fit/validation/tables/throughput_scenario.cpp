@@ -1,0 +1,169 @@
+#include "sim/apps/fit/validation/tables/throughput_scenario.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/fit/validation/tables/benchmarks.h"
+#include "sim/apps/fit/validation/tables/decoded_images.h"
+#include "sim/apps/fit/validation/tables/step_cells.h"
+#include "sim/base/json_writer.h"
+#include "sim/model/composition.h"
+#include "sim/predict/stage_memory.h"
+
+namespace stepcast {
+namespace {
+
+/// The relative standard deviation of speed among GPUs of the same model. With values from 0.02 to
+/// 0.025, the published speedups of 2 to 256 GPUs over one GPU are predicted without bias, for
+/// image and text models in every precision. Measurements in data centers found 0.02 to 0.05 [Sinha
+/// et al. 2022, Not All GPUs Are Created Equal].
+constexpr double kGpuSpeedVariation = 0.02;
+
+/// Returns why the row cannot be predicted, or an empty string if it can.
+std::string objection(const ThroughputRow& row, const std::optional<Benchmark>& benchmark) {
+  if (!benchmark) {
+    const std::string parts = missing_for(row);
+    return "model \"" + row.model + "\" " +
+           (parts.empty() ? "is none of the known benchmarks"
+                          : "needs parts that are not modeled: " + parts);
+  }
+  if (row.num_gpus < 1) return "n_gpus was not published";
+  if (!precision_of(row.precision))
+    return row.precision.empty() ? "precision was not published"
+                                 : "precision " + row.precision + " is not modeled";
+  if (!row.micro_batch_size && !row.global_batch_size && benchmark->images == 0)
+    return "micro_batch_size was not published";
+  return "";
+}
+
+/// Builds the data-parallel scenario for one row of a throughput table.
+class ReplicaScenario {
+ public:
+  ReplicaScenario(const ThroughputRow& row, const Benchmark& benchmark, const Model& model,
+                  const Cluster& cluster, std::string stack, const RowLibrary& library)
+      : row_(row),
+        benchmark_(benchmark),
+        model_(model),
+        cluster_(cluster),
+        stack_(std::move(stack)),
+        library_(library) {
+    const std::int64_t all = row.global_batch_size.value_or(
+        row.micro_batch_size.value_or(benchmark.images) * row.num_gpus);
+    const std::int64_t each = row.micro_batch_size.value_or(all / row.num_gpus);
+    const std::int64_t samples = benchmark.batch_in_tokens ? benchmark.seq_len : benchmark.packed;
+    micro_batch_size_ = std::max<std::int64_t>(each / samples, 1);
+    // Round the global batch down to a whole number of microbatches. A real run may end with a
+    // smaller microbatch, but the scenario needs equal sizes.
+    const std::int64_t microbatches = all / samples / micro_batch_size_ / row.num_gpus;
+    global_batch_size_ = std::max<std::int64_t>(microbatches, 1) * micro_batch_size_ * row.num_gpus;
+  }
+
+  RowOutcome outcome() const {
+    std::vector<std::string> assumptions;
+    const auto from_benchmark = [&](const std::string& field, std::int64_t value) {
+      assumptions.push_back(field + " " + std::to_string(value) + " (the benchmark's)");
+    };
+    if (!row_.micro_batch_size && !row_.global_batch_size)
+      from_benchmark("micro_batch_size", benchmark_.images);
+    const std::int64_t seq_len = row_.seq_len ? *row_.seq_len : assumed_seq_len();
+    if (!row_.seq_len && seq_len > 1) from_benchmark("seq_len", seq_len);
+    return parse_row(text(seq_len), std::move(assumptions), library_);
+  }
+
+ private:
+  /// Returns the sequence length to assume for a row that omits it. Some benchmarks have a later
+  /// training phase with longer sequences. Benchmarks fill their GPUs' memory, so that phase is
+  /// assumed if it fits.
+  std::int64_t assumed_seq_len() const {
+    if (benchmark_.longest == 0) return benchmark_.seq_len;
+    const RowOutcome longest = parse_row(text(benchmark_.longest), {}, library_);
+    const auto* const read = std::get_if<RowScenario>(&longest);
+    const bool fits = read && fits_in_memory(read->scenario, read->scenario.plan);
+    return fits ? benchmark_.mean_of_longest : benchmark_.seq_len;
+  }
+
+  std::string text(std::int64_t seq_len) const {
+    JsonWriter json;
+    json.begin_object();
+    json.member("name", row_.id);
+    write_model_member(json);
+    json.member("topology", library_.reference(row_.cluster));
+    json.member("num_gpus", row_.num_gpus);
+    json.member("gpu_speed_variation", kGpuSpeedVariation);
+    write_data_loader(json);
+    json.member("stack", library_.reference(stack_));
+    write_plan_and_training(json, seq_len);
+    const double samples =
+        static_cast<double>(global_batch_size_) *
+        static_cast<double>(row_.sample_unit == "tokens" ? seq_len : benchmark_.packed);
+    write_published(json,
+                    {.step_time = Seconds(samples / row_.samples_per_s),
+                     .peak_memory = Bytes(0),
+                     .source = row_.source},
+                    row_.id);
+    json.end_object();
+    return json.text();
+  }
+
+  void write_model_member(JsonWriter& json) const {
+    json.key("model");
+    if (benchmark_.predicted_tokens == 1) return json.value(benchmark_.model);
+    Model masked = model_;
+    masked.masked_token_fraction = benchmark_.predicted_tokens;
+    write_model(json, masked);
+  }
+
+  void write_data_loader(JsonWriter& json) const {
+    const double rate =
+        decoded_images_per_s(row_.cluster, std::min(cluster_.topology.node.gpus, row_.num_gpus));
+    if (!benchmark_.decoded_by_host || rate == 0) return;
+    json.key("data_loader");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("samples_per_s_per_node", rate);
+    json.end_object();
+  }
+
+  void write_plan_and_training(JsonWriter& json, std::int64_t seq_len) const {
+    json.key("plan");
+    json.begin_object();
+    json.member("dp", row_.num_gpus);
+    json.member("micro_batch_size", micro_batch_size_);
+    json.member("overlap_grad_reduce", true);
+    // Use the default of DistributedDataParallel's bucket_cap_mb.
+    json.member("bucket_size", "25 MiB");
+    json.end_object();
+    json.key("training");
+    json.begin_object();
+    json.member("global_batch_size", global_batch_size_);
+    if (!counts_samples(model_)) json.member("seq_len", seq_len);
+    json.member("precision", row_.precision);
+    json.member("optimizer", benchmark_.optimizer);
+    json.end_object();
+  }
+
+  const ThroughputRow& row_;
+  const Benchmark& benchmark_;
+  const Model& model_;
+  const Cluster& cluster_;
+  std::string stack_;
+  const RowLibrary& library_;
+  std::int64_t micro_batch_size_ = 1, global_batch_size_ = 1;
+};
+
+}  // namespace
+
+RowOutcome to_scenario(const ThroughputRow& row, RowLibrary& library,
+                       const std::string& stack_name) {
+  const std::optional<Benchmark> benchmark = find_benchmark(row);
+  if (const std::string text = objection(row, benchmark); !text.empty()) return SkipReason{text};
+  const Model* const model = library.model(benchmark->model);
+  if (!model) return SkipReason{"there is no model file \"" + benchmark->model + "\""};
+  const Cluster* const cluster = library.cluster(row.cluster);
+  if (!cluster) return unknown_cluster(row.cluster);
+  const std::string stack = stack_name.empty() ? benchmark->stack : stack_name;
+  if (!library.stack(stack, cluster->topology.device.generation))
+    return SkipReason{"no stack profile \"" + stack + "\""};
+  return ReplicaScenario(row, *benchmark, *model, *cluster, stack, library).outcome();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,228 @@
+#include "sim/apps/html/pages/page.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "sim/apps/html/drawing/chart.h"
+#include "sim/apps/html/pages/narrow_screens.h"
+#include "sim/apps/html/pages/table_filter.h"
+#include "sim/base/embedded_file.h"
+#include "sim/base/fingerprint.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/xml_text.h"
+
+namespace stepcast {
+namespace {
+
+constexpr EmbeddedFile kPageStyle[] = {
+#include "page_css.inc"
+};
+
+constexpr int kNameWidth = 150, kRowHeight = 24;
+
+std::string swatch(std::size_t colour) {
+  return printed("<span class=\"k\" style=\"background:var(--c%zu)\"></span>",
+                 colour % kPageColours);
+}
+
+/// Returns `text` escaped for HTML, with no-break spaces that keep numbers and their units on one
+/// line.
+std::string prose(const std::string& text) { return xml_escaped(with_units_attached(text)); }
+
+/// Returns the HTML of a table row. `before` is inserted at the start of the first cell. `labels`
+/// has the column titles to show with the cells when a narrow screen displays the row as a card; it
+/// may be empty.
+std::string row_text(const TableRow& cells, const char* tag, const std::vector<bool>& is_text,
+                     const std::string& before = "", const TableRow& labels = {},
+                     bool is_chosen = false) {
+  std::string text = is_chosen ? "<tr class=\"chosen\" aria-current=\"true\">" : "<tr>";
+  for (std::size_t column = 0; column < cells.size(); ++column) {
+    // Only long cells may wrap. Otherwise a narrow column could end up with one word per line.
+    const bool is_long = is_long_cell(cells, column);
+    text += printed("<%s%s", tag,
+                    is_long           ? " class=\"long\""
+                    : is_text[column] ? " class=\"t\""
+                                      : "");
+    const bool names_row = column == 0 || (column == 1 && is_text[column]);
+    if (column < labels.size() && !names_row)
+      text += " data-label=\"" + xml_escaped(labels[column]) + "\"";
+    text += ">" + (column == 0 ? before : "") +
+            (is_long ? prose(cells[column]) : xml_escaped(cells[column])) + "</" + tag + ">";
+  }
+  return text + "</tr>\n";
+}
+
+/// Returns the opening tag of a container that scrolls on small screens. It is focusable, so that
+/// it can be scrolled with the keyboard.
+std::string scrolling_region(const std::string& label) {
+  return "<div class=\"wide\" tabindex=\"0\" role=\"region\" aria-label=\"" + xml_escaped(label) +
+         "\">";
+}
+
+/// Returns a complete HTML document. `title` and `body` must already be escaped.
+std::string framed(const std::string& title, const std::string& policy, const std::string& body,
+                   const std::string& style = "") {
+  return "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n" + policy +
+         "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n<title>" +
+         title + "</title>\n<style>\n" + std::string(kPageStyle->text) + style +
+         "</style>\n</head>\n<body>\n" + body + "</body>\n</html>\n";
+}
+
+}  // namespace
+
+std::string centered_label(double x, int y, const std::string& text) {
+  return printed("<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">", x, y) + xml_escaped(text) +
+         "</text>\n";
+}
+
+Page::Page(const std::string& title) : title_(title) {}
+
+void Page::heading(const std::string& text) {
+  end_section();
+  const std::string markup = "<h2>" + xml_escaped(text) + "</h2>";
+  body_ += (folds_ ? "<details><summary>" + markup + "</summary>" : markup) + "\n";
+  is_in_section_ = folds_;
+}
+
+void Page::end_section() {
+  if (std::exchange(is_in_section_, false)) body_ += "</details>\n";
+}
+
+void Page::paragraph(const std::string& text) { body_ += "<p>" + prose(text) + "</p>\n"; }
+
+void Page::list(const std::vector<std::string>& items) {
+  body_ += "<ul>\n";
+  for (const std::string& item : items) body_ += "<li>" + prose(item) + "</li>\n";
+  body_ += "</ul>\n";
+}
+
+void Page::begin_group(const std::string& name) { body_ += "<div class=\"" + name + "\">\n"; }
+
+void Page::end_group() { body_ += "</div>\n"; }
+
+void Page::labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines) {
+  body_ += "<dl>\n";
+  for (const auto& [label, text] : lines)
+    body_ += (label.empty() ? "" : "<dt>" + xml_escaped(label) + "</dt>") + "<dd>" + prose(text) +
+             "</dd>\n";
+  body_ += "</dl>\n";
+}
+
+void Page::cards(const std::vector<Card>& cards) {
+  body_ += "<div class=\"cards\">\n";
+  for (const Card& card : cards) {
+    std::string note;
+    for (const std::string& line : split_at(card.note, "\n"))
+      note += (note.empty() ? "" : "\n") + prose(line);
+    body_ += "<div><span>" + xml_escaped(card.label) + "</span><b>" + prose(card.value) +
+             "</b><span>" + note + "</span></div>\n";
+  }
+  body_ += "</div>\n";
+}
+
+void Page::table(const TableRow& header, const std::vector<TableRow>& rows, std::size_t text_from,
+                 const std::vector<std::size_t>& colours) {
+  std::size_t columns = header.size();
+  for (const TableRow& row : rows) columns = std::max(columns, row.size());
+  std::vector<bool> is_text(std::min(text_from, columns), false);
+  is_text.resize(columns, true);
+  table(header, rows, is_text, colours);
+}
+
+void Page::table(const TableRow& header, const std::vector<TableRow>& rows,
+                 const std::vector<bool>& is_text, const std::vector<std::size_t>& colours,
+                 std::optional<std::size_t> chosen) {
+  const std::string name = stacking_class(header, rows);
+  if (!name.empty() && style_.find("." + name) == std::string::npos) style_ += stacking_style(name);
+  body_ += scrolling_region(header.front()) +
+           (name.empty() ? "<table>" : "<table class=\"" + name + "\">") + "<thead>" +
+           row_text(header, "th", is_text) + "</thead><tbody>\n";
+  const TableRow labels = name.empty() ? TableRow() : header;
+  for (std::size_t row = 0; row < rows.size(); ++row)
+    body_ += row_text(rows[row], "td", is_text, row < colours.size() ? swatch(colours[row]) : "",
+                      labels, chosen == row);
+  body_ += "</tbody></table></div>\n";
+}
+
+void Page::long_table(const std::string& label, const TableRow& header,
+                      const std::vector<TableRow>& rows, std::size_t text_from) {
+  body_ += table_filter(label, rows);
+  const auto shown = static_cast<std::ptrdiff_t>(std::min(rows.size(), kShownRows));
+  table(header, {rows.begin(), rows.begin() + shown}, text_from);
+  script_ = table_filter_script();
+}
+
+void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
+                const std::string& axis, double limit) {
+  const int length = kDrawingWidth - kNameWidth - 30;
+  const double most = limit > 0 ? 100 / limit : 100;
+  std::string shapes, title;
+  int y = 0;
+  for (const auto& [name, parts] : rows) {
+    shapes += printed("<text x=\"0\" y=\"%d\">", y + 16) + xml_escaped(name) + "</text>\n";
+    title += (title.empty() ? "" : "; ") + name;
+    double x = kNameWidth;
+    for (const BarPart& part : parts) {
+      const double width = part.share * length;
+      if (width < 0.05) continue;
+      shapes +=
+          printed(
+              "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>",
+              x, y + 2, width, kRowHeight - 5, part.colour % kPageColours) +
+          xml_escaped(part.name) + printed(", %.1f %%</title></rect>\n", most * part.share);
+      x += width;
+    }
+    y += kRowHeight;
+  }
+  if (limit > 0) {
+    const double x = kNameWidth + limit * length;
+    shapes +=
+        printed("<line class=\"limit\" x1=\"%.1f\" x2=\"%.1f\" y1=\"0\" y2=\"%d\"/>\n", x, x, y);
+  }
+  for (const double tick : round_ticks(0, most, 6))
+    if (tick <= most)
+      shapes += centered_label(kNameWidth + tick / most * length, y + 16, printed("%g %%", tick));
+  shapes += centered_label(kNameWidth + length / 2.0, y + 36, axis);
+  drawing(kDrawingWidth, y + kAxisHeight, title, shapes);
+}
+
+void Page::legend(const std::vector<std::pair<std::string, std::size_t>>& colours) {
+  body_ += "<p>";
+  for (const auto& [name, colour] : colours)
+    body_ += "<span>" + swatch(colour) + xml_escaped(name) + "</span>";
+  body_ += "</p>\n";
+}
+
+void Page::drawing(int width, int height, const std::string& title, const std::string& svg) {
+  body_ += printed("<svg viewBox=\"0 0 %d %d\" role=\"img\" aria-label=\"", width, height) +
+           xml_escaped(title) + "\">\n" + svg + "</svg>\n";
+}
+
+void Page::picture(const std::string& svg, const std::string& says, bool detailed) {
+  std::string address;
+  for (const char c : svg)
+    address += std::string_view("%#\"<>&\n").find(c) == std::string_view::npos
+                   ? std::string(1, c)
+                   : printed("%%%02X", static_cast<unsigned>(c));
+  if (detailed) body_ += scrolling_region("drawing");
+  body_ += "<img src=\"data:image/svg+xml," + address + "\" alt=\"" + xml_escaped(says) + "\"/>\n";
+  if (detailed) body_ += "</div>\n";
+}
+
+std::string Page::text() const {
+  std::string policy = "default-src 'none'; img-src data:; style-src 'unsafe-inline'";
+  std::string body = "<main>\n<h1>" + prose(title_) + "</h1>\n" + body_ + "</main>\n";
+  if (!script_.empty()) {
+    // The nonce is a hash of the page and not random, so that the same input gives the same bytes.
+    const std::string nonce = std::to_string(fingerprint(body));
+    policy += "; script-src 'nonce-" + nonce + "'";
+    body += "<script nonce=\"" + nonce + "\">//<![CDATA[\n" + script_ + "//]]></script>\n";
+  }
+  return framed(xml_escaped(title_),
+                "<meta http-equiv=\"Content-Security-Policy\" content=\"" + policy + "\"/>\n", body,
+                style_);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,121 @@
+#include "sim/apps/html/pages/plot.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "sim/apps/html/drawing/chart.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/xml_text.h"
+
+namespace stepcast {
+namespace {
+
+constexpr int kPlotHeight = 290, kPlotLeft = 90, kPlotTop = 36, kPlotBottom = kAxisHeight;
+constexpr double kMarkLetterWidth = 9, kMarkHeight = 13;
+
+}  // namespace
+
+Plot::Plot(Range seconds, Range figures, const std::function<std::string(double)>& label,
+           const Titles& titles)
+    : axis_(seconds.low, seconds.high, kPlotLeft, titles.x_unit),
+      ticks_(round_ticks(figures.low, figures.high, 5)),
+      shapes_(axis_.labels(kPlotHeight - kPlotBottom, titles.x)) {
+  shapes_ += "<text x=\"0\" y=\"16\">" + xml_escaped(titles.y) + "</text>\n";
+  for (const double tick : ticks_) {
+    across("axis", tick);
+    shapes_ +=
+        printed("<text x=\"%d\" y=\"%.1f\" text-anchor=\"end\">", kPlotLeft - 10, y_of(tick) + 4) +
+        xml_escaped(label(tick)) + "</text>\n";
+  }
+}
+
+double Plot::y_of(double figure) const {
+  const double below_top = (ticks_.back() - figure) / (ticks_.back() - ticks_.front());
+  return kPlotTop + below_top * (kPlotHeight - kPlotTop - kPlotBottom);
+}
+
+void Plot::across(const char* style, double figure) {
+  shapes_ += printed("<line class=\"%s\" x1=\"%d\" x2=\"%d\" y1=\"%.1f\" y2=\"%.1f\"/>\n", style,
+                     kPlotLeft, kDrawingWidth, y_of(figure), y_of(figure));
+}
+
+void Plot::limit(double figure) { across("limit", figure); }
+
+void Plot::dot(double seconds, double figure, std::size_t colour, const std::string& name,
+               const std::string& mark) {
+  const double x = axis_.x_of(seconds), y = y_of(figure);
+  shapes_ += printed(
+                 "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"5\" fill=\"var(--c%zu)\" "
+                 "stroke=\"var(--ground)\"><title>",
+                 x, y, colour) +
+             xml_escaped(name) + "</title></circle>\n";
+  if (mark.empty()) return;
+  const double width = kMarkLetterWidth * static_cast<double>(mark.size()) + 4;
+  double left = x + 7;
+  const auto is_covered = [&](const Mark& other) {
+    return std::abs(other.y - y) < kMarkHeight && other.left < left + width && left < other.right;
+  };
+  for (auto other = marks_.begin();
+       (other = std::ranges::find_if(marks_, is_covered)) != marks_.end();)
+    left = other->right;
+  marks_.push_back({left, left + width, y});
+  mark_shapes_ +=
+      printed("<text x=\"%.1f\" y=\"%.1f\">", left, y - 4) + xml_escaped(mark) + "</text>\n";
+}
+
+void Plot::band(Range figures, std::size_t colour) {
+  shapes_ += printed(
+      "<rect x=\"%d\" y=\"%.1f\" width=\"%d\" height=\"%.1f\" fill=\"var(--c%zu)\" "
+      "fill-opacity=\".25\"/>\n",
+      kPlotLeft, y_of(figures.high), kDrawingWidth - kPlotLeft,
+      y_of(figures.low) - y_of(figures.high), colour);
+}
+
+void Plot::marker(double x, double figure, std::size_t colour, const std::string& name) {
+  constexpr const char* kTriangle = "m0-10l5 9h-10z";
+  constexpr const char* kCircle = "m-3 0a3 3 0 0 0 6 0a3 3 0 0 0-6 0";
+  shapes_ += printed("<path d=\"M%.1f %.1f%s\" fill=\"var(--c%zu)\"><title>", axis_.x_of(x),
+                     y_of(std::min(figure, top())), figure > top() ? kTriangle : kCircle, colour) +
+             xml_escaped(name) + "</title></path>\n";
+}
+
+void Plot::event(double x, std::size_t colour, const std::string& label) {
+  constexpr int kBottom = kPlotHeight - kPlotBottom;
+  const double at = axis_.x_of(x);
+  shapes_ += printed("<path d=\"M%.1f %dV%d\" stroke=\"var(--c%zu)\" stroke-width=\"1.5\"/>\n", at,
+                     kPlotTop, kBottom, colour);
+  if (label.empty()) return;
+  const bool is_left = at > (kPlotLeft + kDrawingWidth) / 2.0;
+  mark_shapes_ += printed(
+                      "<text x=\"%.1f\" y=\"%d\" text-anchor=\"%s\" stroke=\"var(--ground)\" "
+                      "stroke-width=\"3\" paint-order=\"stroke\">",
+                      at + (is_left ? -6 : 6), kBottom - 7, is_left ? "end" : "start") +
+                  xml_escaped(label) + "</text>\n";
+}
+
+void Plot::curve(const std::vector<std::pair<double, double>>& points) {
+  shapes_ += "<polyline fill=\"none\" stroke=\"var(--c0)\" stroke-width=\"2\" points=\"";
+  for (const auto& [seconds, figure] : points)
+    shapes_ += printed("%.1f,%.1f ", axis_.x_of(seconds), y_of(figure));
+  shapes_ += "\"/>\n";
+}
+
+void Plot::add_to(Page& page, const std::string& title) const {
+  page.drawing(kDrawingWidth, kPlotHeight, title, shapes_ + mark_shapes_);
+}
+
+Plot::Range range_around(const std::vector<double>& values) {
+  const auto [low, high] = std::ranges::minmax(values);
+  const double margin = std::max(0.08 * (high - low), 0.001 * high);
+  return {std::max(low - margin, 0.0), high + margin};
+}
+
+std::string share_label(double share) { return printed("%.5g %%", 100 * share); }
+
+std::string money_label(double dollars) {
+  if (dollars >= 1e6) return number_text(dollars / 1e6, 4) + " M";
+  return dollars >= 1000 ? number_text(dollars / 1000, 4) + " k" : number_text(dollars, 4);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,46 @@
+#include "sim/apps/html/pages/rl_page.h"
+
+#include <algorithm>
+
+#include "sim/apps/html/pages/document_page.h"
+#include "sim/apps/html/pages/time_axis.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+/// Draws the timeline of an RL step. Each phase has its own row, since phases may overlap.
+void add_phase_timeline(Page& page, const RlSettings& rl, const RlEstimate& expected) {
+  constexpr int kRowHeight = 26, kLabelWidth = 220;
+  const TimeAxis axis(0, expected.step_time.value(), kLabelWidth);
+  std::string svg;
+  int y = 0;
+  Seconds begin;
+  for (const RlPhase phase : kRlPhases) {
+    const Seconds time = expected.phases[phase];
+    if (time == Seconds(0)) continue;
+    const std::string label(kPhaseLabels[phase]);
+    const double left = axis.x_of(begin.value());
+    svg += printed(
+        "<text x=\"0\" y=\"%d\">%s</text>\n<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"20\" "
+        "fill=\"var(--c%d)\"><title>%s, %s</title></rect>\n",
+        y + 15, label.c_str(), left, y, std::max(axis.x_of((begin + time).value()) - left, 1.0),
+        static_cast<int>(phase), label.c_str(), to_text(time).c_str());
+    y += kRowHeight;
+    if (phase != kGeneration || rl.staleness == 0) begin += time;
+  }
+  page.drawing(kDrawingWidth, y + kAxisHeight, "The phases of one step over time",
+               svg + axis.labels(y, "time in the step"));
+}
+
+}  // namespace
+
+std::string rl_page(const Document& document, const RlScenario& scenario,
+                    const RlPrediction& prediction) {
+  return document_page(document, {{"phases", [&](Page& page) {
+                                     add_phase_timeline(page, scenario.rl, prediction.expected);
+                                   }}});
+}
+
+}  // namespace stepcast

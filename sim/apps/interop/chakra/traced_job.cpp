@@ -1,0 +1,161 @@
+#include "sim/apps/interop/chakra/traced_job.h"
+
+#include <filesystem>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "sim/apps/interop/chakra/latest_nodes.h"
+#include "sim/apps/interop/chakra/node_order.h"
+#include "sim/apps/interop/chakra/trace_warnings.h"
+#include "sim/base/error.h"
+#include "sim/compute/operator_kernel.h"
+
+namespace stepcast {
+namespace {
+
+/// A trace node reduced to the fields that the engine needs, so that ranks with identical work
+/// compare equal.
+struct OrderedOp {
+  TracedOp op;
+  /// The indices of the ops on other streams that must finish before this op.
+  std::vector<std::uint32_t> after = {};
+  auto operator<=>(const OrderedOp&) const = default;
+};
+
+Kernel kernel_of(const TracedOp& op) {
+  return operator_kernel(
+      {.report_class = kComputeClassNames[static_cast<std::size_t>(op.kernel_class)],
+       .flops = op.flops,
+       .measured_ns = op.amount});
+}
+
+/// Converts the trace nodes of `rank` into ops. `order` lists the node indices in issue order.
+/// Nodes that do no work are dropped, and their dependents inherit their dependencies.
+std::vector<OrderedOp> ordered_ops(const MatchedGraphs& matched, Rank rank,
+                                   const std::vector<std::uint32_t>& order) {
+  std::vector<OrderedOp> ops;
+  std::vector<LatestNodes> finished_with(order.size());
+  for (const std::uint32_t index : order) {
+    const TracedNode& node = matched.node({rank, index});
+    LatestNodes& latest = finished_with[index];
+    for (const std::uint32_t before : node.after) add_latest(finished_with[before], latest);
+    if (!node.op) continue;
+    OrderedOp& ordered = ops.emplace_back(OrderedOp{.op = *node.op});
+    if (const std::uint32_t transfer = matched.transfer_of[rank][index]; transfer != kNone)
+      ordered.op.amount = matched.transfers[transfer].bytes;
+    for (const auto& [stream, before] : latest)
+      if (stream != node.op->stream()) ordered.after.push_back(before);
+    latest = {{node.op->stream(), static_cast<std::uint32_t>(ops.size() - 1)}};
+  }
+  return ops;
+}
+
+What what_of(const TracedOp& op) {
+  using enum ChakraNode::Type;
+  if (op.type == kCompute) return Compute{.kernel = kernel_of(op)};
+  const Bytes size(op.amount);
+  if (op.type == kSend) return Send{.channel = op.channel, .size = size};
+  if (op.type == kReceive) return Recv{.channel = op.channel, .size = size};
+  return Collective{.kind = op.kind, .channel = op.channel, .size = size, .dtype = Dtype::kBf16};
+}
+
+/// Builds a rank's program from its ordered ops; dependencies between streams become events. An
+/// event ID is reused after the last op that waits for it, because the simulation engine's state
+/// grows with the number of events.
+Program program_of(const std::vector<OrderedOp>& traced, const std::vector<ChannelRow>& channels) {
+  Program program;
+  program.name = "a traced rank";
+  program.channels = channels;
+  program.streams = {{"compute", "compute"}};
+  for (const ChannelRow& row : channels)
+    program.streams.push_back({row.report_key, row.report_line});
+  program.calls = {{}};
+  std::vector<Op>& ops = program.blocks.emplace_back(Block{.name = "trace", .ops = {}}).ops;
+  std::vector<std::uint32_t> waits(traced.size());
+  for (const OrderedOp& op : traced)
+    for (const std::uint32_t before : op.after) ++waits[before];
+  std::vector<EventId> unused;
+  for (std::size_t i = 0; i < traced.size(); ++i) {
+    Op& op = ops.emplace_back();
+    op.stream = static_cast<Stream>(traced[i].op.stream());
+    op.what = what_of(traced[i].op);
+    if (waits[i] > 0 && unused.empty()) {
+      op.signals = static_cast<EventId>(program.events.size());
+      program.events.push_back({"ended", Scope::kStep});
+    } else if (waits[i] > 0) {
+      op.signals = unused.back();
+      unused.pop_back();
+    }
+    for (const std::uint32_t before : traced[i].after) {
+      op.waits_for.push_back(ops[before].signals);
+      if (--waits[before] == 0) unused.push_back(ops[before].signals);
+    }
+  }
+  return program;
+}
+
+/// Builds the programs of `traced.job` from `graphs`, which holds one graph per rank. Ranks with
+/// identical ops share a program.
+void add_programs(std::vector<const TracedGraph*> graphs, const std::vector<ChannelRow>& channels,
+                  TracedJob& traced) {
+  Job& job = traced.job;
+  const MatchedGraphs matched = match_transfers(std::move(graphs), job, channels);
+  const std::vector<std::vector<std::uint32_t>> orders = order_nodes(matched, job);
+  std::map<std::vector<OrderedOp>, std::uint32_t> programs;
+  for (Rank rank = 0; rank < job.ranks.size(); ++rank)
+    job.ranks[rank].program =
+        programs.emplace(ordered_ops(matched, rank, orders[rank]), programs.size()).first->second;
+  job.programs.resize(programs.size());
+  for (const auto& [ops, number] : programs) job.programs[number] = program_of(ops, channels);
+}
+
+std::size_t count_rank_files(const std::string& prefix) {
+  std::error_code absent;
+  std::size_t ranks = 1;
+  while (std::filesystem::exists(chakra_file_name(prefix, ranks), absent)) ++ranks;
+  if (std::filesystem::exists(chakra_file_name(prefix, ranks + 1), absent))
+    throw Error(ErrorKind::kIo, chakra_file_name(prefix, ranks) +
+                                    " is missing, but the next rank has a file; add it");
+  return ranks;
+}
+
+}  // namespace
+
+TracedJob read_chakra(const std::string& prefix, std::string groups_file,
+                      const std::function<void(std::size_t, std::size_t)>& progress,
+                      const std::optional<Roofline>& roofline) {
+  TracedJob traced;
+  Job& job = traced.job;
+  job.ranks.resize(count_rank_files(prefix));
+  std::error_code absent;
+  if (groups_file.empty() && std::filesystem::exists(prefix + ".groups.json", absent))
+    groups_file = prefix + ".groups.json";
+  TracedChannels channels(job, groups_file);
+  TraceWarnings warnings;
+  std::set<TracedGraph> distinct;
+  std::vector<const TracedGraph*> graphs;
+  for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
+    const std::string file = chakra_file_name(prefix, rank);
+    const std::vector<ChakraNode> nodes = read_chakra_file(file, kMaxChakraNodes - traced.nodes);
+    traced.nodes += std::ssize(nodes);
+    traced.cpu_nodes += std::ranges::count(nodes, 1, &ChakraNode::is_cpu_op);
+    for (const ChakraNode& node : nodes) channels.add_pytorch_groups(node.process_groups);
+    TracedGraph graph = traced_graph(file, nodes, rank, channels, roofline);
+    if (std::ranges::none_of(graph, [](const TracedNode& node) { return node.op.has_value(); }))
+      throw Error(ErrorKind::kInput,
+                  file + " has no GPU work; link the host and device traces first");
+    warnings.add_rank(nodes, graph);
+    graphs.push_back(&*distinct.insert(std::move(graph)).first);
+    if (progress) progress(rank + 1, job.ranks.size());
+  }
+  traced.warnings = warnings.notes(channels.recorded_ranks());
+  try {
+    add_programs(std::move(graphs), channels.rows(), traced);
+  } catch (const Error& error) {
+    throw Error(error.kind(), prefix + ": " + error.what() + "; are all files of the same step?");
+  }
+  return traced;
+}
+
+}  // namespace stepcast

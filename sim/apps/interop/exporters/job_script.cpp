@@ -1,0 +1,208 @@
+#include "sim/apps/interop/exporters/job_script.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "sim/apps/interop/exporters/node_setup.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/text_wrap.h"
+#include "sim/topology/faults.h"
+
+namespace stepcast {
+namespace {
+
+/// The number of GPUs per compute tray. An NVSwitch node of the topology with more than 16 GPUs
+/// (the size of a DGX-2) is assumed to be a rack of such trays, and each tray is a separate host.
+constexpr std::int64_t kGpusOfTray = 4;
+
+/// The machines on which torchrun is started.
+struct JobHosts {
+  std::vector<std::int64_t> gpus;  ///< GPUs per host, indexed by node rank
+  /// The hosts (compute trays) per NVLink rack; 0 if each topology node is a single host.
+  std::int64_t trays_per_rack = 0;
+
+  std::int64_t max_gpus() const { return std::ranges::max(gpus); }
+  bool are_equal() const { return std::ranges::min(gpus) == max_gpus(); }
+};
+
+JobHosts hosts_of_job(const Scenario& scenario) {
+  JobHosts hosts;
+  std::int64_t left = scenario.num_gpus;
+  for (const NodeGroup& group : scenario.topology.groups_for(scenario.num_gpus)) {
+    const Node& node = group.node;
+    const bool is_rack = node.intra == IntraNode::kNvswitch && spans_hosts(node);
+    const std::int64_t per_host = is_rack ? kGpusOfTray : node.gpus;
+    if (is_rack) hosts.trays_per_rack = (std::min(node.gpus, left) + kGpusOfTray - 1) / kGpusOfTray;
+    for (std::int64_t i = 0; i < group.num_nodes; ++i)
+      for (std::int64_t used = 0; used < node.gpus && left > 0; used += per_host) {
+        hosts.gpus.push_back(std::min({per_host, node.gpus - used, left}));
+        left -= hosts.gpus.back();
+      }
+  }
+  return hosts;
+}
+
+/// Formats the settings that the user still has to choose as a bulleted list for the script's
+/// header comment.
+std::vector<std::string> lines_to_set(const TrainingJob& job) {
+  constexpr std::size_t kIndent = 4, kCommentMark = 2;
+  if (job.to_set.empty()) return {};
+  std::string text = "Before the run, set or check:\n";
+  for (const std::string& entry : job.to_set)
+    text += "  - " + wrap_text(entry, kIndent, " ", kTextWidth - kCommentMark);
+  return split_at(text, "\n");
+}
+
+std::string job_heading(const Scenario& scenario, const TrainingJob& job, const JobHosts& hosts,
+                        Launcher launcher) {
+  std::vector<std::string> lines = job.comments;
+  if (launcher == Launcher::kSlurm)
+    lines.emplace_back("Submit it with sbatch from a folder that all nodes share.");
+  else if (hosts.gpus.size() > 1)
+    lines.push_back("Run it on " + counted(std::ssize(hosts.gpus), "node") +
+                    ", each with its NODE_RANK and the MASTER_ADDR of the first.");
+  if (hosts.trays_per_rack > 0)
+    lines.push_back("A node is assumed to be a tray of " + counted(kGpusOfTray, "GPU") + ", with " +
+                    std::to_string(hosts.trays_per_rack) + " consecutive ones in each rack.");
+  if (scenario.software.framework != job.framework)
+    lines.push_back("The prediction is for other software: " + software_of(scenario) + ".");
+  if (const double watts = scenario.stack.power_limit_watts; watts > 0)
+    lines.push_back("The prediction assumes a power limit of " + to_text(Watts(watts)) +
+                    " (nvidia-smi -pl).");
+  for (const auto& section : {lines_to_set(job), node_setup(scenario, job, launcher)})
+    lines.insert(lines.end(), section.begin(), section.end());
+  std::string text;
+  for (std::string& line : lines) {
+    // Replace line breaks, so that a name from the scenario cannot break out of the comment.
+    std::ranges::replace_if(
+        line, [](char letter) { return letter == '\n' || letter == '\r'; }, ' ');
+    text += "# " + line + "\n";
+  }
+  return text;
+}
+
+std::string job_environment(const Scenario& scenario, const TrainingJob& job) {
+  std::string text;
+  for (const auto& [name, value] : network_environment(scenario.topology))
+    text.append("export ").append(name).append("=").append(value).append("\n");
+  for (const std::string& assignment : job.environment) text += "export " + assignment + "\n";
+  return text;
+}
+
+std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Launcher launcher) {
+  const bool slurm = launcher == Launcher::kSlurm;
+  const std::string rank = slurm ? "$SLURM_NODEID" : "${NODE_RANK:-0}";
+  std::string text = "torchrun --node-rank " + rank;
+  if (!hosts.are_equal()) {
+    std::string counts;
+    for (const std::int64_t count : hosts.gpus)
+      counts += (counts.empty() ? "" : " ") + std::to_string(count);
+    text = "GPUS_OF_NODE=(" + counts + (slurm ? "); " : ")\n") + text +
+           " --nproc-per-node ${GPUS_OF_NODE[" + rank + "]}";
+  }
+  // Wrap the command in `bash -c '...'`, so that $SLURM_NODEID is expanded on each node and not
+  // once by the batch script.
+  if (slurm)
+    text = "srun " + std::string(kSrunContainerOptions) + " \\\n  bash -c '" + text +
+           " \"$@\"' torchrun";
+  if (hosts.are_equal()) text += " --nproc-per-node " + std::to_string(hosts.max_gpus());
+  text += " --nnodes " + std::to_string(hosts.gpus.size());
+  text += " \\\n  --master-addr ${MASTER_ADDR:-localhost} --master-port ${MASTER_PORT:-29500}";
+  for (const std::string& line : job.arguments) text += " \\\n  " + line;
+  return text + "\n";
+}
+
+std::string sbatch_options(const JobHosts& hosts) {
+  return "#SBATCH --job-name=stepcast\n#SBATCH --nodes=" + std::to_string(hosts.gpus.size()) +
+         "\n#SBATCH --ntasks-per-node=1\n#SBATCH --gpus-per-node=" +
+         std::to_string(hosts.max_gpus()) + "\n#SBATCH --exclusive\n";
+}
+
+}  // namespace
+
+std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options) {
+  constexpr std::int64_t kStepsToCheckAPrediction = 20;
+  if (options.steps > 0) return options.steps;
+  if (options.dataset.empty() || !scenario.run.has_length()) return kStepsToCheckAPrediction;
+  const RunSettings& run = scenario.run;
+  const double sequences = run.counts_epochs()
+                               ? run.samples * run.epochs
+                               : run.tokens / static_cast<double>(scenario.training.seq_len);
+  return std::llround(
+      std::ceil(sequences / static_cast<double>(scenario.training.global_batch_size)));
+}
+
+std::string what_is_trained(const LaunchOptions& options) {
+  return "Trains " + (options.checkpoint.empty() ? "random weights" : options.checkpoint) + " on " +
+         (options.dataset.empty() ? "mock data" : options.dataset);
+}
+
+std::map<std::string, std::string> network_environment(const Topology& topology) {
+  std::int64_t queue_pairs = 1;
+  for (const FabricSpec* fabric : fabrics_of(topology))
+    queue_pairs = std::max(queue_pairs, fabric->queue_pairs);
+  if (queue_pairs == 1) return {};
+  return {{"NCCL_IB_QPS_PER_CONNECTION", std::to_string(queue_pairs)}};
+}
+
+std::string shell_word(const std::string& text) {
+  std::string word = "'";
+  for (const char letter : text) word += letter == '\'' ? "'\\''" : std::string(1, letter);
+  return word + "'";
+}
+
+void require_tokenizer(const LaunchOptions& options) {
+  if (!options.dataset.empty() && options.checkpoint.empty())
+    throw Error(ErrorKind::kUsage,
+                "--dataset " + options.dataset +
+                    " needs a tokenizer; name the model's folder or repository with --checkpoint");
+}
+
+std::string python_string(const std::string& text) {
+  std::string literal;
+  append_json_string(literal, text);
+  return literal;
+}
+
+std::vector<std::int64_t> gpus_of_hosts(const Scenario& scenario) {
+  return hosts_of_job(scenario).gpus;
+}
+
+std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher) {
+  const JobHosts hosts = hosts_of_job(scenario);
+  const bool slurm = launcher == Launcher::kSlurm;
+  std::string text = "#!/bin/bash\n" + (slurm ? sbatch_options(hosts) : "") +
+                     job_heading(scenario, job, hosts, launcher) + "set -euo pipefail\n";
+  if (slurm) text += "MASTER_ADDR=$(scontrol show hostnames \"$SLURM_JOB_NODELIST\" | sed -n 1p)\n";
+  if (!job.files.empty())
+    text += slurm ? "RUN_DIR=$PWD/stepcast-$SLURM_JOB_ID\nmkdir -p \"$RUN_DIR\"\n"
+                  : "RUN_DIR=$(mktemp -d)\n";
+  text += job_environment(scenario, job);
+  // Add $RUN_DIR to PYTHONPATH if the job has a Python file other than its main program, because
+  // the framework must be able to import that file.
+  if (std::ranges::any_of(job.files, [&](const JobFile& file) {
+        return file.name.ends_with(".py") &&
+               job.arguments.front().find(file.name) == std::string::npos;
+      }))
+    text += "export PYTHONPATH=\"$RUN_DIR${PYTHONPATH:+:$PYTHONPATH}\"\n";
+  for (const JobFile& file : job.files)
+    text += "\ncat > \"$RUN_DIR/" + file.name + "\" <<'EOF'\n" + file.text + "EOF\n";
+  return text + "\n" + torchrun_command(job, hosts, launcher);
+}
+
+std::string job_as_comment(const Scenario& scenario, const TrainingJob& job) {
+  const JobHosts hosts = hosts_of_job(scenario);
+  std::string text = job_heading(scenario, job, hosts, Launcher::kEveryNode);
+  std::string commands = job_environment(scenario, job);
+  for (const JobFile& file : job.files)
+    commands += "cat > " + file.name + " <<'EOF'\n" + file.text + "EOF\n";
+  for (const char letter : commands + torchrun_command(job, hosts, Launcher::kEveryNode)) {
+    if (text.back() == '\n') text += "#   ";
+    text += letter;
+  }
+  return text;
+}
+
+}  // namespace stepcast

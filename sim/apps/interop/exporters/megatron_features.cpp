@@ -1,0 +1,107 @@
+#include "sim/apps/interop/exporters/megatron_features.h"
+
+#include <algorithm>
+
+#include "sim/apps/interop/importers/megatron/megatron_experts.h"
+#include "sim/base/printed.h"
+
+namespace stepcast {
+
+std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
+  const Model& model = scenario.model;
+  const Plan& plan = scenario.plan;
+  std::vector<std::string> flags;
+  const auto add = [&](const char* flag, std::int64_t value) {
+    flags.push_back(flag + (" " + std::to_string(value)));
+  };
+  if (const LatentAttention& latent = model.latent_attention; latent.is_used()) {
+    flags.emplace_back("--multi-latent-attention --qk-layernorm");
+    if (latent.query_rank > 0) add("--q-lora-rank", latent.query_rank);
+    add("--kv-lora-rank", latent.key_value_rank);
+    add("--qk-head-dim", latent.head_dim);
+    add("--qk-pos-emb-head-dim", latent.rotary_head_dim);
+    add("--v-head-dim", latent.value_head_dim);
+  }
+  if (model.more_predictions > 0) add("--mtp-num-layers", model.more_predictions);
+  const Experts& experts = model.experts;
+  if (!experts.are_used()) return flags;
+  add("--num-experts", experts.count);
+  add("--moe-router-topk", experts.per_token);
+  add("--moe-ffn-hidden-size", experts.ffn_hidden_size);
+  if (experts.shared_ffn_hidden_size > 0)
+    add("--moe-shared-expert-intermediate-size", experts.shared_ffn_hidden_size);
+  if (experts.shared_gate) flags.emplace_back("--moe-shared-expert-gate");
+  // Write --moe-layer-freq here only for a regular pattern of dense and MoE layers. If the model
+  // marks individual layers as dense, megatron_layer_flags() writes the pattern instead.
+  if ((experts.dense_layers > 0 || experts.every > 1) &&
+      std::ranges::all_of(model.layer_runs, &LayerRun::experts)) {
+    std::string period;
+    for (std::int64_t layer = 1; layer < experts.every; ++layer) period += "0,";
+    const std::int64_t rest = model.num_layers - experts.dense_layers;
+    const std::int64_t trailing = rest % experts.every;
+    flags.push_back("--moe-layer-freq \"([0]*" + std::to_string(experts.dense_layers) + "+[" +
+                    period + "1]*" + std::to_string(rest / experts.every) +
+                    (trailing > 0 ? "+[0]*" + std::to_string(trailing) : "") + ")\"");
+  }
+  if (experts.score == Experts::Score::kSigmoid)
+    flags.emplace_back("--moe-router-score-function sigmoid");
+  else if (experts.per_token == 1)
+    flags.emplace_back("--moe-router-pre-softmax");
+  if (experts.balance_bias) flags.emplace_back("--moe-router-enable-expert-bias");
+  if (experts.groups > 1) {
+    add("--moe-router-num-groups", experts.groups);
+    add("--moe-router-group-topk", experts.groups_per_token);
+  }
+  add("--expert-model-parallel-size", plan.experts.ranks);
+  if (plan.experts.tensor_ranks > 0)
+    add("--expert-tensor-parallel-size", plan.experts.tensor_ranks);
+  flags.push_back(
+      "--moe-token-dispatcher-type " +
+      std::string(kMegatronDispatchers.at(static_cast<std::size_t>(plan.experts.dispatcher))));
+  if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode) {
+    // DeepEP accepts only fp32 router probabilities. It also supports at most 8 GPUs per NVLink
+    // domain, so use the HybridEP backend on larger nodes.
+    flags.emplace_back("--moe-router-dtype fp32");
+    if (scenario.topology.node.gpus > 8)
+      flags.emplace_back("--moe-flex-dispatcher-backend hybridep");
+  }
+  if (plan.experts.capacity_factor > 0)
+    flags.push_back(printed("--moe-expert-capacity-factor %.17g", plan.experts.capacity_factor));
+  if (plan.experts.has_static_shapes()) flags.emplace_back("--moe-pad-expert-input-to-capacity");
+  if (plan.experts.overlap) flags.emplace_back("--overlap-moe-expert-parallel-comm");
+  if (plan.experts.shared_overlap) flags.emplace_back("--moe-shared-expert-overlap");
+  for (const MoeSwitch& row : kMoeSwitches)
+    if (scenario.stack.*row.is_on) flags.emplace_back(row.flag);
+  return flags;
+}
+
+std::vector<std::string> megatron_memory_flags(const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
+  const Training& training = scenario.training;
+  const Traits traits = traits_for(training, scenario.traits);
+  std::vector<std::string> flags;
+  // Add a flag only if the gradient dtype differs from Megatron-LM's default, which is fp32 for
+  // bf16 weights and fp16 for fp16 weights.
+  if (training.precision == Dtype::kFp16) {
+    if (traits.fp32_gradients) flags.emplace_back("--accumulate-allreduce-grads-in-fp32");
+  } else if (size_of(training.precision) < 4 && !traits.fp32_gradients) {
+    flags.emplace_back("--grad-reduce-in-bf16");
+  }
+  const bool half_moments = training.formats.has_half_moments();
+  const bool offloads = plan.replicas.offload == Offload::kOptimizer;
+  if (half_moments || offloads) flags.emplace_back("--use-precision-aware-optimizer");
+  if (half_moments) flags.emplace_back("--exp-avg-dtype bf16 --exp-avg-sq-dtype bf16");
+  if (offloads) flags.emplace_back("--optimizer-cpu-offload --optimizer-offload-fraction 1.0");
+  if (traits.fused_loss) flags.emplace_back("--cross-entropy-loss-fusion");
+  if (plan.replicas.offload_activations && plan.replicas.offload_modules.empty())
+    flags.push_back("--cpu-offloading-num-layers " + std::to_string(scenario.model.num_layers - 1));
+  std::string modules;
+  for (const OffloadModule& row : offload_module_table())
+    if (plan.replicas.offload_modules.contains(row.submodule))
+      modules += " " + std::string(row.name);
+  if (!modules.empty())
+    flags.push_back("--fine-grained-activation-offloading --offload-modules" + modules);
+  return flags;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,117 @@
+#include "sim/apps/interop/exporters/megatron_run.h"
+
+#include "sim/apps/interop/exporters/model_constants.h"
+#include "sim/apps/interop/exporters/real_run.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+/// Adds Megatron-LM's RoPE scaling flags to `job`. Returns whether the flags reproduce `scaling`
+/// exactly.
+bool add_megatron_rope_scaling(const Model& model, const RopeScaling& scaling, TrainingJob& job) {
+  const std::string factor = number_text(scaling.factor);
+  if (scaling.type == "llama3" && !model.latent_attention.is_used()) {
+    job.arguments.push_back("--use-rope-scaling --rope-scaling-factor " + factor);
+    // The export is exact only for the values below, because Megatron Core 0.17 does not pass
+    // --rope-scaling-factor on to the model and has no flags for the other constants.
+    return scaling.factor == 8 && scaling.low_freq_factor == 1 && scaling.high_freq_factor == 4 &&
+           scaling.original_positions == 8192;
+  }
+  if (scaling.type == "yarn" && model.latent_attention.is_used()) {
+    job.arguments.push_back("--rope-type yarn --rotary-scaling-factor " + factor + " --mscale " +
+                            number_text(scaling.mscale) + " --mscale-all-dim " +
+                            number_text(scaling.mscale_all_dim));
+    return scaling.original_positions == 4096 && scaling.beta_fast == 32 && scaling.beta_slow == 1;
+  }
+  return scaling.type.empty();
+}
+
+void add_megatron_rope(const Model& model, const ModelConstants& constants, TrainingJob& job) {
+  if (!constants.rope_theta) {
+    job.to_set.emplace_back(
+        "--rotary-base (default 10000) and the scaling of RoPE: take them from rope_theta and "
+        "rope_scaling in the model's config.json.");
+    return;
+  }
+  job.arguments.push_back(printed("--rotary-base %.0f", *constants.rope_theta));
+  if (constants.rotary_fraction < 1 && !model.latent_attention.is_used())
+    job.arguments.push_back("--rotary-percent " + number_text(constants.rotary_fraction));
+  if (!add_megatron_rope_scaling(model, constants.scaling, job))
+    job.to_set.push_back("The model's " + rope_scaling_text(constants.scaling) +
+                         ": Megatron-LM's flags may not reproduce it; check gpt_builders.py.");
+}
+
+void add_megatron_constants(const Model& model, const ModelConstants& constants, TrainingJob& job) {
+  if (model.position_embedding == PositionEmbedding::kRotary)
+    add_megatron_rope(model, constants, job);
+  if (constants.norm_epsilon)
+    job.arguments.push_back("--norm-epsilon " + number_text(*constants.norm_epsilon));
+  else
+    job.to_set.emplace_back("--norm-epsilon (default 1e-5), if the model has another value.");
+}
+
+/// Adds the flags of the MoE load-balancing loss. If config.json has no loss coefficient, the
+/// coefficient is 1e-4 (as in DeepSeek-V3) for a model with an expert bias, and 1e-2 (as in the
+/// Switch Transformer) otherwise.
+void add_megatron_balancing(const Experts& experts, const ModelConstants& constants,
+                            TrainingJob& job) {
+  const double coefficient =
+      constants.aux_loss_coefficient.value_or(experts.balance_bias ? 1e-4 : 1e-2);
+  job.arguments.push_back("--moe-router-load-balancing-type " +
+                          std::string(experts.balance_bias ? "seq_aux_loss" : "aux_loss") +
+                          " --moe-aux-loss-coeff " + number_text(coefficient));
+  job.to_set.emplace_back(
+      "--moe-aux-loss-coeff, if the experts stay less balanced than the prediction assumes, and "
+      "--moe-router-topk-scaling-factor, if the model has a routed_scaling_factor.");
+}
+
+void add_megatron_data_set(const Scenario& scenario, const LaunchOptions& options,
+                           TrainingJob& job) {
+  job.arguments.insert(
+      job.arguments.end(),
+      {"--split 100,0,0 --data-path " + shell_word(options.dataset) +
+           " --no-create-attention-mask-in-dataloader",
+       R"(--save "${OUTPUT_DIR:-output}" --load "${OUTPUT_DIR:-output}")",
+       "--save-interval ${SAVE_INTERVAL:-" + std::to_string(save_interval(scenario, options)) + "}",
+       "--lr ${LR:-" + std::string(kPretrainingLearningRate) + "} --lr-warmup-iters " +
+           std::to_string(warmup_steps(scenario, options))});
+  std::vector<std::string> first = run_variables(scenario, options, kPretrainingLearningRate);
+  first.emplace_back(
+      "The data: --data-path is the prefix of the .bin and .idx files that "
+      "tools/preprocess_data.py writes with the model's tokenizer. No data is held out.");
+  job.to_set.insert(job.to_set.begin(), first.begin(), first.end());
+}
+
+}  // namespace
+
+void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, TrainingJob& job) {
+  const Model& model = scenario.model;
+  const bool is_mock = options.dataset.empty();
+  const ModelConstants constants = read_model_constants(options.model_config);
+  add_megatron_constants(model, constants, job);
+  if (std::string origin = rope_origin_text(constants);
+      !origin.empty() && !options.checkpoint.empty())
+    job.comments.push_back(std::move(origin));
+  // With random weights and mock data, constants such as the RoPE base do not matter, so do not ask
+  // the user to set them.
+  if (is_mock && options.checkpoint.empty()) job.to_set.clear();
+  if (model.experts.are_used() && !is_mock) add_megatron_balancing(model.experts, constants, job);
+  // With mock data, force balanced MoE routing. The prediction assumes balanced routing, and an
+  // untrained router is far from balanced.
+  if (model.experts.are_used() && is_mock && !scenario.training.expert_load)
+    job.arguments.emplace_back("--moe-router-force-load-balancing");
+  if (!options.checkpoint.empty())
+    job.arguments.push_back("--use-checkpoint-args --pretrained-checkpoint " +
+                            shell_word(options.checkpoint));
+  if (is_mock)
+    job.arguments.emplace_back("--mock-data --no-create-attention-mask-in-dataloader");
+  else
+    add_megatron_data_set(scenario, options, job);
+  job.arguments.push_back((is_mock ? "--lr " + std::string(kPretrainingLearningRate) + " " : "") +
+                          "--log-interval 1 --eval-iters 0 --eval-interval 1000 --train-iters " +
+                          std::to_string(exported_steps(scenario, options)));
+}
+
+}  // namespace stepcast

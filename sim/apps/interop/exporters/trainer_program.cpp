@@ -1,0 +1,333 @@
+#include "sim/apps/interop/exporters/trainer_program.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "sim/apps/interop/exporters/python_parts.h"
+#include "sim/apps/interop/exporters/real_run.h"
+#include "sim/apps/interop/exporters/trainer_data.h"
+#include "sim/apps/interop/exporters/trainer_images.h"
+#include "sim/base/quantity_text.h"
+#include "sim/frameworks/accelerate_rules.h"
+#include "sim/frameworks/framework_check.h"
+#include "sim/model/composition.h"
+#include "sim/model/vision_tower.h"
+#include "sim/plan/adapted_model.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/microbatches.h"
+#include "sim/plan/objective.h"
+
+namespace stepcast {
+namespace {
+
+bool is_quantized(const Training& training) {
+  return base_weights_of(training) != BaseWeights::kUnquantized;
+}
+
+bool trainer_uses_hsdp(const Scenario& scenario) {
+  return trainer_uses_fsdp(scenario) && scenario.plan.sharers() < scenario.plan.dp;
+}
+
+std::string torch_dtype(Dtype precision) {
+  if (size_of(precision) == 4) return "torch.float32";
+  return precision == Dtype::kBf16 ? "torch.bfloat16" : "torch.float16";
+}
+
+std::string program_start(const Scenario& scenario, const LaunchOptions& options) {
+  const Plan& plan = scenario.plan;
+  std::string text;
+  for (const char* module : {"copy", "json", "math", "os", "random", "re", "time"})
+    text.append("import ").append(module).append("\n");
+  text += "from pathlib import Path\n\n";
+  if (plan.dp == 1 && scenario.traits.fsdp2 && (plan.zero_stage == 0 || runs_on_cpus(scenario)))
+    text += python_part("trainer:single_process");
+  if (trainer_uses_hsdp(scenario)) text += "import accelerate\n";
+  if (scenario.training.adapters) text += "import peft\n";
+  text +=
+      "import torch\nimport transformers\nfrom transformers import Trainer\n\nHERE = "
+      "Path(__file__).parent\nAutoModel = transformers." +
+      std::string(embeds_images(scenario.model) ? "AutoModelForImageTextToText\n"
+                                                : "AutoModelForCausalLM\n");
+  text += options.checkpoint.empty()
+              ? "config = transformers.AutoConfig.from_pretrained(HERE)\n"
+              : "CHECKPOINT = " + python_string(options.checkpoint) +
+                    "\nconfig = transformers.AutoConfig.from_pretrained(CHECKPOINT)\n";
+  text +=
+      "config.get_text_config().use_cache = False\nsettings = json.loads((HERE / "
+      "\"arguments.json\").read_text())\n";
+  if (!scenario.traits.fsdp2) text += "settings[\"deepspeed\"] = str(HERE / \"deepspeed.json\")\n";
+  if (trainer_uses_hsdp(scenario))
+    text += "settings[\"parallelism_config\"] = accelerate.ParallelismConfig(dp_replicate_size=" +
+            std::to_string(plan.dp / plan.sharers()) +
+            ", dp_shard_size=" + std::to_string(plan.sharers()) + ")\n";
+  if (!options.dataset.empty())
+    text += "settings[\"learning_rate\"] = float(os.environ.get(\"LR\", " +
+            std::string(kTrainerLearningRate) + "))\n";
+  if (trainer_resumes(scenario, options))
+    text += "settings[\"save_steps\"] = int(os.environ.get(\"SAVE_INTERVAL\", " +
+            std::to_string(save_interval(scenario, options)) + "))\n";
+  return text + "output = " +
+         (options.dataset.empty() ? "str(HERE / \"output\")"
+                                  : "os.environ.get(\"OUTPUT_DIR\", \"output\")") +
+         "\narguments = transformers.TrainingArguments(output_dir=output, **settings)\n";
+}
+
+std::string bitsandbytes_config(const Scenario& scenario) {
+  const BaseWeights weights = base_weights_of(scenario.training);
+  if (weights == BaseWeights::kInt8) return "transformers.BitsAndBytesConfig(load_in_8bit=True)";
+  const std::string dtype = torch_dtype(scenario.training.precision);
+  // FSDP and ZeRO-3 shard only floating-point tensors, so set bnb_4bit_quant_storage to pack the
+  // 4-bit weights into such tensors.
+  return "transformers.BitsAndBytesConfig(\n    load_in_4bit=True, bnb_4bit_quant_type=\"nf4\", "
+         "bnb_4bit_use_double_quant=" +
+         std::string(weights == BaseWeights::kNf4Double ? "True" : "False") +
+         ",\n    bnb_4bit_compute_dtype=" + dtype +
+         (scenario.plan.zero_stage == 3 ? ", bnb_4bit_quant_storage=" + dtype : "") + ")";
+}
+
+std::string lora_config(const Scenario& scenario) {
+  const Adapters& adapters = *scenario.training.adapters;
+  std::vector<std::string> saved, modules, parameters;
+  for (const std::string& module : adapters.also_trained)
+    saved.emplace_back(module == "head" ? "lm_head" : "embed_tokens");
+  for (const std::string& target : adapters.targets)
+    (target.starts_with("experts.") ? parameters : modules).push_back(target);
+  const bool adapts_all = std::ranges::count(modules, "all_linear") > 0;
+  std::string excluded = frozen_tower_pattern(scenario.training);
+  // Exclude MoE routers from "all-linear". Some routers derive from nn.Linear but return a tuple,
+  // which a LoRA adapter cannot handle.
+  if (adapts_all && text_model_of(scenario.model).experts.are_used())
+    excluded += (excluded.empty() ? "" : "|") + std::string(R"(.*\.router)");
+  const double alpha = adapters.alpha > 0 ? adapters.alpha : static_cast<double>(adapters.rank);
+  return "peft.LoraConfig(\n    task_type=\"CAUSAL_LM\", r=" + std::to_string(adapters.rank) +
+         ", lora_alpha=" + number_text(alpha, 9) +
+         ", lora_dropout=" + number_text(adapters.dropout, 9) + ",\n    target_modules=" +
+         (adapts_all        ? "\"all-linear\""
+          : modules.empty() ? "[]"
+                            : json_list(modules, true)) +
+         (parameters.empty() ? "" : ", target_parameters=" + json_list(parameters, true)) +
+         (excluded.empty() ? "" : ", exclude_modules=" + python_string(excluded)) +
+         (saved.empty() ? "" : ", modules_to_save=" + json_list(saved, true)) + ")";
+}
+
+/// Returns the source of the Python function new_model(), which builds or loads the model without
+/// LoRA adapters.
+std::string program_new_model(const Scenario& scenario, const LaunchOptions& options) {
+  std::string text =
+      "\n\ndef new_model(dtype: torch.dtype) -> transformers.PreTrainedModel:\n"
+      "    options = {\"attn_implementation\": \"" +
+      trainer_attention(scenario) + "\", \"dtype\": dtype}\n";
+  const bool quantizes = is_quantized(scenario.training);
+  const bool has_checkpoint = !options.checkpoint.empty();
+  if (!quantizes && !has_checkpoint)
+    return text +
+           "    torch.manual_seed(0)\n    return "
+           "AutoModel.from_config(copy.deepcopy(config), **options)\n\n\n";
+  if (!has_checkpoint) text += python_part("trainer:saved_random_weights");
+  if (quantizes) text += "    options[\"quantization_config\"] = quantization\n";
+  return text + "    return AutoModel.from_pretrained(" +
+         (has_checkpoint ? "CHECKPOINT" : "weights") + ", config=config, **options)\n\n\n" +
+         (quantizes ? "quantization = " + bitsandbytes_config(scenario) + "\n" : "");
+}
+
+std::string loaded_dtype(const Training& training) {
+  if (training.adapters) return torch_dtype(training.precision);
+  return torch_dtype(training.formats.master_weights ? Dtype::kFp32 : Dtype::kBf16);
+}
+
+std::string program_model(const Scenario& scenario) {
+  const Training& training = scenario.training;
+  std::string text = "model = new_model(" + loaded_dtype(training) + ")\n";
+  if (const std::string frozen = frozen_tower_pattern(training); !frozen.empty())
+    text += "for name, weight in model.named_parameters():\n    if re.fullmatch(" +
+            python_string(frozen) + ", name):\n        weight.requires_grad = False\n";
+  if (training.adapters) {
+    if (training.adapters->upcast_frozen)
+      text +=
+          "model = peft.prepare_model_for_kbit_training(model, use_gradient_checkpointing=False)\n";
+    text +=
+        "lora = " + lora_config(scenario) + "\nmodel = peft.get_peft_model(model, lora" +
+        (traits_for(training, scenario.traits).fp32_weights ? ""
+                                                            : ", autocast_adapter_dtype=False") +
+        ")\n";
+  }
+  return text + python_part("trainer:parameter_check",
+                            {{"__PARAMETERS__",
+                              std::to_string(trainable_parameters(scenario.model, training))}});
+}
+
+bool fsdp_reduces_in_fp32(const Scenario& scenario) {
+  const Traits traits = traits_for(scenario.training, scenario.traits);
+  return traits.fp32_grad_reduce && (!traits.fsdp_reduces_in_16_bits ||
+                                     scenario.training.formats.gradients == StateDtype::kFp32);
+}
+
+/// Returns the source of the Python function shard(), which applies FSDP2 to a model in the same
+/// way as Accelerate.
+std::string program_shard(const Scenario& scenario) {
+  const Training& training = scenario.training;
+  const std::string dtype = torch_dtype(training.precision);
+  return python_part(
+             "trainer:shard",
+             {{"__DTYPE__", dtype},
+              {"__REDUCE_DTYPE__", fsdp_reduces_in_fp32(scenario) ? "torch.float32" : dtype},
+              {"__RESHARD__", scenario.plan.replicas.reshard_after_forward ? "True" : "False"}}) +
+         "\n\n";
+}
+
+bool is_sharded(const Scenario& scenario) {
+  return trainer_uses_fsdp(scenario) && scenario.plan.dp > 1;
+}
+bool has_frozen_copy(const Training& training) {
+  return is_dpo(training) && dpo_reference(training) == DpoReference::kCopy;
+}
+
+/// Returns Python code that defines reference_margins() for DPO. That function gives the reference
+/// model's log-probability of each chosen answer minus that of the rejected answer.
+std::string program_reference(const Scenario& scenario) {
+  constexpr const char* kHead =
+      "\n\ndef reference_margins(policy: torch.nn.Module, inputs: dict[str, torch.Tensor]):\n";
+  const Training& training = scenario.training;
+  if (has_frozen_copy(training))
+    return "\n\nfrozen = new_model(" +
+           (scenario.traits.trl_dpo ? loaded_dtype(training) : torch_dtype(training.precision)) +
+           ").eval().requires_grad_(False)\n" +
+           (is_sharded(scenario) ? "shard(frozen)\n" : "frozen.to(arguments.device)\n") + kHead +
+           "    with trainer.accelerator.autocast():\n        return margins(frozen, inputs)\n";
+  if (dpo_reference(training) == DpoReference::kAdaptersOff)
+    return kHead +
+           std::string(
+               "    with model.disable_adapter():\n        return margins(policy, inputs)\n");
+  return kHead + std::string("    return 0.0  # stands for the precomputed margins\n");
+}
+
+/// Returns Python code that defines a Trainer subclass with the same loss as TRL's DPOTrainer.
+std::string program_dpo(const Scenario& scenario) {
+  return python_part("trainer:margins") + program_reference(scenario) +
+         python_part("trainer:dpo_trainer",
+                     {{"__BETA__", number_text(scenario.training.objective->beta, 9)}});
+}
+
+/// Returns the Python statements that finish setting up FSDP in the exported training script.
+std::string program_fsdp(const Scenario& scenario) {
+  const Training& training = scenario.training;
+  if (runs_on_cpus(scenario))
+    return std::string(
+               "shard(model)  # Accelerate has no FSDP on CPUs.\ntrainer.accelerator.prepare_model "
+               "= lambda model, **_: model\n") +
+           (scenario.plan.replicas.defer_grad_sync.value_or(scenario.traits.defer_grad_sync)
+                ? "model.register_forward_pre_hook(lambda *_: "
+                  "model.set_requires_gradient_sync(trainer.accelerator.sync_gradients))\n"
+                : "");
+  // Let FSDP wrap only the layer classes that the model actually contains. A text model's
+  // _no_split_modules may also list vision tower classes, which Accelerate would fail to find.
+  std::string text = python_part("trainer:fsdp_layers");
+  // An fp32 gradient reduction needs an explicit policy, since Accelerate would use 16 bits.
+  if (size_of(training.precision) != 2 || !fsdp_reduces_in_fp32(scenario)) return text;
+  return text + "plugin.mixed_precision_policy = torch.distributed.fsdp.MixedPrecisionPolicy(" +
+         torch_dtype(training.precision) + ", torch.float32)\n";
+}
+
+bool chunks_loss_itself(const Scenario& scenario) {
+  return scenario.training.loss == Loss::kChunkedNll ||
+         (scenario.training.loss == Loss::kChunked && !uses_liger(scenario));
+}
+
+std::string program_training(const Scenario& scenario, const LaunchOptions& options) {
+  if (!trainer_resumes(scenario, options)) return "trainer.train()\n";
+  const std::string start =
+      runs_on_cpus(scenario) && scenario.plan.dp > 1 ? python_part("trainer:loading_on_cpus") : "";
+  if (scenario.training.adapters) return start + python_part("trainer:resumed_training");
+  return start + python_part("trainer:saving_unconverted") +
+         python_part("trainer:resumed_training") + "del model.save_pretrained\n";
+}
+
+std::string program_saving(const Scenario& scenario) {
+  const std::string text = chunks_loss_itself(scenario)
+                               ? "if cap:\n    text_config.final_logit_softcapping = cap\n"
+                               : "";
+  if (!is_sharded(scenario) || !runs_on_cpus(scenario))
+    return text + "trainer.processing_class = tokenizer\ntrainer.save_model()\n";
+  return text + python_part("trainer:saving_gathered");
+}
+
+}  // namespace
+
+bool trainer_uses_fsdp(const Scenario& scenario) {
+  return scenario.traits.fsdp2 && scenario.plan.zero_stage == 3;
+}
+
+bool trainer_resumes(const Scenario& scenario, const LaunchOptions& options) {
+  return !options.dataset.empty() && !(runs_on_cpus(scenario) && is_sharded(scenario));
+}
+
+bool trainer_balances_experts(const Scenario& scenario, const LaunchOptions& options) {
+  return !options.dataset.empty() && text_model_of(scenario.model).experts.are_used() &&
+         !scenario.training.adapters && !is_dpo(scenario.training);
+}
+
+bool has_liger_layers(const Scenario& scenario) {
+  return scenario.software.chunked_loss && scenario.traits.fused_norm;
+}
+
+bool uses_liger(const Scenario& scenario) {
+  return has_liger_layers(scenario) || scenario.training.loss == Loss::kFused;
+}
+
+std::string trainer_attention(const Scenario& scenario) {
+  const Model& model = text_model_of(scenario.model);
+  // Use eager attention for ALiBi, because no other implementation in Transformers supports ALiBi.
+  // Attention sinks need eager attention or FlexAttention. On CPUs they use eager attention,
+  // because FlexAttention has no backward pass there.
+  if (model.position_embedding == PositionEmbedding::kAlibi) return "eager";
+  if (!scenario.traits.flash_attention)
+    return scenario.traits.efficient_attention && !model.attention_sinks ? "sdpa" : "eager";
+  if (model.attention_sinks) return runs_on_cpus(scenario) ? "eager" : "flex_attention";
+  // Use SDPA for models that need an explicit attention mask. Gemma 3, for example, attends
+  // bidirectionally within an image.
+  const bool needs_mask =
+      (embeds_images(scenario.model) && model.post_norms) || model.indexer.is_used() ||
+      std::ranges::any_of(model.layer_runs, [](const LayerRun& run) { return run.chunk > 0; });
+  if (needs_mask || runs_on_cpus(scenario)) return "sdpa";
+  if (scenario.stack.attention_implementation == "FA3") return "flash_attention_3";
+  if (tower_has_windows(scenario.model) && !scenario.traits.tower_window_loop)
+    return "flash_attention_2";
+  // Use flash_attention_2 if attention must stay within each sample, because SDPA would compute the
+  // scores for padding and across packed samples and only then mask them. Otherwise use SDPA, which
+  // includes the FlashAttention-2 and cuDNN kernels.
+  const Training& training = scenario.training;
+  return has_lengths(training) && training.lengths->masks_documents() ? "flash_attention_2"
+                                                                      : "sdpa";
+}
+
+std::string trainer_program(const Scenario& scenario, const LaunchOptions& options) {
+  const Training& training = scenario.training;
+  std::string text = program_start(scenario, options) + trainer_data(scenario, options) +
+                     program_new_model(scenario, options);
+  text += program_model(scenario);
+  if (chunks_loss_itself(scenario)) text += python_part("trainer:chunked_loss");
+  if (is_sharded(scenario) && (runs_on_cpus(scenario) || has_frozen_copy(training)))
+    text += program_shard(scenario);
+  if (is_dpo(training)) text += program_dpo(scenario);
+  text += python_part("trainer:step_report") +
+          std::string(is_dpo(training) ? "trainer = DpoTrainer" : "trainer = Trainer") +
+          "(model=model, args=arguments, train_dataset=sequences, data_collator=collate, "
+          "callbacks=[StepReport()])\n";
+  if (is_dpo(training))
+    text += "trainer.model_accepts_loss_kwargs = False  # The loss is a mean over pairs.\n";
+  if (runs_on_cpus(scenario) ? is_sharded(scenario) : trainer_uses_fsdp(scenario))
+    text += program_fsdp(scenario);
+  if (trainer_balances_experts(scenario, options)) text += python_part("trainer:balancing_loss");
+  text += program_training(scenario, options);
+  if (!options.dataset.empty()) text += program_saving(scenario);
+  text +=
+      "if torch.distributed.is_initialized():\n    torch.distributed.barrier()\n    "
+      "torch.distributed.destroy_process_group()\n";
+  if (runs_on_cpus(scenario) && is_sharded(scenario))
+    text +=
+        "# FSDP keeps Gloo's threads alive, and they sometimes abort while Python shuts down.\n"
+        "print(end=\"\", flush=True)\nos._exit(0)\n";
+  return text;
+}
+
+}  // namespace stepcast

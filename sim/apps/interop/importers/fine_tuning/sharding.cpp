@@ -1,0 +1,290 @@
+#include "sim/apps/interop/importers/fine_tuning/sharding.h"
+
+#include "sim/apps/interop/importers/deepspeed/deepspeed.h"
+#include "sim/apps/interop/importers/fine_tuning/base_model.h"
+#include "sim/apps/interop/settings/settings.h"
+#include "sim/base/file_io.h"
+
+namespace stepcast {
+namespace {
+
+struct FsdpStrategy {
+  bool shards = true;
+  bool reshards = true;  ///< frees the gathered weights after the forward pass
+  bool within_nodes = false;
+};
+/// Maps config values to FSDP strategies. FSDP1 selects a strategy by name or number; "true" and
+/// "false" are the values of FSDP2's reshard_after_forward.
+constexpr ValueRow<FsdpStrategy> kFsdpStrategies[] = {
+    {"full_shard 1 true", {}},
+    {"shard_grad_op 2 false", {.reshards = false}},
+    {"no_shard 3", {.shards = false}},
+    {"hybrid_shard 4", {.within_nodes = true}},
+    {"hybrid_shard_zero2 _hybrid_shard_zero2 5", {.reshards = false, .within_nodes = true}},
+};
+
+constexpr ValueRow<Distribution> kDistributedTypes[] = {
+    {"no false multi_gpu", Distribution::kDdp},
+    {"fsdp", Distribution::kFsdp},
+    {"deepspeed", Distribution::kDeepspeed},
+};
+constexpr ValueRow<Dtype> kMixedPrecisions[] = {{"no false", Dtype::kFp32},
+                                                {"bf16", Dtype::kBf16},
+                                                {"fp16", Dtype::kFp16},
+                                                {"fp8", Dtype::kFp8}};
+
+struct ShippedDeepspeedFile {
+  std::string_view paths;  ///< space-separated paths, each with at most one `*` wildcard
+  std::string_view zero_optimization;
+};
+/// The ZeRO settings of the DeepSpeed configs that ship with axolotl, LLaMA-Factory and ms-swift.
+constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
+    {"*deepspeed_configs/zero1.json", R"("stage": 1, "overlap_comm": true)"},
+    {"*deepspeed_configs/zero2.json",
+     R"("stage": 2, "overlap_comm": true, "offload_optimizer.device": "cpu")"},
+    {"*deepspeed_configs/zero3.json *deepspeed_configs/zero3_bf16.json",
+     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0)"},
+    {"*deepspeed_configs/zero3_bf16_cpuoffload_params.json",
+     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0, "offload_param.device": "cpu")"},
+    {"*deepspeed_configs/zero3_bf16_cpuoffload_all.json",
+     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0, "offload_optimizer.device": "cpu", )"
+     R"("offload_param.device": "cpu")"},
+    {"*ds_z3_config.json zero3", R"("stage": 3, "overlap_comm": false)"},
+    {"*ds_z3_offload_config.json zero3_offload",
+     R"("stage": 3, "overlap_comm": false, "offload_optimizer.device": "cpu", )"
+     R"("offload_param.device": "cpu")"},
+    {"*ds_z0_config.json zero0", R"("stage": 0)"},
+    {"zero1", R"("stage": 1)"},
+    {"*ds_z2_config.json zero2", R"("stage": 2)"},
+    {"*ds_z2_offload_config.json zero2_offload",
+     R"("stage": 2, "offload_optimizer.device": "cpu")"},
+};
+
+/// Reads the FSDP settings. `fsdp` holds the keys of the "fsdp_config" section, each with or
+/// without the prefix "fsdp_". `words` holds the value of the Trainer's --fsdp argument, such as
+/// {"full_shard", "offload"}.
+void read_fsdp(Config fsdp, const std::vector<std::string>& words, FineTune& tune) {
+  const auto key = [&](const std::string& name) { return fsdp.first_of(name + " fsdp_" + name); };
+  fsdp.reject_keys(key_tables("fsdp").rejected);
+  std::string named = "full_shard";
+  for (const std::string& word : words)
+    if (word.find("shard") != std::string::npos) named = word;
+  const FsdpStrategy strategy =
+      fsdp.choice(fsdp.first_of("sharding_strategy fsdp_sharding_strategy reshard_after_forward "
+                                "fsdp_reshard_after_forward"),
+                  kFsdpStrategies, named);
+  Plan& plan = tune.run.plan;
+  const bool offloads = fsdp.on(key("offload_params")) || fsdp.on(key("cpu_offload")) ||
+                        std::ranges::find(words, "offload") != words.end();
+  tune.distribution = Distribution::kFsdp;
+  tune.fsdp_version = fsdp.count(key("version"), tune.fsdp_version);
+  if (fsdp.on(key("activation_checkpointing")) && plan.recompute != Recompute::kFull) {
+    plan.recompute = Recompute::kFull;
+    if (tune.fsdp_version == 2 && tune.fsdp2_checkpoints_submodules)
+      tune.set_switch("checkpoints_submodules", true);
+  }
+  if (strategy.shards) {
+    plan.zero_stage = 3;
+    // Without wrapping, the whole model is the root unit, which stays gathered between the passes.
+    const Flag* const policy = fsdp.peek("*auto_wrap_policy");
+    const bool is_one_unit = policy != nullptr && has_neutral_value(*policy, "no_wrap");
+    plan.replicas.reshard_after_forward = strategy.reshards && !is_one_unit;
+    if (offloads) plan.replicas.offload = Offload::kWeights;
+    tune.shards_within_nodes = strategy.within_nodes;
+  }
+  fsdp.raise_problems();
+  fsdp.report_unread_keys({&key_tables("fsdp")}, tune.run);
+}
+
+/// Reads a DeepSpeed config that is used with the Trainer. Settings with the value "auto" are
+/// skipped, because the Trainer fills them in, except that reduce_bucket_size becomes hidden_size
+/// squared.
+void read_deepspeed_settings(const FlagList& written, FineTune& tune) {
+  std::vector<Flag> flags = written.all();
+  if (flags.empty())
+    throw Error(
+        ErrorKind::kInput,
+        written.file() +
+            " has no settings; give DeepSpeed's file, with at least zero_optimization.stage");
+  const std::int64_t hidden = std::max<std::int64_t>(tune.run.model.hidden_size, 1);
+  for (Flag& flag : flags)
+    if (flag.name.ends_with("reduce_bucket_size") && flag.values.front() == "auto")
+      flag.values = {std::to_string(hidden * hidden)};
+  std::erase_if(flags, [](const Flag& flag) { return flag.values.front() == "auto"; });
+  Config settings(FlagList(written.file(), std::move(flags)));
+  FrameworkRun& run = tune.run;
+  tune.distribution = Distribution::kDeepspeed;
+  tune.has_deepspeed_optimizer = settings.has("optimizer.type");
+  read_deepspeed_engine(settings, run, tune.releases);
+  run.plan.micro_batch_size =
+      settings.count("train_micro_batch_size_per_gpu", run.plan.micro_batch_size);
+  run.microbatches = settings.count("gradient_accumulation_steps", run.microbatches);
+  if (settings.on("fp16.enabled") && !tune.precision) tune.precision = Dtype::kFp16;
+  if (settings.on("bf16.enabled") && !tune.precision) tune.precision = Dtype::kBf16;
+  settings.raise_problems();
+}
+
+FlagList settings_of_file(const std::string& path) {
+  constexpr std::size_t kMaxShardingBytes = std::size_t{1} << 20;
+  return read_settings(read_text_file(path, kMaxShardingBytes), path, {});
+}
+
+/// Returns the settings of "fsdp_config", which is either a nested section or the path of a
+/// separate file.
+Config fsdp_settings(Config& config, FineTune& tune) {
+  if (config.is_used("fsdp_config")) {
+    const std::string name = config.word("fsdp_config");
+    if (const std::string path = find_moved_file(name, config.file()); !path.empty())
+      return Config(settings_of_file(path));
+    tune.missing.push_back({.message = "fsdp_config = \"" + name +
+                                       "\" was not found; give its path with " +
+                                       "--set fsdp_config=FILE, or null to do without it",
+                            .related = {"--set"}});
+  }
+  return config.below("fsdp_config.");
+}
+
+/// Reads the DeepSpeed config whose path is the value of `key`. A DeepSpeed config given with
+/// --with takes precedence. If the file is not found, its settings are guessed from its name.
+void read_named_deepspeed_file(Config& config, const std::string& key, FineTune& tune) {
+  const std::string name = config.word(key);
+  if (tune.deepspeed) return read_deepspeed_settings(*tune.deepspeed, tune);
+  if (const std::string path = find_moved_file(name, config.file()); !path.empty())
+    return read_deepspeed_settings(settings_of_file(path), tune);
+  const auto assume_zero = [&](const std::string& origin, const std::string& zero) {
+    tune.assume("missing_deepspeed_file", name + ", which is not here, " + origin + ": " + zero,
+                {{"file", name}}, "--with");
+    // The common ZeRO-3 configs set reduce_bucket_size to "auto", so assume that too.
+    const std::string bucket =
+        zero.starts_with(R"("stage": 3)") ? R"(, "reduce_bucket_size": "auto")" : "";
+    // The frameworks' files with "offload" in their names pin their memory.
+    const std::string pinning =
+        name.find("offload") == std::string::npos
+            ? ""
+            : R"(, "offload_optimizer.pin_memory": true, "offload_param.pin_memory": true)";
+    read_deepspeed_settings(
+        read_settings(R"({"zero_optimization": {)" + zero + bucket + pinning + "}}", name, {}),
+        tune);
+  };
+  for (const auto& [paths, zero] : kShippedDeepspeedFiles)
+    if (is_listed(name, paths))
+      return assume_zero("is the framework's own file", std::string(zero));
+  if (const auto zero = zero_of_name(name))
+    return assume_zero(
+        "has only what its name suggests (--with FILE gives the real one)",
+        R"("stage": )" + std::to_string(zero->stage) +
+            (zero->offloads ? R"(, "offload_optimizer.device": "cpu")" : "") +
+            (zero->offloads && zero->stage == 3 ? R"(, "offload_param.device": "cpu")" : ""));
+  tune.missing.push_back(
+      {.message = key + " = \"" + name + "\" was not found; add the file with --with FILE",
+       .related = {"--with"}});
+}
+
+/// Reads the ZeRO settings from the Accelerate config, which either lists them inline or refers to
+/// a DeepSpeed config.
+void read_launcher_deepspeed(Config& launcher, FineTune& tune) {
+  constexpr const char* kFile = "deepspeed_config.deepspeed_config_file";
+  if (launcher.is_used(kFile) || tune.deepspeed)
+    return read_named_deepspeed_file(launcher, kFile, tune);
+  constexpr std::pair<const char*, const char*> kRenamedKeys[] = {
+      {"zero_stage", "stage"},
+      {"offload_optimizer_device", "offload_optimizer.device"},
+      {"offload_param_device", "offload_param.device"}};
+  std::vector<Flag> flags = {{.name = "zero_optimization.stage", .values = {"2"}}};
+  for (const auto& [from, to] : kRenamedKeys)
+    if (const Flag* const flag = launcher.find(std::string("deepspeed_config.") + from))
+      flags.push_back({.name = std::string("zero_optimization.") + to,
+                       .values = flag->values,
+                       .line = flag->line,
+                       .written_as = flag->name});
+  read_deepspeed_settings(FlagList(launcher.file(), std::move(flags)), tune);
+}
+
+void read_launcher_parallelism(Config& launcher, FrameworkRun& run) {
+  const std::string prefix = "parallelism_config.parallelism_config_";
+  run.plan.tp = launcher.count(prefix + "tp_size", 1);
+  run.plan.cp = launcher.count(prefix + "cp_size", 1);
+  run.shard_groups = launcher.count(prefix + "dp_replicate_size", 1);
+  if (launcher.word(prefix + "cp_comm_strategy") == "alltoall" && run.plan.cp > 1)
+    run.plan.cp_exchange = ContextExchange::kRing;
+  if (const std::int64_t ranks = launcher.count(prefix + "sp_size", 1); ranks > 1) {
+    run.plan.cp = ranks;
+    run.plan.cp_exchange = ContextExchange::kUlysses;
+  }
+}
+
+/// Reads the Accelerate config `launcher`. If `shards` is false, its FSDP and DeepSpeed sections
+/// are ignored, because the Trainer's arguments override them.
+void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune) {
+  launcher.reject_keys(key_tables("accelerate").rejected);
+  const Distribution type = launcher.choice("distributed_type", kDistributedTypes, "no");
+  tune.run.num_gpus = launcher.count("num_processes", 0);
+  if (is_listed(lower_case(launcher.word("distributed_type")), "no false")) tune.run.num_gpus = 1;
+  const Dtype mixed = launcher.choice("mixed_precision", kMixedPrecisions, "no");
+  if (mixed == Dtype::kFp8 || (mixed != Dtype::kFp32 && !tune.precision)) tune.precision = mixed;
+  if (launcher.is_used(launcher.first_of("dynamo_config.dynamo_backend dynamo_backend")))
+    tune.set_switch("compile", true);
+  read_launcher_parallelism(launcher, tune.run);
+  // Use Accelerate's gradient_accumulation_steps only if the Trainer's arguments do not set that
+  // key.
+  constexpr const char* kAccumulation = "deepspeed_config.gradient_accumulation_steps";
+  if (launcher.word(kAccumulation) != "auto" && !config.has("gradient_accumulation_steps"))
+    tune.run.microbatches = launcher.count(kAccumulation, 1);
+  if (shards && type == Distribution::kFsdp) {
+    tune.fsdp_version = 1;
+    read_fsdp(launcher.below("fsdp_config."), {}, tune);
+  }
+  if (shards && type == Distribution::kDeepspeed) read_launcher_deepspeed(launcher, tune);
+  launcher.raise_problems();
+  launcher.report_unread_keys({&key_tables("accelerate")}, tune.run);
+}
+
+}  // namespace
+
+std::optional<ZeroOfName> zero_of_name(const std::string& path) {
+  std::string name = "_" + lower_case(path.substr(path.rfind('/') + 1));
+  std::ranges::replace(name, '-', '_');
+  const auto has = [&](const std::string& text) { return name.find(text) != std::string::npos; };
+  for (int stage = 0; stage <= 3; ++stage)
+    for (const std::string prefix : {"zero", "zero_", "stage", "stage_", "_z"})
+      if (has(prefix + std::to_string(stage)))
+        return ZeroOfName{stage, (has("off") || has("cpu")) && !has("no_off") && !has("nooff") &&
+                                     !has("wo_off") && !has("without")};
+  return std::nullopt;
+}
+
+void read_trainer_sharding(Config& config, FineTune& tune) {
+  config.find("fsdp_config");
+  const bool has_fsdp = config.is_used("fsdp") || config.has_below("fsdp_config.");
+  const bool has_deepspeed = config.is_used("deepspeed") || config.has_below("deepspeed.");
+  if (has_fsdp && has_deepspeed)
+    return config.refuse("deepspeed", "cannot be used together with FSDP; remove one of them",
+                         /*unsupported=*/false);
+  if (tune.launcher) read_launcher(*tune.launcher, config, !has_fsdp && !has_deepspeed, tune);
+  if (has_fsdp) read_fsdp(fsdp_settings(config, tune), config.words("fsdp"), tune);
+  if (config.has_below("deepspeed."))
+    read_deepspeed_settings(config.below("deepspeed."), tune);
+  else if (has_deepspeed || (tune.deepspeed && tune.distribution == Distribution::kDdp))
+    read_named_deepspeed_file(config, "deepspeed", tune);
+  const std::int64_t gpus = tune.options.num_gpus != 0 ? tune.options.num_gpus : tune.gpus_per_node;
+  if (tune.distribution == Distribution::kDdp && !tune.launcher && gpus > 1)
+    tune.assume("no_sharding",
+                "the run uses DDP; if Accelerate's file selects FSDP or ZeRO, add it with --with",
+                {}, "--with");
+
+  Plan& plan = tune.run.plan;
+  const std::int64_t bucket_mebibytes = config.count("ddp_bucket_cap_mb", 25);
+  const bool syncs = config.on("accelerator_config.gradient_accumulation_kwargs.sync_each_batch");
+  if (tune.distribution == Distribution::kDeepspeed) {
+    tune.run.choices.emplace_back("sharding", "deepspeed");
+  } else if (plan.zero_stage == 0) {
+    plan.overlap_grad_reduce = true;
+    plan.bucket_size = Bytes{bucket_mebibytes << 20};
+  } else if (tune.run.microbatches > 1) {
+    // Defer the gradient reduction to the last microbatch: without sync_each_batch, the Trainer
+    // runs the earlier microbatches under no_sync().
+    plan.replicas.defer_grad_sync = !syncs;
+  }
+}
+
+}  // namespace stepcast

@@ -1,0 +1,165 @@
+#include "sim/apps/interop/importers/fine_tuning/trainer.h"
+
+#include "sim/apps/interop/importers/fine_tuning/image_settings.h"
+#include "sim/apps/interop/importers/fine_tuning/sharding.h"
+#include "sim/apps/interop/importers/fine_tuning/trainer_optimizers.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+/// Maps each value of attn_implementation to whether it is unfused, that is, whether it writes the
+/// attention scores to memory.
+constexpr ValueRow<bool> kUnfusedAttention[] = {
+    {"sdpa flash* flex_attention xformers kernels-community/*", false},
+    {"eager", true},
+};
+
+void read_trainer_kernels(Config& config, const TrainerDialect& dialect, FineTune& tune) {
+  if (config.on("use_liger_kernel") || config.on("use_liger")) {
+    Config kernels = config.below("liger_kernel_config.");
+    const Loss unchunked = kernels.on("cross_entropy") ? Loss::kFused : Loss::kPlain;
+    use_liger_kernels(kernels.on("fused_linear_cross_entropy", true) ? Loss::kChunked : unchunked,
+                      tune);
+    if (!kernels.on("rms_norm", true) || !kernels.on("swiglu", true) || !kernels.on("rope", true))
+      tune.leave_out("liger_kernel_config: the time and memory of the kernels that it turns off");
+    kernels.raise_problems();
+  }
+  if (config.choice("attn_implementation", kUnfusedAttention, "sdpa"))
+    tune.run.choices.emplace_back("attention", "unfused");
+  if (config.word("torch_compile") == "auto" || config.on("torch_compile") ||
+      (dialect.compiles_by_backend &&
+       (config.is_used("torch_compile_backend") || config.is_used("torch_compile_mode"))))
+    tune.set_switch("compile", true);
+  // The Trainer takes the labels from the batch to smooth them, so the model returns its logits.
+  if (config.number("label_smoothing_factor", 0) > 0) tune.run.training.loss = Loss::kPlain;
+}
+
+/// Reads gradient_checkpointing_kwargs of a run with activation checkpointing.
+void read_checkpointing_options(Config& config, FineTune& tune) {
+  const std::string prefix = "gradient_checkpointing_kwargs.";
+  Plan& plan = tune.run.plan;
+  plan.recompute = Recompute::kFull;
+  if (const std::int64_t layers = config.count(prefix + "every_n_layers", 1); layers > 1) {
+    plan.recompute = Recompute::kEvery;
+    plan.recompute_detail.layers = layers;
+  }
+  if (config.on(prefix + "offload")) plan.replicas.offload_activations = true;
+  if (config.on(prefix + "use_reentrant")) tune.set_switch("checkpoint_early_stop", false);
+}
+
+void read_trainer_precision(Config& config, std::optional<bool> bf16, FineTune& tune) {
+  if (bf16) {
+    const bool fp16 = config.on("fp16");
+    if (fp16) tune.precision = Dtype::kFp16;
+    if (config.on("bf16", *bf16 && !fp16)) tune.precision = Dtype::kBf16;
+  }
+  // The tf32 key affects only fp32 GEMMs, so ignore it if a 16-bit precision is selected.
+  const bool tf32 = config.word("tf32") != "auto" && config.on("tf32");
+  if (!tune.precision && tf32) tune.precision = Dtype::kTf32;
+  if (!config.on("fp8")) return;
+  tune.precision = Dtype::kFp8;
+  tune.run.training.formats.recipe = ScaleRecipe::kCurrent;
+}
+
+/// Returns the per-device evaluation batch size, or 0 if the run does not evaluate or the size is
+/// not a literal number. If the config omits the size, the framework's default batch size applies,
+/// regardless of the configured training batch size.
+std::int64_t eval_batch_size(const Config& config, const TrainerDialect& dialect) {
+  const auto value = [&](std::string_view keys, const std::string& otherwise) {
+    const Flag* const flag = config.peek(keys);
+    return flag == nullptr || flag->values.empty() ? otherwise : lower_case(flag->values.front());
+  };
+  if (!is_listed(value("eval_strategy evaluation_strategy", "no"), "*steps *epoch")) return 0;
+  return number_of<std::uint16_t>(
+             value("per_device_eval_batch_size", std::to_string(dialect.micro_batch_size)))
+      .value_or(0);
+}
+
+}  // namespace
+
+void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineTune& tune) {
+  FrameworkRun& run = tune.run;
+  tune.classify_keys(config, key_tables("trainer"));
+  if (run.stack.empty()) run.stack = "transformers";
+  run.plan.micro_batch_size = config.count(dialect.micro_batch_key, dialect.micro_batch_size);
+  run.microbatches = config.count("accelerator_config.gradient_accumulation_kwargs.num_steps",
+                                  config.count("gradient_accumulation_steps", 1));
+  run.epochs = config.number(dialect.epochs_key, dialect.epochs);
+  if (config.number("max_steps", 0) > 0) tune.max_steps = config.size("max_steps");
+  if (config.number("max_train_samples", 0) > 0)
+    tune.max_samples = config.size("max_train_samples");
+  if (dialect.checkpoints && config.on("gradient_checkpointing", *dialect.checkpoints))
+    read_checkpointing_options(config, tune);
+  tune.eval_batch_size = eval_batch_size(config, dialect);
+  read_trainer_precision(config, dialect.bf16, tune);
+  read_trainer_kernels(config, dialect, tune);
+  read_image_settings(config, dialect.freezes_vision_tower, tune);
+  if (!tune.releases.has(Change::kTransformers5) && !config.peek("fsdp_version"))
+    tune.fsdp_version = 1;
+  read_trainer_sharding(config, tune);
+  // If mixed precision is off but the model is loaded in a 16-bit dtype, use that dtype as the
+  // precision. Without autocast, the model computes in the dtype of its weights.
+  if (const Flag* const dtype = config.peek("dtype torch_dtype");
+      dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits &&
+      tune.precision.value_or(Dtype::kTf32) == Dtype::kTf32 && dtype->values[0].ends_with("16"))
+    tune.precision = dtype->values[0].starts_with('b') ? Dtype::kBf16 : Dtype::kFp16;
+  if (!tune.has_deepspeed_optimizer) read_trainer_optimizer(config, dialect.optimizer_key, tune);
+  config.find(dialect.optimizer_key);
+}
+
+bool loads_16_bits(const std::string& dtype, const FineTune& tune) {
+  return dtype == kDefaultDtype ? tune.releases.has(Change::kTransformers5)
+                                : !dtype.ends_with("32");
+}
+
+void read_bitsandbytes_keys(Config& config, FineTune& tune) {
+  const bool in_4_bits = config.on("load_in_4bit"), in_8_bits = config.on("load_in_8bit");
+  if (tune.quantized_by.empty() && in_4_bits)
+    tune.quantize(config.on("use_bnb_nested_quant") ? BaseWeights::kNf4Double : BaseWeights::kNf4,
+                  "load_in_4bit");
+  if (tune.quantized_by.empty() && in_8_bits) tune.quantize(BaseWeights::kInt8, "load_in_8bit");
+}
+
+void reject_rl(Config& config, std::string_view key) {
+  if (!is_listed(lower_case(config.word(key)), kRlMethods)) return;
+  config.refuse(key,
+                "= \"" + config.word(key) + "\" is not supported: " + std::string(kRlIsNotModeled));
+  config.raise_problems();
+}
+
+void read_experts_implementation(Config& config, const std::string& key, FineTune& tune) {
+  const std::string name = config.word(key, "grouped_mm");
+  if (!tune.run.model.experts.are_used() || name == "grouped_mm") return;
+  if (name == "eager") return tune.set_switch("grouped_gemm", false);
+  tune.leave_out(key + " = \"" + name + "\": the experts are predicted as grouped GEMMs");
+}
+
+void use_liger_kernels(Loss loss, FineTune& tune) {
+  tune.run.stack = "transformers-liger";
+  tune.run.training.loss = loss;
+  const bool trains_head =
+      !tune.has_adapters() || std::ranges::count(tune.adapters.also_trained, "head") > 0;
+  if (loss == Loss::kChunked && trains_head && tune.releases.has(Change::kLigerChunkGradient))
+    tune.set_switch("fp32_chunk_gradient", true);
+}
+
+void use_dpo(const DpoSettings& settings, FineTune& tune) {
+  Objective& objective = tune.objective;
+  objective = {
+      .kind = ObjectiveKind::kDpo, .reference = DpoReference::kCopy, .beta = settings.beta};
+  if (tune.has_adapters() && !settings.has_own_reference)
+    objective.reference = DpoReference::kAdaptersOff;
+  if (settings.is_precomputed) objective.reference = DpoReference::kPrecomputed;
+  // Replace a chunked cross entropy with the plain loss, because DPO trainers compute their loss
+  // from the full logits. Only Liger's DPO loss is chunked.
+  std::optional<Loss>& loss = tune.run.training.loss;
+  if (loss != Loss::kFused) loss = Loss::kPlain;
+  if (settings.uses_liger_loss) loss = Loss::kChunked;
+  if (!settings.disables_dropout || tune.adapters.dropout == 0) return;
+  tune.adapters.dropout = 0;
+  tune.assume("no_lora_dropout",
+              "the adapters have no dropout, because the DPO trainer switches all dropout off");
+}
+
+}  // namespace stepcast

@@ -1,0 +1,72 @@
+// The arguments of Transformers' Trainer, on which axolotl, LLaMA-Factory and TRL are built.
+#pragma once
+
+#include "sim/apps/interop/importers/fine_tuning/fine_tune.h"
+#include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
+
+namespace stepcast {
+
+/// The key names and default values that differ between frameworks built on the Trainer. The
+/// initializers match Transformers' TrainingArguments.
+struct TrainerDialect {
+  std::string_view micro_batch_key = "per_device_train_batch_size";
+  std::int64_t micro_batch_size = 8;
+  std::string_view epochs_key = "num_train_epochs";
+  double epochs = 3;
+  std::string_view optimizer_key = "optim";
+  /// The framework's default for gradient_checkpointing. If it is nullopt, the shared Trainer code
+  /// leaves this key to the framework's own importer.
+  std::optional<bool> checkpoints = false;
+  /// The framework's default for bf16. If it is nullopt, the shared Trainer code leaves the
+  /// precision to the framework's own importer.
+  std::optional<bool> bf16 = false;
+  /// Whether the vision encoder and projector are frozen by default.
+  bool freezes_vision_tower = false;
+  /// Whether torch_compile_backend or torch_compile_mode alone turns compilation on.
+  bool compiles_by_backend = true;
+};
+
+/// Reads the Trainer arguments that all frameworks share: batch sizes, run length, precision,
+/// optimizer, kernels and sharding. Also reads the Accelerate and DeepSpeed configs. The model and
+/// the LoRA adapters in `tune` must already be set.
+void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineTune& tune);
+
+/// The dtype of a program that calls from_pretrained() without one.
+inline constexpr const char* kDefaultDtype = "default";
+/// Returns whether from_pretrained() with this `dtype` gives 16-bit weights. The checkpoint is
+/// assumed to have 16 bits.
+bool loads_16_bits(const std::string& dtype, const FineTune& tune);
+
+/// Sets the quantization format from load_in_4bit, load_in_8bit and use_bnb_nested_quant. These
+/// keys are ignored if the checkpoint is already quantized.
+void read_bitsandbytes_keys(Config& config, FineTune& tune);
+
+/// Throws Error(kUnsupported) if the value of `key` is a method of reinforcement learning.
+void reject_rl(Config& config, std::string_view key);
+
+/// Reads from `key` the implementation of the experts that Transformers 5 is asked to use.
+void read_experts_implementation(Config& config, const std::string& key, FineTune& tune);
+
+/// Configures the run to use Liger Kernel's fused layers, with the loss implementation `loss`.
+void use_liger_kernels(Loss loss, FineTune& tune);
+
+struct DpoSettings {
+  double beta = 0.1;
+  bool is_precomputed = false;
+  /// If true, a LoRA run loads a separate reference model instead of reusing the policy with its
+  /// adapters disabled.
+  bool has_own_reference = false;
+  bool disables_dropout = true;
+  bool uses_liger_loss = false;  ///< true for Liger's DPO loss, which computes the logits in chunks
+};
+/// Sets the training objective to DPO, and selects the reference model and the loss implementation.
+/// `tune.adapters` must already be set.
+void use_dpo(const DpoSettings& settings, FineTune& tune);
+
+/// The accepted DPO loss types. They are all modeled in the same way, because they need the same
+/// forward passes.
+inline constexpr std::string_view kDpoLosses =
+    "sigmoid sigmoid_norm hinge ipo kto_pair exo_pair nca_pair robust bco_pair sppo_hard aot "
+    "aot_pair aot_unpaired apo_zero apo_down discopop";
+
+}  // namespace stepcast

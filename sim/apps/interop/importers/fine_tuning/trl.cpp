@@ -1,0 +1,233 @@
+// Reads the YAML of TRL's SFT and DPO scripts. The defaults are those of SFTConfig, DPOConfig and
+// ModelConfig.
+#include <filesystem>
+
+#include "sim/apps/interop/importers/fine_tuning/base_model.h"
+#include "sim/apps/interop/importers/fine_tuning/custom_program.h"
+#include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
+#include "sim/apps/interop/importers/fine_tuning/lora_targets.h"
+#include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
+#include "sim/apps/interop/importers/fine_tuning/trainer.h"
+#include "sim/base/file_io.h"
+
+namespace stepcast {
+namespace {
+
+constexpr ValueRow<Batching> kPackingStrategies[] = {
+    {"bfd ffd bfd_split bfd-requeue", Batching::kPacked}, {"wrapped", Batching::kConcatenated}};
+constexpr ValueRow<Loss> kSftLosses[] = {{"chunked_nll", Loss::kChunkedNll},
+                                         {"nll dft", Loss::kPlain}};
+
+/// The files of Accelerate that TRL's command line selects by name, without their GPU counts.
+constexpr ValueRow<std::string_view> kNamedLaunchers[] = {
+    {"single_gpu", R"({"distributed_type": "NO"})"},
+    {"multi_gpu", R"({"distributed_type": "MULTI_GPU"})"},
+    {"fsdp1", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 1})"},
+    {"fsdp2", R"({"distributed_type": "FSDP", "fsdp_config.fsdp_version": 2})"},
+    {"zero1", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 1})"},
+    {"zero2", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 2})"},
+    {"zero3", R"({"distributed_type": "DEEPSPEED", "deepspeed_config.zero_stage": 3})"}};
+
+/// Reads the file of Accelerate that accelerate_config names, unless --with has given one.
+void read_named_launcher(Config& config, FineTune& tune) {
+  constexpr const char* kKey = "accelerate_config";
+  if (!config.is_used(kKey) || tune.launcher) return;
+  const std::string path = find_moved_file(config.word(kKey), config.file());
+  const std::string text = path.empty()
+                               ? std::string(config.choice(kKey, kNamedLaunchers, "multi_gpu"))
+                               : read_text_file(path, std::size_t{1} << 20);
+  tune.launcher = config_of({"accelerate", path.empty() ? config.file() : path, text}, {});
+}
+
+/// Returns "sft" or "dpo", the TRL trainer for which the config was written. TRL has no key for
+/// this, so it is guessed from the other keys and the file name. The user can override the guess
+/// with --set trainer=....
+std::string trl_trainer(Config& config, FineTune& tune) {
+  reject_rl(config, "trainer");
+  config.require_one_of("trainer", "sft dpo");
+  if (config.has("trainer")) return config.word("trainer");
+  const auto has_any = [&](std::string_view keys) { return config.has(config.first_of(keys)); };
+  const std::filesystem::path path = config.file();
+  const std::string folder = path.parent_path().filename();
+  // Also use the parent folder's name as a hint, because Hugging Face's alignment handbook keeps
+  // its configs in folders named after the training method.
+  const std::string file =
+      (is_listed(folder, "dpo orpo kto") ? folder + "/" : "") + path.filename().string();
+  std::string trainer = has_any("beta precompute_ref_log_probs max_prompt_length") ||
+                                is_listed(config.word("loss_type", "nll"), kDpoLosses)
+                            ? "dpo"
+                            : "sft";
+  // The keys alone are ambiguous: ORPO and CPO use a subset of DPO's keys, and a short config may
+  // have no method-specific key. So also look for the training method in the file name and in
+  // output_dir.
+  if (trainer == "dpo" || !has_any("packing dataset_text_field max_seq_length assistant_only_loss"))
+    for (const std::string& word : words_of_name(file + " " + config.word("output_dir"))) {
+      if (word == "dpo") trainer = word;
+      if (!is_listed(word, "orpo cpo simpo kto grpo ppo rloo onlinedpo xpo gkd reward")) continue;
+      config.refuse("trainer",
+                    ": the name of the file or of its output_dir says " + word +
+                        (is_listed(word, kRlMethods) ? "; " + std::string(kRlIsNotModeled)
+                                                     : ", which is not supported") +
+                        "; if the run is SFT or DPO, add --set "
+                        "trainer=sft or --set trainer=dpo",
+                    /*unsupported=*/true, {"--set"});
+      break;
+    }
+  tune.assume("trl_trainer",
+              "the script is TRL's " + trainer +
+                  ".py; --set trainer=" + (trainer == "dpo" ? "sft" : "dpo") + " selects the other",
+              {{"trainer", trainer}}, "--set");
+  return trainer;
+}
+
+void read_trl_adapters(Config& config, FineTune& tune) {
+  read_bitsandbytes_keys(config, tune);
+  // TRL's own scripts ignore lora_r without use_peft. Assume LoRA anyway if the model is quantized
+  // or the config has keys that TRL does not accept, because the config must then belong to a
+  // custom script.
+  const bool is_implied =
+      config.has("lora_r") &&
+      (!tune.quantized_by.empty() ||
+       config.peek("lora_rank target_modules max_seq_len train_file data_path"));
+  if (!config.has("use_peft") && config.has("lora_r"))
+    tune.assume("use_peft",
+                is_implied ? "the program trains adapters, although the file lacks use_peft"
+                           : "all weights are trained: TRL ignores lora_r without use_peft; for "
+                             "LoRA add --set use_peft=true",
+                {{"use_peft", is_implied ? "true" : "false"}}, "--set");
+  if (!config.on("use_peft", is_implied)) return;
+  config.require_one_of("lora_task_type", "causal_lm");
+  Adapters& adapters = tune.adapters;
+  adapters.rank = config.count("lora_r", 16);
+  adapters.alpha = config.number("lora_alpha", 32);
+  adapters.dropout = config.number("lora_dropout", 0.05);
+  // TRL casts the adapters of a bitsandbytes model to bf16, as the QLoRA paper does.
+  if (!tune.quantized_by.empty() && adapters.base_weights != BaseWeights::kGptqInt4)
+    adapters.dtype = StateDtype::kBf16;
+  read_lora_targets(config, "lora_target_modules", tune);
+  read_modules_to_save(config, "lora_modules_to_save", tune);
+}
+
+void read_trl_dtype(Config& config, FineTune& tune) {
+  const std::string key =
+      config.first_of("dtype torch_dtype model_init_kwargs.dtype model_init_kwargs.torch_dtype");
+  config.require_one_of(key, "auto default bfloat16 float16 float32");
+  tune.loads_16_bits = loads_16_bits(config.word(key, "float32"), tune);
+  if (tune.loads_16_bits && is_listed(config.word(key), "auto default"))
+    tune.assume("weights_dtype", "the checkpoint's dtype has 16 bits", {{"bits", "16"}}, "--set");
+  tune.adapters.upcast_frozen = !tune.loads_16_bits && tune.has_adapters();
+  if (!config.has(key))
+    tune.assume("weights_dtype",
+                "TRL loads the weights in fp32; --set dtype=bfloat16 halves their memory",
+                {{"bits", "32"}}, "--set");
+}
+
+/// Sets the dtypes around bitsandbytes' matrices. The sharding in `tune` must already be set.
+void read_quantized_dtypes(Config& config, bool is_dpo, FineTune& tune) {
+  const BaseWeights format = tune.adapters.base_weights;
+  if (tune.quantized_by.empty() || format == BaseWeights::kGptqInt4 ||
+      tune.distribution != Distribution::kDdp)
+    return;
+  // TRL takes the compute dtype from the dtype in which it loads the model.
+  const std::string compute = config.word("bnb_4bit_compute_dtype", tune.loads_16_bits ? "" : "32");
+  if (format != BaseWeights::kInt8 && compute.ends_with("32"))
+    tune.set_switch("fp32_dequantization", true);
+  // Earlier trainers call PEFT's prepare_model_for_kbit_training().
+  if (!tune.releases.has(is_dpo ? Change::kTrlDpoRewritten : Change::kTrlKeepsDtype))
+    tune.adapters.upcast_frozen = true;
+}
+
+/// Returns whether SDPA gets the samples of a microbatch as one row, with a mask between them.
+/// Before Transformers 4.53 it builds no such mask, and attends across the samples.
+bool masks_joined_samples(Config& config, const FineTune& tune) {
+  const Batching batching = tune.lengths.batching;
+  return (batching == Batching::kPacked || batching == Batching::kPaddingFree) &&
+         config.word("attn_implementation", "sdpa") == "sdpa" &&
+         !config.peek("flash_attn use_flash_att*") && tune.run.plan.cp == 1 &&
+         tune.run.stack != "unsloth" && tune.releases.has(Change::kTrlBf16);
+}
+
+/// Returns the limit of a sample's tokens, or 0 if there is none.
+std::int64_t longest_sample(Config& config, bool is_dpo) {
+  const std::string key = config.has("max_seq_length") ? "max_seq_length" : "max_length";
+  const std::int64_t limit = config.count(key, config.is_null(key) ? 0 : 1024);
+  if (!is_dpo || config.number("max_prompt_length", 0) <= 0 ||
+      config.number("max_completion_length", 0) <= 0)
+    return limit;
+  const std::int64_t both = config.size("max_prompt_length") + config.size("max_completion_length");
+  return limit == 0 ? both : std::min(limit, both);
+}
+
+/// Adds a note that lists the TRL 1.7 defaults assumed for keys that the config omits. Older TRL
+/// versions and custom scripts have different defaults for these keys.
+void assume_recent_defaults(Config& config, bool is_dpo, FineTune& tune) {
+  std::string defaults;
+  const auto add = [&](std::string_view key, const char* setting) {
+    if (!config.has(key)) defaults += (defaults.empty() ? "" : ", ") + std::string(setting);
+  };
+  add("gradient_checkpointing", "gradient_checkpointing=true");
+  if (!config.on("fp16")) add("bf16", "bf16=true");
+  if (!is_dpo && !config.on("use_liger_kernel") && !config.on("use_liger"))
+    add("loss_type", "loss_type=chunked_nll (nll before 1.7)");
+  if (!defaults.empty())
+    tune.assume("trl_defaults",
+                "the defaults of TRL 1.7 apply: " + defaults +
+                    "; --versions gives an older release, and --set another script's values",
+                {{"defaults", defaults}}, "--set");
+}
+
+}  // namespace
+
+void read_trl(Config& config, FineTune& tune) {
+  add_trl_names(config);
+  tune.classify_keys(config, key_tables("trl"));
+  const bool is_dpo = trl_trainer(config, tune) == "dpo";
+  const Releases& releases = tune.releases;
+  const bool is_old = !releases.has(Change::kTrlBf16);
+  if (!releases.note()) assume_recent_defaults(config, is_dpo, tune);
+  read_base_model(config, "model_name_or_path", config.word("model_name_or_path"), tune);
+  read_trl_adapters(config, tune);
+  read_trl_dtype(config, tune);
+  Training& training = tune.run.training;
+  training.seq_len = longest_sample(config, is_dpo);
+  if (config.on("use_unsloth")) tune.run.stack = "unsloth";
+  tune.data_files = config.words("dataset_name");
+  if (config.on("padding_free") && is_dpo && releases.has(Change::kTrlDpoRewritten))
+    tune.assume("padded_pairs",
+                "the pairs are padded, because TRL 1.7's DPO trainer turns padding_free off");
+  else if (config.on("padding_free"))
+    tune.lengths.batching = Batching::kPaddingFree;
+  if (config.on("packing") && is_listed(config.word("packing_strategy"), "bfd_split bfd-requeue"))
+    tune.lengths.too_long = TooLong::kSplit;
+  const bool is_handbook =
+      is_old && !is_dpo && !config.has("packing") && config.has_below("dataset_mixer.");
+  if (is_handbook)
+    tune.assume("packed_samples",
+                "the samples are packed, as by the alignment handbook's run_sft.py, which reads "
+                "dataset_mixer; --set packing=false changes that",
+                {{"setting", "packing"}}, "--set");
+  if (config.on("packing", is_handbook))
+    tune.lengths.batching =
+        config.choice("packing_strategy", kPackingStrategies, is_old ? "wrapped" : "bfd");
+  tune.run.plan.replicas.offload_activations = config.on("activation_offloading");
+  if (!is_dpo)
+    training.loss = config.choice("loss_type", kSftLosses,
+                                  releases.has(Change::kChunkedNll) ? "chunked_nll" : "nll");
+  read_named_launcher(config, tune);
+  read_trainer_arguments(
+      config, {.checkpoints = releases.has(Change::kTrlCheckpointing), .bf16 = !is_old}, tune);
+  read_quantized_dtypes(config, is_dpo, tune);
+  if (masks_joined_samples(config, tune)) tune.set_switch("dense_document_mask", true);
+  if (!is_dpo) return;
+  config.require_one_of("loss_type", std::string(kDpoLosses) + " sft");
+  use_dpo(
+      {.beta = config.number("beta", 0.1),
+       .is_precomputed = config.on("precompute_ref_log_probs"),
+       .has_own_reference = config.on("force_use_ref_model") || names_reference_model(config, tune),
+       .disables_dropout = config.on("disable_dropout", true),
+       .uses_liger_loss = config.on("use_liger_loss") ||
+                          (config.on("use_liger_kernel") && releases.has(Change::kTrlKeepsDtype))},
+      tune);
+}
+
+}  // namespace stepcast

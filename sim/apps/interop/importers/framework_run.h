@@ -1,0 +1,114 @@
+// A training run as described by a framework's files, before conversion to a scenario.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "sim/apps/interop/importers/field_sources.h"
+#include "sim/apps/interop/importers/logs/logged_model.h"
+#include "sim/apps/interop/importers/logs/logged_work.h"
+#include "sim/apps/interop/importers/unknown_settings.h"
+#include "sim/apps/interop/importers/versions/package_versions.h"
+#include "sim/base/messages/note.h"
+#include "sim/model/model.h"
+#include "sim/plan/plan.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+struct FrameworkRun {
+  Model model;
+  /// The name of a built-in model; if set, it is used instead of `model`.
+  std::string shipped_model;
+  bool changes_model = false;  ///< `model` is a changed copy, so it applies despite --model
+  Plan plan;
+  Training training;
+  std::string stack;  ///< the name of the software stack preset, such as "deepspeed"
+  /// The kernel launch mode, written to the scenario as stack.launch. If empty, the default of the
+  /// software stack applies.
+  std::string launch;
+  /// On/off options of the training software `stack`, as pairs of JSON key and value.
+  std::vector<std::pair<std::string, bool>> switches;
+  /// Further overrides of the software stack, as (JSON key, value) pairs. `choices` holds the
+  /// options with string values, such as "attention". `traits` and `integer_traits` hold the
+  /// boolean and integer entries of stack.traits.
+  std::vector<std::pair<std::string, std::string>> choices;
+  std::vector<std::pair<std::string, bool>> traits;
+  std::vector<std::pair<std::string, std::int64_t>> integer_traits;
+  /// Whether fused attention has dropout, which matters only with some kernels.
+  bool has_fused_attention_dropout = false;
+  double samples = 0;  ///< samples per epoch; 0 if the length of the run is unknown
+  double epochs = 1;
+  /// Whether only the mean sample length is known. The maximum, which determines peak memory, is
+  /// then unknown.
+  bool has_only_mean_length = false;
+  /// For each guessed value that affects the step time, the command-line option that supplies the
+  /// real value, such as "--gpus N".
+  std::vector<std::string> guessed;
+  std::int64_t num_gpus = 0;  ///< 0 if the files do not specify it
+  /// The reasons why `num_gpus` could not be read from the launch script.
+  std::vector<Problem> gpu_problems;
+  /// The number of microbatches per data-parallel replica and step. If training.global_batch_size
+  /// is 0, the global batch size is derived from this count and the number of GPUs.
+  std::int64_t microbatches = 1;
+  std::int64_t shard_groups = 1;  ///< number of FSDP shard groups; above 1 means HSDP
+  /// The assumptions that the import made where the framework's config files give no value, one
+  /// sentence each.
+  std::vector<Note> assumed;
+  /// The settings in the framework's config files that the prediction ignores, one sentence each.
+  std::vector<std::string> left_out;
+  /// The settings in the framework's config files that the importer did not recognize.
+  std::vector<UnknownSetting> unknown;
+  /// The step time and memory measured in the run's log. measured.source is empty if there is no
+  /// measurement.
+  Published measured;
+  /// The framework setting that each scenario field came from, so that errors can name it.
+  std::vector<FieldSource> sources;
+  /// The same run under other releases that it may use. Each has a `release`, such as "TRL before
+  /// 1.7".
+  std::vector<FrameworkRun> other_releases;
+  std::string release;
+};
+
+/// Import options: what the user specifies in addition to a framework's config files.
+struct FrameworkOptions {
+  std::string name = {};      ///< name of the scenario
+  std::string topology = {};  ///< the cluster, as a built-in name or a file path
+  std::int64_t num_gpus = 0;  ///< the number of GPUs, or 0 to read it from the config files
+  /// A built-in model name or a path, or empty to use the config files' model.
+  std::string model = {};
+  std::int64_t seq_len = 0;      ///< the sequence length, or 0 to read it from the config files
+  std::int64_t samples = 0;      ///< the number of samples in the dataset, or 0 if unknown
+  std::int64_t mean_length = 0;  ///< the mean sample length in tokens, or 0 if unknown
+  std::int64_t length_sd = -1;   ///< the standard deviation of the sample lengths, or -1 if unknown
+  /// The path of a dataset or of a file that lists sample lengths. If empty, the dataset named in
+  /// the config files is used.
+  std::string lengths = {};
+  /// The path of the tokenizer.json that counts the dataset's tokens. If empty, the model's own
+  /// tokenizer is used.
+  std::string tokenizer = {};
+  /// The number of samples that the log reports for the dataset, or 0 if unknown. With packing, the
+  /// log counts each packed sequence as one sample.
+  std::int64_t logged_samples = 0;
+  LoggedWork logged_work = {};
+  LoggedModel logged_model = {};
+  std::vector<std::string> accepted = {};  ///< unknown settings to ignore, or "all"
+  /// The library in which models are looked up by name. If null, importers skip the steps that need
+  /// the model's dimensions.
+  const Library* library = nullptr;
+  PackageVersions versions = {};  ///< the versions that the user or the run's files state
+};
+
+/// Selects unfused attention for a 32-bit run, because FlashAttention requires a 16-bit dtype. Does
+/// nothing if the config already chose an attention kernel or uses context parallelism.
+void choose_attention_for_precision(FrameworkRun& run);
+
+/// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.
+/// Throws Error(kUsage) if neither `run` nor `options` gives the number of GPUs, Error(kInfeasible)
+/// if tp * cp * pp does not divide it, and Error(kUnsupported) for unknown settings that are not in
+/// `options.accepted`.
+std::string scenario_text(FrameworkRun run, const FrameworkOptions& options);
+
+}  // namespace stepcast

@@ -1,0 +1,267 @@
+#include "sim/apps/interop/importers/logs/log_measurement.h"
+
+#include <cmath>
+#include <filesystem>
+
+#include "sim/apps/interop/importers/logs/gpu_name.h"
+#include "sim/apps/interop/timings/step_reading.h"
+#include "sim/apps/interop/timings/typed_figures.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
+#include "sim/predict/facts.h"
+#include "sim/scenario/measured_json.h"
+
+namespace stepcast {
+namespace {
+
+Seconds rounded_time(double seconds) {
+  return Seconds(number_of<double>(number_text(seconds, 7)).value_or(0));
+}
+
+TimedJob timed_job(const Scenario& scenario) {
+  const WorkloadFacts facts = workload_facts(scenario);
+  const Device& device = scenario.topology.device;
+  const auto gpus = static_cast<double>(std::max<std::int64_t>(scenario.num_gpus, 1));
+  TimedJob job{
+      .gpus = gpus,
+      .nodes = std::ceil(gpus / static_cast<double>(scenario.topology.node.gpus)),
+      .tokens = facts.counts_tokens() ? facts.tokens : 0,
+      .samples = facts.samples > 0 ? facts.samples : static_cast<double>(facts.global_batch_size),
+      .flops = facts.causal_flops.value(),
+      .peak_flops = gpus * device.peak(facts.precision).value(),
+      .memory_bytes = static_cast<double>(memory_of_rank(scenario, 0).value()),
+      .may_accumulate = scenario.recorded != nullptr};
+  // An fp32 job may use TF32 tensor cores.
+  const double fastest = std::max(job.peak_flops, gpus * device.peak_tf32.value());
+  if (fastest > 0 && scenario.further_devices.empty()) job.least_seconds = job.flops / fastest;
+  // A pipeline's schedule runs all microbatches in one call, so no loop counts them.
+  if (const Plan& plan = scenario.plan;
+      !scenario.recorded && plan.pp == 1 && plan.dp * plan.micro_batch_size > 0)
+    job.microbatches = std::max(1.0, static_cast<double>(facts.global_batch_size) /
+                                         static_cast<double>(plan.dp * plan.micro_batch_size));
+  return job;
+}
+
+std::vector<StatedReading> stated_readings(std::span<const std::string> readings) {
+  std::vector<StatedReading> stated;
+  for (const std::string& text : readings) stated.push_back(stated_reading(text));
+  return stated;
+}
+
+/// Reads the step times with what is known about the log's framework.
+StepReading logged_steps(const TrainingLog& log, const TimedJob& job,
+                         std::vector<StatedReading> stated) {
+  if (!log.times) return {};
+  const bool is_megatron = log.format == LogFormat::kMegatron,
+             is_titan = log.format == LogFormat::kTorchtitan;
+  if (is_titan && job.tokens > 0 && std::ranges::none_of(stated, [&](const StatedReading& reading) {
+        return log.times->has_field(reading.field);
+      }))
+    for (const char* reading : {"tps=tokens/s/GPU", "wps=tokens/s/GPU"})
+      stated.push_back(stated_reading(reading));
+  return read_steps(*log.times, log.file, job,
+                    {.has_step_timer = is_megatron || (is_titan && job.tokens > 0),
+                     .repeats_first_step = is_megatron,
+                     .has_step_bar = log.format == LogFormat::kTrainer,
+                     .total_steps = log.announced_steps > 0 ? log.announced_steps : log.total_steps,
+                     .has_run_mean = log.whole_run_seconds_per_step > 0},
+                    stated);
+}
+
+void measure_time(const TrainingLog& log, const Scenario& scenario, StepReading reading,
+                  LogMeasurement& result) {
+  Published& figures = result.figures;
+  const std::int64_t reached = log.ramped_batch;
+  const bool ramps_up =
+      reached != 0 && !scenario.recorded && reached != scenario.training.global_batch_size;
+  if (const auto& steps = reading.statistics; steps && !ramps_up) {
+    result.times = std::move(reading.times);
+    figures.step_time = rounded_time(steps->median);
+    figures.step_time_p10 = rounded_time(steps->p10);
+    figures.step_time_p90 = rounded_time(steps->p90);
+    figures.steps = steps->steps;
+    if (steps->has_pauses) add_source_remark(figures, "with pauses or skipped updates");
+    result.notes.push_back(source_note(
+        "measured_step_time",
+        "a step takes " + to_text(figures.step_time) + ", the median of " +
+            counted(figures.steps, "step") + " after the warm-up" +
+            (steps->has_pauses ? "; every interval has an evaluation, a checkpoint "
+                                 "or a skipped update"
+                               : ""),
+        {{"step_time", to_text(figures.step_time)}, {"steps", std::to_string(figures.steps)}}));
+    std::ranges::move(reading.warnings, std::back_inserter(result.notes));
+  } else if (log.whole_run_seconds_per_step > 0) {
+    result.times.reading = "\"train_runtime\" as the time of all steps";
+    figures.step_time = rounded_time(log.whole_run_seconds_per_step);
+    add_source_remark(figures, "mean of the whole run");
+    result.notes.push_back(
+        source_note("step_time_of_whole_run",
+                    "a step takes " + to_text(figures.step_time) +
+                        " by train_runtime, which includes the warm-up, checkpoints and any "
+                        "evaluation that is not timed; the progress bar on "
+                        "standard error has single steps",
+                    {{"step_time", to_text(figures.step_time)}}));
+    if (log.resumed_at > 0)
+      result.notes.push_back(source_note(
+          "resumed_run",
+          "the run was resumed at about step " + std::to_string(log.resumed_at) +
+              ", since its train_loss sums only the later losses; only those steps count",
+          {{"step", std::to_string(log.resumed_at)}}));
+  } else if (log.times &&
+             (log.format == LogFormat::kUnknown || log.format == LogFormat::kProgressBar)) {
+    result.notes.push_back(source_note(
+        "no_iterations", "no step time: " + log.file + " " + missing_times_text(*log.times),
+        {{"file", log.file}}));
+  } else if (!log.has_steps) {
+    result.notes.push_back(source_note(
+        "no_iterations", "no step time: the last run in " + log.file + " logs no iteration",
+        {{"file", log.file}}));
+  } else {
+    result.notes.push_back(source_note(
+        "only_warm_up",
+        "no step time: " + log.file + " ends during " +
+            (ramps_up ? "the ramp-up, at a global batch size of " + std::to_string(reached)
+                      : "the warm-up"),
+        {{"file", log.file}}));
+  }
+}
+
+/// Takes the largest peak of the kind that a prediction is best compared with.
+void measure_peaks(std::span<const PeakReading> peaks, LogMeasurement& result) {
+  Published& figures = result.figures;
+  for (const MemoryKind kind : {MemoryKind::kAllocated, MemoryKind::kReserved, MemoryKind::kDevice,
+                                MemoryKind::kUnstated}) {
+    const std::string name(
+        kind == MemoryKind::kUnstated ? "" : kMemoryKindNames[static_cast<std::size_t>(kind)]);
+    PeakReading largest;
+    for (const PeakReading& peak : peaks)
+      if (peak.kind == name && peak.bytes > largest.bytes) largest = peak;
+    const Bytes size(std::llround(largest.bytes));
+    if (figures.peak_memory > Bytes(0) && kind == MemoryKind::kReserved &&
+        size >= figures.peak_memory)
+      figures.reserved_memory = size;
+    if (figures.peak_memory > Bytes(0) || size == Bytes(0)) continue;
+    figures.peak_memory = size;
+    figures.memory_kind = kind;
+    result.notes.push_back(source_note("measured_peak_memory",
+                                       "the peak memory is " + to_text(size) +
+                                           (name.empty() ? "" : " " + name) + ", by " +
+                                           largest.field,
+                                       {{"peak_memory", to_text(size)}}));
+  }
+}
+
+void warn_of_unread(const TrainingLog& log, std::span<const StatedReading> stated,
+                    std::vector<Note>& notes) {
+  if (!log.times->unread.empty())
+    notes.push_back(omission_note("unread_part_of_log", log.times->unread, {{"file", log.file}}));
+  for (const StatedReading& reading : stated)
+    if (!reading.field.empty() && !log.times->has_field(reading.field))
+      notes.push_back(warning_note(
+          "unused_reading",
+          "--measured-as " + reading.text + " is no unit, and names no field of " + log.file,
+          {{"file", log.file}}));
+}
+
+/// States how a typed FLOP/s or MFU was converted, as a warning if the other convention matters.
+Note flop_convention_note(const Scenario& scenario, Seconds step_time) {
+  const WorkloadFacts facts = workload_facts(scenario);
+  const double factor = facts.model_flops / facts.causal_flops;
+  const std::string text =
+      "the FLOPs are the model's, without recomputation or masked attention scores, and MFU refers "
+      "to the dense " +
+      facts.precision_name + " peak";
+  if (factor < 1.03) return source_note("flop_convention", text);
+  return warning_note("flop_convention",
+                      text + "; if your figure counts the full attention matrix, a step takes " +
+                          to_text(step_time * factor));
+}
+
+void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasurement& result) {
+  const LoggedMemory& memory = log.memory;
+  Published& figures = result.figures;
+  const bool has_allocated = memory.allocated > Bytes(0);
+  if (!has_allocated && memory.reserved == Bytes(0)) return;
+  figures.peak_memory = has_allocated ? memory.allocated : memory.reserved;
+  figures.memory_kind = has_allocated ? MemoryKind::kAllocated : MemoryKind::kReserved;
+  if (has_allocated) figures.reserved_memory = memory.reserved;
+  std::string note = "the peak memory is " + to_text(figures.peak_memory) +
+                     (has_allocated ? " allocated" : " reserved");
+  // Record which rank logged the memory only if pp > 1, because the memory use then differs between
+  // pipeline stages.
+  if (!scenario.recorded && scenario.plan.pp > 1) {
+    const bool is_global =
+        !memory.is_rank_local || scenario.num_gpus <= scenario.topology.node.gpus;
+    if (is_global && memory.rank < scenario.num_gpus) figures.memory_rank = memory.rank;
+    note += figures.memory_rank >= 0 ? " on rank " + std::to_string(memory.rank)
+                                     : "; it is taken for that of the most loaded stage";
+  }
+  if (memory.is_of_first_step) {
+    mark_memory_as_partial(figures, PartialMemory::kFirstStep);
+    note += "; later steps need more, because the first one runs without the optimizer's state";
+  }
+  result.notes.push_back(
+      source_note("measured_peak_memory", note, {{"peak_memory", to_text(figures.peak_memory)}}));
+}
+
+}  // namespace
+
+LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
+                              std::span<const std::string> readings) {
+  const std::vector<StatedReading> stated = stated_readings(readings);
+  if (const std::string other = other_gpu_text(log.gpu, scenario); !other.empty())
+    return {
+        .notes = {source_note("run_of_other_gpu",
+                              "nothing: " + log.file + " " + other +
+                                  "; name the topology that it ran on (stepcast list topologies)",
+                              {{"file", log.file}})}};
+  LogMeasurement result;
+  result.figures.is_own = true;
+  result.figures.source = std::filesystem::path(log.file).filename().string();
+  const TimedJob job = timed_job(scenario);
+  measure_time(log, scenario, logged_steps(log, job, stated), result);
+  if (log.tracks_cpu_memory && result.figures.step_time > Seconds(0))
+    result.notes.push_back(warning_note(
+        "slow_memory_tracker",
+        "the step time may not be representative: with skip_memory_metrics=False, Transformers' "
+        "memory tracker spins in a Python thread, which can make a CPU-bound step 2 to 10 times "
+        "slower"));
+  measure_memory(log, scenario, result);
+  if (log.times) {
+    // A size in a log without steps is of the start-up. The readers of Megatron-LM and torchtitan
+    // know which of their sizes are intact.
+    if (result.figures.peak_memory == Bytes(0) && result.figures.step_time > Seconds(0) &&
+        log.format != LogFormat::kMegatron && log.format != LogFormat::kTorchtitan)
+      measure_peaks(read_peaks(*log.times, job, stated), result);
+    warn_of_unread(log, stated, result.notes);
+    if (const auto failure = log.times->ending.warning()) result.notes.push_back(*failure);
+  }
+  if (result.figures.step_time == Seconds(0) && result.figures.peak_memory == Bytes(0))
+    result.figures = {};
+  return result;
+}
+
+bool is_typed_measurement(std::string_view text) { return looks_like_figures(text); }
+
+LogMeasurement typed_measurement(const std::string& text, const Scenario& scenario,
+                                 std::span<const std::string> readings) {
+  const TypedFigures typed = typed_figures(text, timed_job(scenario), stated_readings(readings));
+  LogMeasurement result;
+  result.figures.is_own = true;
+  result.figures.source = text;
+  result.figures.out_of_memory = typed.out_of_memory;
+  if (const auto& speed = typed.speed) {
+    const Seconds time = result.figures.step_time = rounded_time(speed->seconds);
+    result.times.reading = '"' + speed->field + "\" as " + unit_in_words(speed->unit);
+    result.times.is_from_throughput = !speed->unit.times_steps();
+    result.notes.push_back(source_note("measured_step_time", "a step takes " + to_text(time),
+                                       {{"step_time", to_text(time)}}));
+    if (speed->unit.measure >= MeasuredUnit::Measure::kFlopRate)
+      result.notes.push_back(flop_convention_note(scenario, time));
+  }
+  measure_peaks(typed.peaks, result);
+  return result;
+}
+
+}  // namespace stepcast

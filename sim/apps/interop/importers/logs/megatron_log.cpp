@@ -1,0 +1,136 @@
+// Parses the output of training_log() and report_memory() in Megatron-LM's training.py and
+// utils.py:
+//
+//    iteration   20/ 1000 | consumed samples: 80 | elapsed time per iteration (ms): 1572.7 | ...
+//   [Rank 0] (after 20 iterations) memory (MB) | allocated: 9554.8 | max allocated: 12003.6 | ...
+//
+// Some Megatron Bridge logs have only lines such as "Step Time : 0.80s GPU utilization: ...".
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/interop/importers/logs/echoed_command.h"
+#include "sim/apps/interop/importers/logs/log_readers.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::pair<std::string_view, RunFact> kFactsOfArguments[] = {
+    {"--world-size", RunFact::kGpus},
+    {"--tensor-model-parallel-size", RunFact::kTensorParallel},
+    {"--pipeline-model-parallel-size", RunFact::kPipelineParallel},
+    {"--context-parallel-size", RunFact::kContextParallel},
+    {"--global-batch-size", RunFact::kGlobalBatch},
+    {"--micro-batch-size", RunFact::kMicroBatch},
+    {"--seq-length", RunFact::kSeqLen},
+    {"--num-layers", RunFact::kLayers},
+    {"--hidden-size", RunFact::kHiddenSize},
+};
+
+/// Returns the memory size that follows `label`, or nullopt if the number may be truncated. A
+/// number is accepted if " |" follows it or if it has a decimal point. The second test is needed
+/// for the last field of a line, which has no separator.
+std::optional<double> logged_memory(std::string_view line, std::string_view label) {
+  const std::string_view field = text_after(line, label).value_or("");
+  std::string_view rest = field;
+  const auto number = take_number(rest);
+  const bool has_point = field.find('.') < field.size() - rest.size();
+  return has_point || rest.starts_with(" |") ? number : std::nullopt;
+}
+
+class MegatronLogReader final : public LogReader {
+ public:
+  explicit MegatronLogReader(const std::string& file) : table_(file) {}
+
+  void add(const PlainLine& line) override {
+    ends_inside_line_ = !line.text.ends_with(' ');
+    table_.add_line(line.text.substr(0, line.text.size() - (ends_inside_line_ ? 0 : 1)),
+                    static_cast<int>(line.number));
+    command_.add(line);
+    if (line.has("iteration")) {
+      if (line.has("elapsed time per iteration (")) read_iteration(line);
+      if (line.has(" memory (")) read_memory(line.text);
+    } else if (number_after(line.text, "Step Time :", "s GPU")) {
+      log_.format = LogFormat::kMegatron;
+    } else if (const std::int64_t gpus = announced_world_size(line.text)) {
+      begin_run();
+      // GPT-NeoX prints the size that its environment states, which may be that of one node.
+      if (!line.has("NeoXArgs")) log_.state(RunFact::kGpus, gpus, line.number);
+    } else if (line.has(" num_layers ...") || line.text.starts_with("num_layers ...")) {
+      // Megatron-LM prints the num_layers row in its argument table at every start-up. So a new run
+      // begins here; discard the data of earlier runs.
+      begin_run();
+    }
+  }
+
+  bool has_begun() const override { return log_.format != LogFormat::kUnknown; }
+
+  TrainingLog finish() override {
+    log_.megatron_command = command_.words();
+    log_.megatron_arguments = std::move(table_).finish(ends_inside_line_);
+    if (!log_.megatron_arguments) return std::move(log_);
+    log_.format = LogFormat::kMegatron;
+    for (const Flag& flag : log_.megatron_arguments->flags)
+      for (const auto& [name, fact] : kFactsOfArguments)
+        if (flag.name == name && flag.values.size() == 1)
+          log_.state(fact, number_of<std::int64_t>(flag.values[0]).value_or(0), flag.line);
+    return std::move(log_);
+  }
+
+ private:
+  void begin_run() {
+    log_ = {.format = LogFormat::kMegatron};
+    starts_run_ = true;
+  }
+
+  void read_iteration(const PlainLine& line) {
+    log_.format = LogFormat::kMegatron;
+    log_.state(RunFact::kGlobalBatch, count_after(line.text, "global batch size", " |"),
+               line.number);
+    log_.ramped_batch = log_.stated(RunFact::kGlobalBatch);
+  }
+
+  /// Reads the memory reports in a line. There may be several, since ranks write concurrently.
+  void read_memory(std::string_view text) {
+    while (!text.empty()) {
+      const std::size_t next = std::min(text.find("[Rank ", 1), text.size());
+      // Include the next report's "[", which shows that this report's last number is complete.
+      read_memory_of_rank(text.substr(0, next + 1));
+      text.remove_prefix(next);
+    }
+  }
+
+  void read_memory_of_rank(std::string_view report) {
+    constexpr double kMebibyte = 1 << 20, kGigabyte = 1e9;
+    const auto size = [&](std::string_view label, std::string_view label_of_bridge) {
+      return std::max(logged_size(logged_memory(report, label), kMebibyte),
+                      logged_size(logged_memory(report, label_of_bridge), kGigabyte));
+    };
+    const LoggedMemory memory{
+        .allocated = size("| max allocated", "| mem-max-allocated-gigabytes"),
+        .reserved = size(text_after(report, "| max cached") ? "| max cached" : "| max reserved",
+                         "| mem-max-reserved-gigabytes"),
+        // The rank defaults to 0, which is correct for old releases: they print no rank and report
+        // only from rank 0.
+        .rank = count_after(report, "[Rank", "]"),
+        .is_of_first_step = count_after(report, "after ", " iteration") == 1};
+    if (memory.allocated > Bytes(0) && std::pair(memory.allocated, memory.reserved) >=
+                                           std::pair(log_.memory.allocated, log_.memory.reserved))
+      log_.memory = memory;
+    else if (memory.allocated > Bytes(0) && !memory.is_of_first_step)
+      log_.memory.is_of_first_step = false;
+  }
+
+  ArgumentTableReader table_;
+  EchoedCommand command_;
+  bool ends_inside_line_ = false;
+  TrainingLog log_;
+};
+
+}  // namespace
+
+std::unique_ptr<LogReader> megatron_log_reader(const std::string& file) {
+  return std::make_unique<MegatronLogReader>(file);
+}
+
+}  // namespace stepcast

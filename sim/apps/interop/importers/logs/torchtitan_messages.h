@@ -1,0 +1,25 @@
+// Extracts settings from torchtitan's start-up messages. These settings include command-line
+// overrides, and are used to reconstruct the configuration if the log does not print it.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "sim/apps/interop/importers/logs/training_log.h"
+
+namespace stepcast {
+
+inline constexpr const char* kTitanScheduleKey = "parallelism.pipeline_parallel_schedule";
+inline constexpr const char* kTitanRecomputeKey = "activation_checkpoint.mode";
+inline constexpr const char* kTitanFloat8Key = "float8.enable_float8_linear";
+
+/// Returns the settings that the log line `line` reports, as a map from torchtitan configuration
+/// key to value.
+std::map<std::string, std::string> settings_of_titan_message(std::string_view line);
+
+/// Reconstructs a torchtitan configuration, as JSON, from the start-up messages in `log`. Returns
+/// "" if the messages lack the model, the device mesh or the batch size.
+std::string inferred_titan_config(const TrainingLog& log);
+
+}  // namespace stepcast

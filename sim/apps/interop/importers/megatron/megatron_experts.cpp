@@ -1,0 +1,236 @@
+#include "sim/apps/interop/importers/megatron/megatron_experts.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <utility>
+
+#include "sim/apps/interop/importers/megatron/megatron_release.h"
+#include "sim/model/layer_runs.h"
+
+namespace stepcast {
+namespace {
+
+/// In the MindSpeed fork, this value disables --moe-layer-freq and --first-k-dense-replace.
+constexpr std::string_view kMindSpeedOff = "-1";
+
+constexpr std::int64_t kMaxListedLayers = 100'000;
+
+/// Parses a pattern such as "([0]*3+[1]*58)" into one element per layer, which is true for an MoE
+/// layer. Returns an empty vector if `text` is not such a pattern.
+std::vector<bool> listed_layers(std::string_view text) {
+  std::vector<bool> layers;
+  std::vector<bool> part;
+  while (!text.empty()) {
+    const char letter = text.front();
+    if (letter == '0' || letter == '1') part.push_back(letter == '1');
+    text.remove_prefix(1);
+    if (letter != ']') continue;
+    std::int64_t times = 1;
+    if (text.starts_with('*')) {
+      const auto [end, error] = std::from_chars(text.data() + 1, text.data() + text.size(), times);
+      if (error != std::errc{} || times < 0 || times > 10'000) return {};
+      text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+    }
+    if (std::ssize(layers) + times * std::ssize(part) > kMaxListedLayers) return {};
+    for (; times > 0; --times) layers.insert(layers.end(), part.begin(), part.end());
+    part.clear();
+  }
+  return layers;
+}
+
+/// Returns whether `moe_layers` consists of leading dense layers and then one MoE layer in every n.
+/// If so, stores that pattern in `experts`.
+bool fit_moe_interval(const std::vector<bool>& moe_layers, Experts& experts) {
+  const auto first = std::ranges::find(moe_layers, true);
+  if (first == moe_layers.end()) return false;
+  const auto second = std::find(first + 1, moe_layers.end(), true);
+  Experts fitted = experts;
+  fitted.every = second == moe_layers.end() ? 1 : second - first;
+  fitted.dense_layers = first - moe_layers.begin() - (fitted.every - 1);
+  if (fitted.dense_layers < 0) return false;
+  for (std::int64_t layer = 0; layer < std::ssize(moe_layers); ++layer)
+    if (moe_layers[static_cast<std::size_t>(layer)] != has_experts(fitted, layer)) return false;
+  experts = fitted;
+  return true;
+}
+
+/// Expands the repeating pattern in `model.layer_runs` to cover all layers explicitly. Layer i
+/// becomes an MoE layer if moe_layers[i] is true, and a dense layer otherwise.
+void list_moe_layers(const std::vector<bool>& moe_layers, Model& model) {
+  std::vector<LayerRun> period = std::exchange(model.layer_runs, {});
+  if (period.empty())
+    period.push_back({.num_heads = model.num_heads,
+                      .num_kv_heads = model.num_kv_heads,
+                      .ffn_hidden_size = model.ffn_hidden_size});
+  std::size_t index = 0;
+  std::int64_t taken = 0;
+  for (const bool is_moe : moe_layers) {
+    LayerRun layer = period[index];
+    if (++taken == layer.count) {
+      index = (index + 1) % period.size();
+      taken = 0;
+    }
+    layer.count = 1;
+    layer.experts = is_moe;
+    append_layer(model.layer_runs, layer);
+  }
+}
+
+/// Reads which layers are MoE layers. --moe-layer-freq is a per-layer list, or a number N that
+/// selects the first of every N layers.
+void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
+  constexpr const char* kFlag = "--moe-layer-freq";
+  Model& model = run.model;
+  const std::string text = flags.word(kFlag, "1");
+  if (text == kMindSpeedOff) return;
+  std::vector<bool> moe_layers = listed_layers(text);
+  if (text.find('[') == std::string::npos) {
+    const std::int64_t every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
+    if (every == 1) return;
+    if (model.num_layers % every == 0 || model.experts.dense_layers > 0) {
+      model.experts.every = every;
+      return run.assumed.push_back(assumption_note(
+          "expert_layers",
+          "the last of every " + std::to_string(every) + " layers has experts, not the first",
+          {{"period", std::to_string(every)}}));
+    }
+    // `every` does not divide the number of layers, and the incomplete last group also starts with
+    // an MoE layer. List the layers explicitly so that this layer is counted.
+    for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
+      moe_layers.push_back(layer % every == 0);
+  }
+  if (std::ssize(moe_layers) != model.num_layers || std::ranges::count(moe_layers, true) == 0)
+    return flags.refuse(kFlag, "= " + text + " is not supported: it must be a list of " +
+                                   std::to_string(model.num_layers) +
+                                   " zeros and ones, such as ([0]*3+[1]*5), with at least one 1");
+  if (!fit_moe_interval(moe_layers, model.experts)) list_moe_layers(moe_layers, model);
+}
+
+/// Returns the router's top-k. Without --moe-router-topk it is 2, or 1 if other flags indicate a
+/// release before 2024, whose SwitchMLP had no such flag.
+std::int64_t experts_per_token(FlagList& flags, FrameworkRun& run) {
+  if (flags.has("--moe-router-topk") || flags.from_settings)
+    return flags.whole("--moe-router-topk", 2);
+  const Flag* const legacy = legacy_release_flag(flags);
+  run.assumed.push_back(assumption_note(
+      "experts_per_token",
+      legacy ? "each token goes to 1 expert, as in the releases that have " + legacy->name +
+                   " (--set moe-router-topk=N)"
+             : "each token goes to 2 experts, as by default in Megatron-LM since 2024 (for the "
+               "SwitchMLP of an older release, --set moe-router-topk=1)",
+      {{"experts", legacy ? "1" : "2"}}, "--set"));
+  return legacy ? 1 : 2;
+}
+
+void read_router(FlagList& flags, Experts& experts) {
+  const std::string score = flags.word("--moe-router-score-function", "softmax");
+  if (score != "softmax" && score != "sigmoid")
+    flags.refuse("--moe-router-score-function", "= " + score + "; known: softmax, sigmoid");
+  experts.score = score == "sigmoid" ? Experts::Score::kSigmoid : Experts::Score::kSoftmax;
+  experts.balance_bias = flags.has("--moe-router-enable-expert-bias");
+  experts.groups = std::max<std::int64_t>(flags.whole("--moe-router-num-groups", 1), 1);
+  if (experts.groups > 1)
+    experts.groups_per_token = flags.whole("--moe-router-group-topk", experts.groups);
+}
+
+void read_dispatch(FlagList& flags, FrameworkRun& run) {
+  ExpertPlan& plan = run.plan.experts;
+  plan.ranks = flags.whole("--expert-model-parallel-size", 1);
+  plan.tensor_ranks = flags.whole("--expert-tensor-parallel-size", 0);
+  // With this MindSpeed flag, each tensor-parallel rank holds different experts instead of a shard
+  // of the same experts.
+  if (flags.has("--moe-tp-extend-ep") && run.plan.tp > 1) {
+    plan.ranks *= run.plan.tp;
+    plan.tensor_ranks = 1;
+  }
+  const std::string dispatcher = flags.word("--moe-token-dispatcher-type", "allgather");
+  const auto* const known = std::ranges::find(kMegatronDispatchers, dispatcher);
+  if (known == kMegatronDispatchers.end())
+    flags.refuse("--moe-token-dispatcher-type",
+                 "= " + dispatcher + "; known: allgather, alltoall, flex");
+  else
+    plan.dispatcher = static_cast<ExpertPlan::Dispatcher>(known - kMegatronDispatchers.begin());
+  if (const std::string factor = flags.word("--moe-expert-capacity-factor", "None");
+      factor != "None") {
+    const auto [end, error] =
+        std::from_chars(factor.data(), factor.data() + factor.size(), plan.capacity_factor);
+    if (error != std::errc{} || end != factor.data() + factor.size() ||
+        !std::isfinite(plan.capacity_factor) || plan.capacity_factor <= 0)
+      flags.refuse("--moe-expert-capacity-factor", "= " + factor + " must be a positive number",
+                   /*unsupported=*/false);
+    plan.pads = flags.has("--moe-pad-expert-input-to-capacity");
+  }
+  // With one expert-parallel rank there is no dispatch to choose or to overlap.
+  if (plan.ranks == 1) {
+    plan.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
+    return;
+  }
+  plan.overlap = flags.has("--overlap-moe-expert-parallel-comm");
+  plan.shared_overlap =
+      flags.has("--moe-shared-expert-overlap") && run.model.experts.shared_ffn_hidden_size > 0;
+  const bool shards_experts = (plan.tensor_ranks > 0 ? plan.tensor_ranks : run.plan.tp) > 1;
+  if (!shards_experts || plan.dispatcher == ExpertPlan::Dispatcher::kAllToAll) return;
+  plan.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
+  run.left_out.push_back("--moe-token-dispatcher-type " + dispatcher +
+                         (flags.has("--moe-token-dispatcher-type") ? "" : " (the default)") +
+                         ": with expert tensor parallelism, the prediction uses alltoall");
+}
+
+}  // namespace
+
+void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  model.more_predictions = flags.whole("--mtp-num-layers", 0);
+  const std::int64_t count = flags.whole("--num-experts", 0);
+  if (count <= 1 && flags.whole("--expert-model-parallel-size", 1) > 1)
+    flags.refuse("--expert-model-parallel-size", "above 1 requires --num-experts above 1",
+                 /*unsupported=*/false);
+  if (count == 0) return;
+  const std::int64_t width = flags.whole("--moe-ffn-hidden-size", model.ffn_hidden_size);
+  // --n-shared-experts, like --first-k-dense-replace below, is a flag of the MindSpeed fork.
+  const std::int64_t shared_width = flags.whole("--moe-shared-expert-intermediate-size",
+                                                flags.whole("--n-shared-experts", 0) * width);
+  // Import a single expert as a dense MLP. Megatron-DeepSpeed defaults to --num-experts 1.
+  if (count == 1) {
+    model.ffn_hidden_size = width + shared_width;
+    for (LayerRun& layers : model.layer_runs) layers.ffn_hidden_size = model.ffn_hidden_size;
+    return;
+  }
+  Experts& experts = model.experts;
+  experts.count = count;
+  experts.ffn_hidden_size = width;
+  experts.shared_ffn_hidden_size = shared_width;
+  if (flags.word("--first-k-dense-replace") != kMindSpeedOff)
+    experts.dense_layers = flags.whole("--first-k-dense-replace", 0);
+  experts.shared_gate = flags.has("--moe-shared-expert-gate") && shared_width > 0;
+  read_layers_with_experts(flags, run);
+  read_router(flags, experts);
+  experts.per_token = experts_per_token(flags, run);
+  read_dispatch(flags, run);
+  for (const MoeSwitch& row : kMoeSwitches) run.switches.emplace_back(row.key, flags.has(row.flag));
+}
+
+void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  const bool normalised = flags.has("--qk-layernorm");
+  if (!flags.has("--multi-latent-attention")) {
+    if (normalised) model.qk_norm = QkNorm::kPerHead;
+    return;
+  }
+  model.latent_attention = {.query_rank = flags.whole("--q-lora-rank", 0),
+                            .key_value_rank = flags.whole("--kv-lora-rank", 32),
+                            .head_dim = flags.whole("--qk-head-dim", 128),
+                            .rotary_head_dim = flags.whole("--qk-pos-emb-head-dim", 64),
+                            .value_head_dim = flags.whole("--v-head-dim", 128)};
+  model.num_kv_heads = model.num_heads;
+  model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
+  // MLA always applies RoPE to dedicated dimensions of each head, regardless of
+  // --position-embedding-type.
+  if (model.position_embedding == PositionEmbedding::kLearned)
+    run.left_out.emplace_back("--position-embedding-type: the table of learned positions");
+  model.position_embedding = PositionEmbedding::kRotary;
+  model.max_positions = 0;
+}
+
+}  // namespace stepcast

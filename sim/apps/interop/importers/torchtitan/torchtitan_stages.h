@@ -1,0 +1,13 @@
+// How torchtitan assigns layers to pipeline stages.
+#pragma once
+
+#include "sim/apps/interop/importers/config.h"
+
+namespace stepcast {
+
+/// Assigns layers to the virtual stages of `plan`. On entry, `plan.pp` must be set, and
+/// `plan.virtual_stages` must be the schedule's default. If `num_layers` is 0 (unknown), the layers
+/// are assumed to divide evenly.
+void read_titan_stages(Config& config, std::int64_t num_layers, Plan& plan);
+
+}  // namespace stepcast

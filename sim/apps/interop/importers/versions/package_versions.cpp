@@ -1,0 +1,144 @@
+#include "sim/apps/interop/importers/versions/package_versions.h"
+
+#include <cctype>
+#include <charconv>
+#include <filesystem>
+#include <optional>
+#include <vector>
+
+#include "sim/base/error.h"
+#include "sim/base/file_io.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text/english_list.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+struct PackageNames {
+  Package package;
+  std::string_view title;
+  std::string_view spellings;  ///< in lowercase, separated by spaces
+};
+
+constexpr PackageNames kPackageNames[] = {
+    {Package::kTransformers, "Transformers", "transformers"},
+    {Package::kTrl, "TRL", "trl"},
+    {Package::kLlamaFactory, "LLaMA-Factory", "llamafactory llama-factory llmtuner"},
+    {Package::kAxolotl, "Axolotl", "axolotl"},
+    {Package::kMsSwift, "ms-swift", "ms-swift ms_swift"},
+    {Package::kDeepspeed, "DeepSpeed", "deepspeed"},
+    {Package::kLiger, "Liger Kernel", "liger-kernel liger_kernel"},
+};
+
+constexpr std::size_t kMaxVersionFileBytes = std::size_t{4} << 20;
+
+/// Removes the leading characters of `text` that are among `letters`, and returns them.
+std::string_view take_leading(std::string_view& text, std::string_view letters) {
+  const std::string_view taken = text.substr(0, text.find_first_not_of(letters));
+  text.remove_prefix(taken.size());
+  return taken;
+}
+
+std::optional<Version> leading_version(std::string_view text) {
+  Version version;
+  int parts = 0;
+  for (int* const part : {&version.first, &version.second, &version.third}) {
+    if (parts > 0 && !text.starts_with('.')) break;
+    const std::string_view rest = text.substr(parts > 0 ? 1 : 0);
+    const auto [end, error] = std::from_chars(rest.data(), rest.data() + rest.size(), *part);
+    if (error != std::errc{} || *part < 0) break;
+    text = rest.substr(static_cast<std::size_t>(end - rest.data()));
+    ++parts;
+  }
+  return parts >= 2 ? std::optional(version) : std::nullopt;
+}
+
+/// Returns the version that `rest`, the text after a package's name, assigns to it. Blanks alone
+/// separate the two only in a list, where the name begins the line.
+std::optional<Version> assigned_version(std::string_view rest, bool begins_line) {
+  if (rest.starts_with('[')) rest.remove_prefix(std::min(rest.find(']') + 1, rest.size()));
+  // DeepSpeed logs "DeepSpeed info: version=0.15.4", and ds_report "deepspeed info ..... 0.15.4".
+  if (rest.starts_with(" info"))
+    rest.remove_prefix(std::min(rest.find_first_not_of(":. ", 5), rest.size()));
+  take_leading(rest, "` _");
+  if (rest.starts_with("version")) rest.remove_prefix(std::string_view("version").size());
+  const std::string_view separator = take_leading(rest, " \t=:\"'`");
+  if (!begins_line && separator.find_first_of("=:") == std::string_view::npos) return std::nullopt;
+  take_leading(rest, "v");
+  return leading_version(rest);
+}
+
+bool continues_name(char letter) {
+  return std::isalnum(static_cast<unsigned char>(letter)) != 0 || letter == '-' || letter == '_';
+}
+
+}  // namespace
+
+std::string_view title_of(Package package) {
+  return std::ranges::find(kPackageNames, package, &PackageNames::package)->title;
+}
+
+std::string Version::text() const {
+  return std::to_string(first) + "." + std::to_string(second) +
+         (third == 0 ? "" : "." + std::to_string(third));
+}
+
+void add_versions_in(std::string_view line, PackageVersions& versions) {
+  const std::string text = lower_case(line.substr(0, line.find('#')));
+  const std::size_t first_word = text.find_first_not_of(" \t-*`");
+  for (const PackageNames& names : kPackageNames)
+    for (const std::string& name : split_at(names.spellings, " "))
+      for (std::size_t at = text.find(name); at != std::string::npos;
+           at = text.find(name, at + 1)) {
+        if (at > 0 && continues_name(text[at - 1])) continue;
+        if (const auto version =
+                assigned_version(std::string_view(text).substr(at + name.size()), at == first_word))
+          versions.emplace(names.package, *version);
+      }
+}
+
+PackageVersions versions_in_file(const std::string& file) {
+  PackageVersions versions;
+  // The lock files of uv and Poetry give a package's name in the line before its version.
+  std::string locked;
+  for (const std::string& line : split_at(read_text_file(file, kMaxVersionFileBytes), "\r\n")) {
+    add_versions_in(line.starts_with("version = ") ? locked + " " + line : line, versions);
+    const std::vector<std::string> words = split_at(line, " \"");
+    locked = line.starts_with("name = ") && words.size() == 3 ? words[2] : "";
+  }
+  return versions;
+}
+
+PackageVersions versions_of_option(std::span<const std::string> values) {
+  PackageVersions all;
+  for (const std::string& value : values) {
+    PackageVersions stated;
+    if (std::error_code failed; std::filesystem::exists(value, failed)) {
+      stated = versions_in_file(value);
+    } else {
+      for (const std::string& entry : split_at(value, ", ")) {
+        const std::size_t equals = entry.rfind('=');
+        if (equals == std::string::npos || entry.find_first_of("<>~!") != std::string::npos ||
+            !leading_version(entry.substr(equals + 1)))
+          throw Error(ErrorKind::kUsage,
+                      "--versions " + value + ": \"" + entry +
+                          "\" is neither a file nor an exact version; write trl==0.15.2, or give "
+                          "the output of pip freeze",
+                      {"--versions"});
+        add_versions_in(entry, stated);
+      }
+    }
+    for (const auto& [package, version] : stated) all[package] = version;
+  }
+  return all;
+}
+
+std::string versions_text(const PackageVersions& versions) {
+  std::vector<std::string> names;
+  for (const auto& [package, version] : versions)
+    names.push_back(std::string(title_of(package)) + " " + version.text());
+  return joined_with_and(names);
+}
+
+}  // namespace stepcast

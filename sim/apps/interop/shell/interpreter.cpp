@@ -1,0 +1,368 @@
+#include "sim/apps/interop/shell/interpreter.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "sim/base/words.h"
+
+namespace stepcast::shell {
+
+Interpreter::Interpreter(const Caller& caller, const std::string& file, std::string wanted,
+                         Budget& budget, EvaluatedScript& result)
+    : environment_(caller, result.unknowns, budget),
+      budget_(budget),
+      result_(result),
+      wanted_(std::move(wanted)),
+      input_(environment_.unknown("", "", "it is read from the standard input")) {
+  std::error_code ignored;
+  path_ = std::filesystem::absolute(file, ignored).lexically_normal();
+  environment_.store("0", path_);
+  environment_.store("BASH_SOURCE", path_);
+}
+
+void Interpreter::run_text(const std::string& text, int line) {
+  ParsedScript parsed = parse_script(text, line, budget_);
+  environment_.flag_variables.merge(parsed.flag_variables);
+  run(trees_.emplace_back(std::move(parsed.commands)));
+}
+
+void Interpreter::run(const Command& command) {
+  if (!state().is_reached) return;
+  budget_.line = command.line;
+  budget_.spend(Budget::kEntry);
+  const Budget::Level level(budget_);
+  if (command.kind == Command::Kind::kSimple) return run_simple(command);
+  with_redirections(command, [&] { run_compound(command); });
+}
+
+void Interpreter::run_compound(const Command& command) {
+  using Kind = Command::Kind;
+  const Action nothing = [] {};
+  switch (command.kind) {
+    case Kind::kSimple:
+    case Kind::kSequence:
+      for (const Command& child : command.children) {
+        const Action action = [&] { run(child); };
+        if (child.joiner == 0)
+          action();
+        else
+          branch(child.joiner == '&' ? action : nothing, child.joiner == '&' ? nothing : action);
+      }
+      return;
+    case Kind::kNot:
+      run(command.children[0]);
+      if (is_known(state().status))
+        set_status(state().status != "0");
+      else
+        state().status = environment_.unknown("$?", state().status, "");
+      return;
+    case Kind::kPipeline:
+      return run_pipeline(command);
+    case Kind::kSubshell:
+      return run_subshell([&] { run(command.children[0]); });
+    case Kind::kIf:
+      return run_if(command, 0);
+    case Kind::kWhile:
+      return run_while(command);
+    case Kind::kFor:
+      return run_for(command);
+    case Kind::kCase:
+      return run_case(command, text_of(command.words[0]), 0, "0");
+    case Kind::kFunction:
+      state().functions[command.name] = command.children.data();
+      return set_status(true);
+    case Kind::kArithmetic: {
+      const std::string value = arithmetic(text_of(command.words[0]), "((...))");
+      if (command.name.empty())
+        state().status = !is_known(value) ? value : value == "0" ? "1" : "0";
+      return;
+    }
+    case Kind::kTest:
+      return run_test(command);
+    case Kind::kError:
+      budget_.fail(command.name);
+  }
+}
+
+void Interpreter::branch(const Action& yes, const Action& no) {
+  if (!state().is_reached) return;
+  if (is_known(state().status)) return state().status == "0" ? yes() : no();
+  const Unknown& status = *environment_.unknowns.in(state().status).front();
+  const std::string cause = environment_.unknowns.marker(
+      {.reason = status.names_condition ? status.reason
+                                        : "it depends on the condition in " + environment_.here() +
+                                              ", and " + status.reason,
+       .names_condition = true,
+       .setting = status.setting},
+      budget_);
+  const std::string outer = std::exchange(condition_, cause);
+  State other = environment_.snapshot();
+  set_status(true);
+  yes();
+  std::swap(other, state());
+  state().status = kSomeFailure;
+  no();
+  environment_.merge(std::move(other), cause);
+  condition_ = outer;
+}
+
+void Interpreter::run_if(const Command& command, std::size_t first) {
+  const std::vector<Command>& children = command.children;
+  // Skip the conditions that are known to be false in a loop, so that a long `elif` chain does not
+  // cause deep recursion.
+  for (; first + 1 < children.size(); first += 2) {
+    run(children[first]);
+    if (is_known(state().status) && state().status != "0") continue;
+    const Budget::Level level(budget_);
+    return branch([&] { run(children[first + 1]); }, [&] { run_if(command, first + 2); });
+  }
+  if (first < children.size()) return run(children[first]);
+  set_status(true);
+}
+
+/// Runs a `case` command, matching `subject` against the clauses from the index `first` on. If no
+/// clause matches, the exit status is set to `unmatched`.
+void Interpreter::run_case(const Command& command, const std::string& subject, std::size_t first,
+                           const std::string& unmatched) {
+  // Pattern matching must not change the $? that the clause sees, so save it and restore it below.
+  const std::string before = state().status;
+  for (; first < command.children.size(); ++first) {
+    set_status(false);
+    for (const Word& word : command.children[first].words) {
+      const std::string pattern = pattern_of(word);
+      if (pattern != "*" && !is_known(subject + pattern)) {
+        state().status = environment_.unknown("", subject + pattern, "");
+      } else if (matches_pattern(subject, pattern)) {
+        set_status(true);
+        break;
+      }
+    }
+    if (state().status == "1") continue;
+    budget_.line = command.line;
+    const Budget::Level level(budget_);
+    return branch(
+        [&] {
+          state().status = before;
+          run_clause(command, subject, first);
+        },
+        [&] {
+          state().status = before;
+          run_case(command, subject, first + 1, unmatched);
+        });
+  }
+  state().status = unmatched;
+}
+
+void Interpreter::run_clause(const Command& command, const std::string& subject,
+                             std::size_t index) {
+  const std::vector<Command>& clauses = command.children;
+  do {
+    if (clauses[index].children.empty() && state().is_reached) set_status(true);
+    run(clauses[index]);
+  } while (clauses[index++].name == ";&" && index < clauses.size());
+  if (clauses[index - 1].name == ";;&" && state().is_reached)
+    run_case(command, subject, index, std::string(state().status));
+}
+
+void Interpreter::jump(Landing& landing) {
+  if (!condition_.empty()) last_condition_ = condition_;
+  if (landing) environment_.merge(std::move(*landing), last_condition_);
+  landing = environment_.snapshot();
+  state().is_reached = false;
+}
+
+void Interpreter::land(Landing& landing) {
+  if (landing) environment_.merge(std::move(*landing), last_condition_);
+  landing.reset();
+}
+
+void Interpreter::repeat(Loop& loop, const Action& iteration, std::string_view cause) {
+  std::string reason =
+      "the loop in " + environment_.here() + " changes it an unknown number of times";
+  const std::string outer = std::exchange(condition_, environment_.unknown("", cause, reason));
+  const std::size_t invocations = result_.invocations.size();
+  std::set<std::string> widened;
+  for (bool is_changing = state().is_reached; is_changing;) {
+    // The loop body is interpreted repeatedly until the variables stop changing. The last
+    // repetition represents all iterations, so discard the command invocations that earlier
+    // repetitions recorded.
+    result_.invocations.resize(invocations);
+    State after = environment_.snapshot();
+    iteration();
+    land(loop.continued);
+    std::swap(after, state());
+    is_changing = environment_.widen(std::move(after), widened, reason);
+  }
+  condition_ = outer;
+}
+
+void Interpreter::run_while(const Command& command) {
+  constexpr int kMaxIterations = 256;
+  Loop loop;
+  scope_.loops.push_back(&loop);
+  const bool is_for = command.children.size() > 2;
+  std::string status = "0", before_test;
+  const Action body = [&] {
+    // Restore $? in a C-style `for` loop. Unlike the condition of `while`, its condition does not
+    // change $?.
+    if (is_for) state().status = before_test;
+    run(command.children[1]);
+    land(loop.continued);
+    status = state().status;
+    if (is_for) run(command.children[2]);
+  };
+  const Action leave = [&] {
+    state().status = status;
+    jump(loop.broken);
+  };
+  const bool is_until = command.name == "until";
+  const Action iteration = [&] {
+    before_test = state().status;
+    run(command.children[0]);
+    branch(is_until ? leave : body, is_until ? body : leave);
+  };
+  for (int i = 0; i < kMaxIterations && state().is_reached && !loop.broken; ++i) iteration();
+  budget_.line = command.line;
+  repeat(loop, iteration, "");
+  // Execution continues after the loop only through `break` or a false condition. Both jump to
+  // `loop.broken`, so discard the current state.
+  state().is_reached = false;
+  scope_.loops.pop_back();
+  land(loop.broken);
+}
+
+void Interpreter::run_for(const Command& command) {
+  const Fields values = fields_of(command.words);
+  Loop loop;
+  scope_.loops.push_back(&loop);
+  if (values.empty()) set_status(true);
+  for (const Field& value : values) {
+    if (!state().is_reached) break;
+    budget_.line = command.line;
+    const std::string text =
+        value.is_spread ? environment_.unknown("$" + command.name, value.text, "") : value.text;
+    const Action iteration = [&] {
+      environment_.begin_assignment();
+      assign_text(command.name, text);
+      run(command.children[0]);
+      land(loop.continued);
+    };
+    if (value.is_spread)
+      repeat(loop, iteration, text);
+    else
+      iteration();
+  }
+  scope_.loops.pop_back();
+  land(loop.broken);
+}
+
+void Interpreter::run_subshell(const Action& action) {
+  State outer = environment_.snapshot();
+  Landing exited;
+  Scope scope = std::exchange(scope_, {.exited = &exited,
+                                       .returned = scope_.returned == nullptr ? nullptr : &exited,
+                                       .locals = scope_.locals});
+  action();
+  land(exited);
+  scope_ = std::move(scope);
+  // Only the exit status, captured output and written files outlive the subshell. Output and files
+  // are stored in variables whose names start with '>'.
+  outer.status = state().status;
+  for (auto& [name, variable] : state().variables)
+    if (name[0] == '>') outer.variables[name] = std::move(variable);
+  state() = std::move(outer);
+}
+
+void Interpreter::run_pipeline(const Command& command) {
+  const std::string outer = input_;
+  for (const Command& child : command.children) {
+    const Action action = [&] { run_subshell([&] { run(child); }); };
+    if (&child == &command.children.back())
+      action();
+    else
+      input_ = captured(action);
+  }
+  input_ = outer;
+}
+
+void Interpreter::call(const Command& body, Fields arguments) {
+  const std::string prefix = "@" + std::to_string(++serial_) + ":";
+  auto& variables = state().variables;
+  const Variable outer_arguments =
+      std::exchange(variables[kArguments], {.values = std::move(arguments), .is_array = true});
+  auto shifted = variables.extract(kShifted);
+  Landing returned;
+  Scope scope = std::exchange(
+      scope_, {.exited = scope_.exited,
+               .returned = &returned,
+               .locals = prefix,
+               .caller_line = scope_.caller_line > 0 ? scope_.caller_line : budget_.line});
+  run(body);
+  land(returned);
+  scope_ = std::move(scope);
+  variables[kArguments] = outer_arguments;
+  variables.insert(std::move(shifted));
+  // Restore the variables that `local` shadowed. Each was saved as "<prefix>name", or as
+  // "<prefix>-name" if it did not exist before.
+  for (auto entry = variables.lower_bound(prefix);
+       entry != variables.end() && entry->first.starts_with(prefix);
+       entry = variables.erase(entry)) {
+    const std::string name = entry->first.substr(prefix.size());
+    if (name[0] != '-')
+      variables[name] = entry->second;
+    else if (entry->second.values.empty())
+      variables.erase(name.substr(1));
+    else
+      variables[name.substr(1)] = entry->second;
+  }
+}
+
+void Interpreter::with_redirections(const Command& command, const Action& action) {
+  std::optional<std::string> outer_input, file;
+  bool appends = false;
+  for (const auto& [operation, target] : command.redirections) {
+    const std::string text = text_of(target);
+    if (is_one_of(operation, {"<", "<<", "<<<"})) {
+      if (!outer_input) outer_input = input_;
+      input_ = operation == "<<" ? text : text + "\n";
+      if (operation == "<")
+        input_ = environment_.unknown("", "", "it is read from a file in " + environment_.here());
+    } else if (operation[0] == '>' || operation[0] == '&' || operation.starts_with("1>")) {
+      file = text;
+      appends = operation.ends_with(">>");
+    }
+  }
+  if (!file) {
+    action();
+  } else {
+    const std::string text = captured(action);
+    const std::string name = "> " + *file;
+    if (!is_one_of(*file, {"/dev/null", "2"}))
+      environment_.store(name, (appends ? environment_.text(name) : "") + text);
+  }
+  if (outer_input) input_ = *outer_input;
+}
+
+std::string Interpreter::captured(const Action& action) {
+  const std::string name = ">" + std::to_string(++serial_);
+  const std::string outer = std::exchange(output_, name);
+  environment_.store(name, "");
+  action();
+  std::string text = environment_.text(name);
+  state().variables.erase(name);
+  output_ = outer;
+  return text;
+}
+
+void Interpreter::print(const std::string& text) {
+  budget_.spend(text.size());
+  constexpr std::size_t kMaxShown = 200;
+  if (const std::string line = text.substr(0, text.find('\n')); line.size() <= kMaxShown)
+    last_printed_ = {.text = line, .line = budget_.line};
+  if (text.find(wanted_) != std::string::npos)
+    printed_.push_back({.text = text, .line = budget_.line});
+  if (!output_.empty()) environment_.store(output_, environment_.text(output_) + text);
+}
+
+}  // namespace stepcast::shell

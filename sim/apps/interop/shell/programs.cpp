@@ -1,0 +1,356 @@
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "sim/apps/interop/settings/flag_list.h"
+#include "sim/apps/interop/shell/hostfile.h"
+#include "sim/apps/interop/shell/interpreter.h"
+#include "sim/apps/interop/shell/slurm.h"
+#include "sim/base/error.h"
+#include "sim/base/file_io.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast::shell {
+namespace {
+
+/// Command names that are always assumed to be external programs. After the script sources an
+/// unreadable file, any other name may be a shell function from that file.
+constexpr std::string_view kCommonPrograms =
+    "apt* awk basename bash bc cat chmod clear conda cp curl cut date deepspeed df dirname docker "
+    "ds_report ds_ssh echo env expr find free git grep head hostname huggingface-cli ibstat "
+    "ifconfig ip jq kill ln ls lscpu mkdir module mpiexec mpirun msrun mv nohup nproc numactl nvcc "
+    "nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* ray readlink realpath rm "
+    "rocm-smi rsync sbatch sbcast scontrol scp sed seq sh sleep sort srun ssh sudo tail tar tee "
+    "torchrun touch tr uname wait wandb wc wget which "
+    "axolotl llamafactory-cli lmf swift trl tune";
+
+/// Programs that pass their environment variables on to the command that they start.
+constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";
+
+/// Returns whether `path` is a well-known setup script, such as a virtualenv's "activate". Sourcing
+/// such a script is assumed not to affect the training command.
+bool sets_up_software(std::string_view path) {
+  return is_listed(base_name(path),
+                   "activate conda.sh mamba.sh .bashrc .bash_profile .profile setvars.sh") ||
+         is_listed(path, "/etc/profile* /usr/local/Ascend/* */init/bash");
+}
+
+/// Returns whether the command `words` only prints shell setup code, as `conda shell.bash hook`
+/// does.
+bool prints_shell_hook(const Fields& words) {
+  return words.size() > 1 &&
+         is_one_of(base_name(words[0].text), {"conda", "mamba", "micromamba", "pyenv"}) &&
+         is_listed(words[1].text, "shell shell.* init virtualenv-init");
+}
+
+bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash", "sh"}); }
+
+}  // namespace
+
+void Interpreter::assume(Note note) {
+  budget_.spend(Budget::kEntry * result_.assumed.size());
+  if (std::ranges::find(result_.assumed, note) == result_.assumed.end())
+    result_.assumed.push_back(std::move(note));
+}
+
+std::string Interpreter::working_folder() {
+  for (const char* name : {"PWD", kWorkingFolder})
+    if (environment_.find(name) != nullptr && is_known(environment_.text(name)))
+      return environment_.text(name);
+  return "";
+}
+
+std::string Interpreter::absolute(const std::string& path) {
+  std::string folder = environment_.text("PWD");
+  if (!is_known(folder)) folder = working_folder();
+  // Without a `cd`, resolve a relative path against the script's directory.
+  const std::filesystem::path base =
+      folder.empty() ? std::filesystem::path(path_).parent_path() : std::filesystem::path(folder);
+  std::string result = (base / path).lexically_normal();
+  if (result.size() > 1 && result.ends_with('/')) result.pop_back();
+  return result;
+}
+
+/// Returns the contents of the file `path`. Text that the script wrote to it during evaluation
+/// takes precedence over the file on disk. Returns nullopt if the file cannot be read.
+std::optional<std::string> Interpreter::file_text(const std::string& path) {
+  if (environment_.find("> " + path) != nullptr) return environment_.text("> " + path);
+  if (!is_known(path) ||
+      (!path.starts_with('/') && environment_.find("PWD") != nullptr && working_folder().empty()))
+    return std::nullopt;
+  try {
+    const std::string text = read_text_file(absolute(path), std::size_t{1} << 20);
+    budget_.spend(text.size());
+    if (!path.starts_with('/') && environment_.find("PWD") == nullptr)
+      assume(assumption_note("file_beside_script", path + " is the file beside the script",
+                             {{"file", path}}));
+    else if (!path.starts_with('/') && !is_known(environment_.text("PWD")))
+      assume(assumption_note("working_directory", "the script starts in its own folder"));
+    return plain_script(text);
+  } catch (const Error& error) {
+    if (error.kind() != ErrorKind::kIo) throw;
+    return std::nullopt;
+  }
+}
+
+void Interpreter::run_source(const Fields& words) {
+  if (words.size() < 2) return set_status(false);
+  const std::string& path = words[1].text;
+  const std::string shown = environment_.unknowns.shown(path);
+  if (sets_up_software(path)) {
+    assume(assumption_note("unread_file",
+                           shown + ", which is not read, sets no variable of the run",
+                           {{"file", shown}}));
+    return;
+  }
+  const std::optional<std::string> text = file_text(path);
+  if (!text) {
+    environment_.forget_variables(environment_.here() + " sources " + shown +
+                                  ", which may set it and cannot be read");
+    state().unread_source = shown.substr(0, 200) + " (" + environment_.here() + ")";
+    result_.unread.push_back({.text = shown, .line = budget_.line});
+    return;
+  }
+  auto& variables = state().variables;
+  const Variable source = variables["BASH_SOURCE"], arguments = variables[kArguments];
+  decltype(State::variables)::node_type shifted;
+  if (is_known(path)) environment_.store("BASH_SOURCE", absolute(path));
+  if (words.size() > 2) {
+    variables[kArguments].values.assign(words.begin() + 2, words.end());
+    shifted = variables.extract(kShifted);
+  }
+  Landing returned;
+  Landing* const outer = std::exchange(scope_.returned, &returned);
+  ++eval_depth_;
+  run_text(*text, budget_.line);
+  --eval_depth_;
+  land(returned);
+  scope_.returned = outer;
+  variables["BASH_SOURCE"] = source;
+  if (words.size() > 2) variables[kArguments] = arguments;
+  variables.insert(std::move(shifted));
+}
+
+/// Evaluates the script `text` in a child shell, which inherits only exported variables. `launcher`
+/// is the command that starts the shell, such as srun, and may be empty. `arguments` holds $0, $1
+/// and so on.
+void Interpreter::run_child(const Fields& launcher, const std::string& text,
+                            const Fields& arguments) {
+  const int line = budget_.line;
+  run_subshell([&] {
+    auto& variables = state().variables;
+    std::erase_if(variables, [&](const auto& entry) {
+      return entry.first[0] != '>' && entry.first != "PWD" && !entry.second.is_exported;
+    });
+    for (auto& [name, variable] : variables) {
+      // Mark a variable as unknown if it is uncertain whether the child shell inherits it. That is
+      // so if only some branches of the script export it. It is also so for an array: bash does not
+      // export arrays, but the variable may be a plain string in other branches.
+      if (variable.is_array || (variable.may_be_unexported && is_known(joined(variable.values))))
+        variable.values = {{.text = unsupported("$" + name, joined(variable.values))}};
+      variable = {.values = std::move(variable.values), .is_exported = variable.is_exported};
+    }
+    state().functions.clear();
+    state().exports_all = false;
+    scope_.returned = nullptr;
+    scope_.locals.clear();
+    const std::string options = joined(launcher);
+    if (!launcher.empty() && (!is_listed(base_name(launcher[0].text), kLocalLaunchers) ||
+                              options.find("--export") != options.find("--export=ALL ") ||
+                              options.find("env ") != std::string::npos))
+      environment_.forget_variables(environment_.unknowns.shown(launcher[0].text) + " in " +
+                                    environment_.here() + " may change the environment");
+    for (const auto& [name, value] : step_variables(launcher))
+      variables[name] = {.values = {{.text = value}}, .is_exported = true};
+    environment_.store("0", arguments.empty() ? "bash" : arguments[0].text);
+    environment_.store("BASH_SOURCE", environment_.text("0"));
+    variables[kArguments] = {.is_array = true};
+    if (!arguments.empty())
+      variables[kArguments].values.assign(arguments.begin() + 1, arguments.end());
+    set_status(true);
+    const bool starts_ranks = std::ranges::any_of(launcher, [](const Field& word) {
+      return is_listed(base_name(word.text), "torchrun torch.distributed.* mpirun mpiexec");
+    });
+    const Fields outer = std::exchange(launcher_, starts_ranks ? launcher : launcher_);
+    run_text(text, line);
+    launcher_ = outer;
+  });
+}
+
+/// Evaluates "LAUNCHER... bash OPTION... SCRIPT ARGUMENT...", where `shell` is the index of bash or
+/// sbatch. Returns false if the script cannot be read.
+bool Interpreter::run_shell(const Fields& words, std::size_t shell) {
+  const bool submits = words[shell].text == "sbatch";
+  Fields launcher = words;
+  launcher.resize(shell);
+  std::string options;
+  bool has_command = false;
+  auto at = words.begin() + static_cast<int>(shell) + 1;
+  for (; at != words.end() && at->text.starts_with('-'); ++at) {
+    const bool is_short = !at->text.starts_with("--");
+    has_command |= !submits && is_short && at->text.find('c') != std::string::npos;
+    options += " " + at->text;
+    if (is_short && at->text.ends_with('o') && at + 1 != words.end()) ++at;
+  }
+  Fields arguments(at, words.end());
+  // If the script submits itself with sbatch, do not evaluate it again: the submitted copy
+  // describes the same run.
+  if (submits && !arguments.empty() && at->text == environment_.text("0")) return true;
+  const std::optional<std::string> text = arguments.empty() ? input_
+                                          : has_command     ? at->text
+                                                            : file_text(at->text);
+  if (!text) return false;
+  if (has_command && !arguments.empty())
+    arguments.erase(arguments.begin());
+  else if (!arguments.empty() && is_known(at->text))
+    arguments[0].text = absolute(at->text);
+  if (options.find("--export") != std::string::npos) launcher.push_back(words[shell]);
+  run_subshell([&] {
+    if (submits) set_slurm_variables("#SBATCH\n" + *text + "\n#SBATCH" + options);
+    run_child(launcher, *text, arguments);
+  });
+  return true;
+}
+
+/// If the command `words` starts another shell script, as `srun bash -c "..."` and `./run.sh` do,
+/// evaluates that script and returns true. Returns false if there is no such script or it cannot be
+/// read.
+bool Interpreter::run_inner_script(const Fields& words) {
+  const auto shell = std::ranges::find_if(words, [](const Field& word) {
+    return is_shell(word.text) || word.text == "sbatch" || word.text.ends_with(".py");
+  });
+  if (is_one_of(words[0].text, {"xargs", "parallel"})) return false;
+  if (words[0].text.ends_with(".sh")) {
+    Fields with_shell = words;
+    with_shell.insert(with_shell.begin(), {.text = "bash"});
+    return run_shell(with_shell, 0);
+  }
+  if (shell != words.end() && !shell->text.ends_with(".py") &&
+      run_shell(words, shell - words.begin()))
+    return true;
+  // Programs such as ssh take a shell command as a string argument. If an argument contains the
+  // flag that identifies the training command (`wanted_`), evaluate that argument as a script.
+  for (auto at = words.begin() + 1; at != words.end() && at <= shell; ++at) {
+    const std::size_t begin = at->text.find_first_not_of(kBlanks);
+    if (at->text.find(wanted_ + " ") == std::string::npos || at->text[begin] == '-') continue;
+    run_child({words.begin(), at}, joined(words, at - words.begin()), {});
+    return true;
+  }
+  return false;
+}
+
+/// Handles a command that may run shell code that stepcast cannot read. Marks the variables that
+/// such code may set as unknown. Returns an explanation for the user if the code may add flags to
+/// the command, and "" otherwise.
+std::string Interpreter::unread_code(const Fields& words) {
+  const std::string& name = words[0].text;
+  const auto with_suffix = [&](std::string_view suffix) {
+    return std::ranges::find_if(words,
+                                [&](const Field& word) { return word.text.ends_with(suffix); });
+  };
+  const bool runs_python = with_suffix(".py") != words.end();
+  if (const auto script = with_suffix(".sh");
+      script != words.end() && !runs_python &&
+      (script == words.begin() || is_shell(script[-1].text))) {
+    result_.unread.push_back(
+        {.text = environment_.unknowns.shown(script->text), .line = budget_.line});
+    return result_.unread.back().text + " may add flags, and cannot be read";
+  }
+  if (is_one_of(name, {"xargs", "parallel"})) return name + " adds arguments";
+  const std::vector<const Unknown*> pieces = environment_.unknowns.in(name);
+  bool may_be_code = !state().unread_source.empty() && !is_listed(name, kCommonPrograms);
+  // A command name that could not be evaluated may be a shell function, and inside `eval` it may
+  // expand to arbitrary code.
+  if (!pieces.empty())
+    may_be_code = !runs_python && (may_be_code || eval_depth_ > 0 || !state().functions.empty());
+  if (!may_be_code || name.find('/') != std::string::npos || name.starts_with("--")) return "";
+  const std::string shown = environment_.unknowns.shown(name);
+  const std::string reason =
+      (shown.empty() ? "generated text" : '"' + shown + '"') + " in " + environment_.here() +
+      (pieces.empty()
+           ? " may be a function of " + state().unread_source + ", which cannot be read, and set it"
+           : " may run shell code that sets it");
+  environment_.forget_variables(reason);
+  return pieces.empty() ? reason : "";
+}
+
+void Interpreter::add_named_files(Invocation& call) {
+  call.folder = working_folder();
+  for (const char* options : {"--deepspeed_config --deepspeed-config", kHostfileOptions})
+    if (const std::string path = option_value(call.words, options); !path.empty())
+      if (const std::optional<std::string> text = file_text(path); text && is_known(*text))
+        call.config_files[environment_.unknowns.shown(path)] = *text;
+}
+
+/// Emulates `python -c "import torch; print(torch.cuda.device_count())"` and returns its output.
+/// Returns nullopt if `words` is any other command or the GPU count is unknown.
+std::optional<std::string> Interpreter::device_count_output(const Fields& words) {
+  std::int64_t gpus = environment_.caller.gpus_per_node;
+  if (gpus == 0 || words.size() != 3 || !is_listed(base_name(words[0].text), "python*"))
+    return std::nullopt;
+  std::string code = words[2].text;
+  std::erase_if(code, [](char letter) { return letter == ' ' || letter == ';' || letter == '\n'; });
+  if (code != "importtorchprint(torch.cuda.device_count())") return std::nullopt;
+  if (environment_.find("CUDA_VISIBLE_DEVICES") != nullptr) {
+    const std::string visible = environment_.text("CUDA_VISIBLE_DEVICES");
+    if (!is_known(visible)) return std::nullopt;
+    gpus = std::ssize(split_at(visible, ", "));
+  } else {
+    assume(assumption_note(kGpuCountCode,
+                           "torch.cuda.device_count() is " + std::to_string(gpus) +
+                               ", the GPUs of a node; --gpus gives fewer",
+                           {{"gpus_per_node", std::to_string(gpus)}}, "--gpus"));
+  }
+  return std::to_string(gpus) + "\n";
+}
+
+void Interpreter::run_program(const Fields& words) {
+  const std::string& name = words[0].text;
+  const std::string shown = environment_.unknowns.shown(name);
+  std::optional<std::string> output = output_of_utility(words, input_, budget_);
+  if (!output) output = device_count_output(words);
+  if (prints_shell_hook(words)) output = "";
+  if (name == "pwd") output = environment_.text("PWD") + "\n";
+  if (is_one_of(name, {"realpath", "readlink"}) && words.back().text.starts_with('/') &&
+      is_known(words.back().text))
+    output = absolute(words.back().text) + "\n";
+  if (output) {
+    print(*output);
+    return set_status(name != "expr" || *output != "0\n");
+  }
+  if (const std::optional<bool> is_found = quiet_grep_result(words, input_))
+    return set_status(*is_found);
+  const bool handles_text = is_listed(name, "echo printf grep sed awk tee");
+  if (!handles_text && run_inner_script(words)) return;
+
+  Invocation call{.words = words,
+                  .line = budget_.line,
+                  .caller_line = scope_.caller_line,
+                  .condition = condition_};
+  if (const std::string reason = unread_code(words); !reason.empty())
+    call.words.push_back(
+        {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
+  if (has_flag(environment_.unknowns, joined(words), wanted_)) {
+    budget_.spend(Budget::kEntry * launcher_.size() + joined(launcher_).size());
+    call.words.insert(call.words.begin(), launcher_.begin(), launcher_.end());
+    call.environment = environment_.known_exports();
+    for (const auto& [variable, value] : step_variables(words)) call.environment[variable] = value;
+    if (!handles_text) add_named_files(call);
+  }
+  const std::string program = shown.substr(0, 40) + " in " + environment_.here();
+  // A program may modify a file that is passed as an argument, so the contents that the script
+  // wrote to that file become unknown.
+  for (const Field& word : words)
+    if (!is_listed(name, "chmod cat ls") && environment_.find("> " + word.text) != nullptr)
+      environment_.store("> " + word.text,
+                         environment_.unknown("", "--", program + " may change it"));
+  if (!handles_text) result_.invocations.push_back(std::move(call));
+  const bool passes_flags =
+      handles_text && environment_.unknowns.has_flags(joined(words) + " " + input_);
+  print(environment_.unknown("$(" + shown.substr(0, 40) + " ...)", passes_flags ? "--" : "",
+                             "it comes from the output of " + program));
+  state().status = environment_.unknown("$?", "", program + " is not run");
+}
+
+}  // namespace stepcast::shell

@@ -1,0 +1,119 @@
+#include "sim/apps/interop/shell/slurm.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast::shell {
+namespace {
+
+/// A marker that the importer adds to the simulated environment of an srun command if it could
+/// evaluate all of srun's size options. The task count can then serve as the world size. The space
+/// in the name prevents a clash with a real variable.
+constexpr const char* kStepVariable = "SLURM_ step";
+
+/// Adds the SLURM_* variables that the sbatch or srun `options` imply to `variables`. A count that
+/// could not be evaluated is stored as an unknown value.
+void add_option_variables(std::string options, SlurmVariables& variables) {
+  const auto is_count = [](const std::string& text) {
+    return number_of<unsigned>(text) || !is_known(text);
+  };
+  std::ranges::replace(options, '=', ' ');
+  std::istringstream words(options);
+  for (std::string option, value; words >> value && value[0] != '#'; option = value) {
+    if (value.size() > 2 && (value.starts_with("-N") || value.starts_with("-n"))) {
+      option = value.substr(0, 2);
+      value.erase(0, 2);
+    }
+    // Take the GPU count after the last colon, because a GPU type may precede it, as in
+    // --gres=gpu:h100:8.
+    if (const std::string count = value.substr(value.rfind(':') + 1);
+        is_count(count) &&
+        (option == "--gpus-per-node" || (option == "--gres" && value.starts_with("gpu:"))))
+      variables["SLURM_GPUS_ON_NODE"] = count;
+    if (!is_count(value)) continue;
+    if (option == "--ntasks" || option == "-n") variables["SLURM_NTASKS"] = value;
+    if (option == "--gpus-per-node") variables["SLURM_GPUS_PER_NODE"] = value;
+    if (option == "--ntasks-per-node") variables["SLURM_NTASKS_PER_NODE"] = value;
+    if (option == "--nodes" || option == "-N") variables["SLURM_NNODES"] = value;
+  }
+}
+
+}  // namespace
+
+bool is_slurm_script(const std::string& text) {
+  return text.starts_with("#SBATCH") || text.find("\n#SBATCH") != std::string::npos;
+}
+
+SlurmVariables job_variables(const std::string& text) {
+  SlurmVariables variables;
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);)
+    if (line.starts_with("#SBATCH"))
+      add_option_variables(line.substr(line.find('H') + 1), variables);
+  if (variables.contains("SLURM_NNODES"))
+    variables["SLURM_JOB_NUM_NODES"] = variables["SLURM_NNODES"];
+  return variables;
+}
+
+SlurmVariables step_variables(const Fields& words) {
+  auto word = std::ranges::find_if(words, [](const Field& field) {
+    return !is_one_of(field.text, {"time", "nohup"});
+  });
+  if (word == words.end() || base_name(word->text) != "srun") return {};
+  std::string options;
+  bool are_sizes_known = true;
+  for (bool may_be_value = false; ++word != words.end();) {
+    const std::string& text = word->text;
+    const bool is_option = text.starts_with('-');
+    // Stop at the program that srun starts, since the program may have its own options such as -n.
+    // Recognize it by name: if it follows an srun option that takes no value, it could otherwise be
+    // mistaken for that option's value.
+    if (is_listed(base_name(text), "numactl nice mpi* python* *.py *.sh") && !is_option) break;
+    if (!is_option && !may_be_value) {
+      if (is_known(text)) break;
+      are_sizes_known = false;
+    }
+    may_be_value = is_option && text.find('=') == std::string::npos &&
+                   !is_listed(text, "-l -u -v --label --unbuffered");
+    options += " " + text;
+  }
+  SlurmVariables variables;
+  add_option_variables(options, variables);
+  for (const auto& [name, value] : variables) are_sizes_known &= is_known(value);
+  if (are_sizes_known) variables[kStepVariable] = "";
+  return variables;
+}
+
+void add_slurm_gpus(bool is_one_process, FlagList& flags) {
+  const auto count = [&](const char* name) -> std::int64_t {
+    const auto found = flags.environment.find(name);
+    return found == flags.environment.end() ? 0 : number_of<int>(found->second).value_or(0);
+  };
+  const std::int64_t nodes = count("SLURM_NNODES"), allocated = nodes * count("SLURM_GPUS_ON_NODE");
+  const std::int64_t tasks =
+      count("SLURM_NTASKS") > 0 ? count("SLURM_NTASKS") : nodes * count("SLURM_NTASKS_PER_NODE");
+  const bool is_known_count = flags.gpu_problems.empty();
+  if (is_known_count && flags.peek("--world-size --nproc-per-node")) return;
+  // If the number of allocated GPUs is unknown, assume one GPU per task only if there are more
+  // tasks than nodes. With one task per node, that task presumably starts the per-GPU processes.
+  const bool has_task_per_gpu = allocated > 0 ? tasks == allocated : nodes > 0 && tasks > nodes;
+  if (is_known_count && is_one_process && has_task_per_gpu &&
+      flags.environment.contains(kStepVariable)) {
+    flags.add({.name = "--world-size", .values = {std::to_string(tasks)}});
+    flags.assumed.push_back(assumption_note(
+        "one_gpu_per_task", "each of srun's " + counted(tasks, "task") + " has one GPU",
+        {{"tasks", std::to_string(tasks)}}));
+  } else if (allocated > 0 || (tasks > 0 && is_known_count)) {
+    flags.gpu_problems.push_back(
+        {.file = flags.file(),
+         .message = allocated > 0 ? "Slurm allocates " + counted(allocated, "GPU") +
+                                        ", but the run may use fewer"
+                                  : "Slurm allocates " + counted(tasks, "task") +
+                                        ", but the script does not say how many GPUs each uses"});
+  }
+}
+
+}  // namespace stepcast::shell

@@ -1,0 +1,89 @@
+#include "sim/apps/interop/timings/chinese_terms.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/interop/timings/log_text.h"
+
+namespace stepcast {
+namespace {
+
+/// A term precedes those that it starts with. The comma ends a word that follows its number.
+constexpr std::pair<std::string_view, std::string_view> kChineseTerms[] = {
+    {"：", ":"},
+    {"，", ", "},
+    {"步数", "step"},
+    {"步骤", "step"},
+    {"每步", "step"},
+    {"全局步数", "global step"},
+    {"次迭代", "iterations,"},
+    {"迭代次数", "iteration"},
+    {"训练次数", "iteration"},
+    {"迭代", "iteration"},
+    {"批次", "batch"},
+    {"轮次", "epoch"},
+    {"轮数", "epoch"},
+    {"损失值", "loss"},
+    {"损失", "loss"},
+    {"学习率", "lr"},
+    {"训练", "train"},
+    {"验证", "validation"},
+    {"评估", "evaluation"},
+    {"测试", "test"},
+    {"保存", "save"},
+    {"数据", "data"},
+    {"加载", "load"},
+    {"前向", "forward"},
+    {"反向", "backward"},
+    {"已用时间", "elapsed"},
+    {"已用时", "elapsed"},
+    {"时间", "time"},
+    {"耗时", "time"},
+    {"用时", "time"},
+    {"剩余", "remaining"},
+    {"预计", "estimated"},
+    {"平均", "average"},
+    {"总", "total"},
+    {"速度", "speed"},
+    {"样本", "samples"},
+    {"秒/步", "s/step"},
+    {"毫秒/步", "ms/step"},
+    {"步/秒", "steps/s"},
+    {"毫秒", "ms"},
+    {"秒", "s"},
+    {"分钟", "min"},
+    {"分", "min"},
+    {"小时", "h"},
+    {"步", "steps,"},
+    {"轮", "epoch,"}};
+
+/// Returns whether a character from U+4000 on starts with the byte `c`.
+bool may_start_term(char c) { return static_cast<unsigned char>(c) >= 0xe4; }
+
+}  // namespace
+
+std::optional<std::string> with_english_terms(std::string_view text) {
+  std::string english;
+  std::size_t copied = 0;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (!may_start_term(text[at]) || at < copied) continue;
+    const auto* const term = std::ranges::find_if(
+        kChineseTerms, [&](const auto& row) { return text.substr(at).starts_with(row.first); });
+    if (term == std::end(kChineseTerms)) continue;
+    english += text.substr(copied, at - copied);
+    const std::string_view word = term->second;
+    // Chinese has no spaces between words and numbers, but a unit stays attached, as in "2min30s".
+    const bool follows_number = !english.empty() && is_ascii_digit(english.back());
+    if (!english.empty() && is_ascii_letter(english.back()) && is_ascii_letter(word[0]))
+      english += ' ';
+    english += word;
+    copied = at + term->first.size();
+    if (!follows_number && copied < text.size() &&
+        (is_ascii_digit(text[copied]) || is_ascii_letter(text[copied])))
+      english += ' ';
+  }
+  if (copied == 0) return std::nullopt;
+  return english.append(text.substr(copied));
+}
+
+}  // namespace stepcast

@@ -1,0 +1,184 @@
+#include "sim/apps/interop/timings/field_meaning.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+using Measure = MeasuredUnit::Measure;
+using NameWords = std::vector<std::string>;
+
+constexpr std::string_view kTimeWords =
+    "time times timer timing dt duration took elapsed elapse runtime wall walltime wallclock "
+    "latency t "
+    "steptime itertime batchtime bt";
+constexpr std::string_view kAverageWords = "avg average mean running overall smoothed ema";
+/// These words may accompany a time without changing what it covers.
+constexpr std::string_view kNeutralWords =
+    "train training perf performance metrics stats info last current curr cur cost taken used "
+    "spent "
+    "relative process since start clock done finished completed is of for the";
+/// These words show that a time or a rate covers a part of a step, or other work than training.
+constexpr std::string_view kOtherWorkWords =
+    "forward fwd fw backward bwd bw optim* opt comm* reduce allreduce gather allgather sync clip* "
+    "sav* checkpoint* ckpt load* compil* init* setup warmup generat* infer* decode prefill rollout "
+    "gc std stddev max limit timeout hardware";
+
+FieldRole role_of_count(NameWords words, std::string_view label) {
+  if (label == "kimg") return FieldRole::kSampleCounter;
+  if (label == "_step") return FieldRole::kLogCounter;
+  if (label.ends_with("step/max_steps")) return FieldRole::kUpdateCounter;
+  const std::string key = name_key(label);
+  if (is_listed(key,
+                "*steps_per_epoch *iters_per_epoch *iterations_per_epoch *updates_per_epoch "
+                "*batches_per_epoch *train_batches *training_batches"))
+    return FieldRole::kStepsPerEpoch;
+  if (is_listed(key,
+                "*num_examples *train_samples *training_samples *training_examples "
+                "*training_images *train_size *train_dataset_size *training_set_size") &&
+      !has_listed_word(words, "consumed max"))
+    return FieldRole::kSamplesPerEpoch;
+  const bool is_sum = has_listed_word(words, "consumed seen total trained processed count");
+  const bool is_number = has_listed_word(words, "num");
+  std::erase_if(words, [](const std::string& word) {
+    return is_listed(
+        word, "train training idx id index num no count seen trained processed consumed done");
+  });
+  if (words.empty()) return FieldRole::kOther;
+  const std::string last = words.back(), before = words.size() > 1 ? words[words.size() - 2] : "";
+  // A slash separates a group from a name, as in "trainer/step", but the word "per" makes a ratio.
+  if (before == "per" && label.find('/') == std::string_view::npos) return FieldRole::kOther;
+  if (is_listed(last, "epoch ep")) return FieldRole::kEpoch;
+  if (last == "size" && before == "batch" && has_listed_word(words, "global"))
+    return FieldRole::kBatchSize;
+  if (is_sum && last == "tokens") return FieldRole::kTokenCounter;
+  if (is_sum && is_listed(last, "samples examples images")) return FieldRole::kSampleCounter;
+  if (!is_listed(last,
+                 "step steps gstep it itr iter iters iteration iterations batch batches minibatch "
+                 "microbatch update updates upd up"))
+    return FieldRole::kOther;
+  if (before == "skipped") return FieldRole::kSkippedSteps;
+  if (has_listed_word(words, "max total") && last.ends_with('s')) return FieldRole::kTotalSteps;
+  if (has_listed_word(
+          words, "max warmup warm nan acc accum* decay save every best remaining tokens samples"))
+    return FieldRole::kOther;
+  if (last.find("batch") != std::string::npos || is_listed(before, "micro local"))
+    return before == "global" ? FieldRole::kOther : FieldRole::kBatchCounter;
+  if (is_listed(before, "global opt optim* update current completed") || last == "gstep" ||
+      (last.starts_with("up") && (is_number || last != "update")))
+    return FieldRole::kUpdateCounter;
+  return last.starts_with("it") ? FieldRole::kIterationCounter : FieldRole::kStepCounter;
+}
+
+/// Returns the role of a time or a rate, and sets how clearly it covers a step.
+FieldRole role_of_speed(const NameWords& words, FieldMeaning& meaning) {
+  using Clarity = FieldMeaning::Clarity;
+  MeasuredUnit& unit = meaning.unit;
+  const bool is_time = unit.measure == Measure::kTime;
+  // The Trainer prints these two rates once, for the whole run.
+  if (has_listed_word(words, kOtherWorkWords) ||
+      is_listed(meaning.key, "*train_steps_per_second *train_samples_per_second") ||
+      (is_time && unit.times_steps() &&
+       has_listed_word(words, "token tokens sample samples percent")))
+    return FieldRole::kOther;
+  if (is_time && has_listed_word(words, "epoch")) return FieldRole::kEpochTime;
+  // The "total" of a time refers to the parts of a step, not to the GPUs.
+  if (is_time && unit.scope == MeasuredUnit::Scope::kTotal) unit.scope = {};
+  if (has_listed_word(words, "steptime itertime batchtime bt"))
+    unit.span = MeasuredUnit::Span::kStep;
+  const bool is_per_step = unit.measure == Measure::kStepRate ||
+                           (is_time && (unit.span == MeasuredUnit::Span::kStep ||
+                                        unit.span == MeasuredUnit::Span::kMicrobatch));
+  const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
+    return number_of<int>(word) || is_listed(word, kTimeWords) || is_listed(word, kNeutralWords) ||
+           is_listed(word, kAverageWords) || !unit_named(word).has_other_words;
+  });
+  meaning.has_plain_name = is_plain;
+  meaning.clarity = is_per_step ? Clarity::kPerStep
+                    : is_plain || (!is_time && unit.measure != Measure::kAnyRate)
+                        ? Clarity::kPlain
+                        : Clarity::kDoubtful;
+  // The "train_speed" of ms-swift is a mean, too.
+  meaning.is_average =
+      has_listed_word(words, kAverageWords) || meaning.key.find("train_speed") != std::string::npos;
+  meaning.may_be_clock =
+      is_time && !is_per_step &&
+      has_listed_word(words, "elapse* total wall* runtime relative since cumulative");
+  return FieldRole::kSpeed;
+}
+
+FieldRole role_of_field(const NameWords& words, FieldMeaning& meaning) {
+  MeasuredUnit& unit = meaning.unit;
+  const auto has = [&](std::string_view list) { return has_listed_word(words, list); };
+  // A name with a call is from source code, which some programs copy into their logs.
+  if (meaning.is_of_evaluation || meaning.name.find("() ") != std::string::npos)
+    return FieldRole::kOther;
+  if (has("*loss loss* ppl perplexity xent nll") && !has("time")) return FieldRole::kLoss;
+  if (has("mem memory vram") ||
+      (!unit.memory_kind.empty() && (has("max peak") || unit.measure == Measure::kMemory))) {
+    if (unit.is_speed() || has("cpu host ram rss free total available capacity percent pct delta "
+                               "retries inactive theoretical estimated limit len"))
+      return FieldRole::kOther;
+    unit.measure = Measure::kMemory;
+    meaning.is_peak = has("max peak maximum");
+    return FieldRole::kMemory;
+  }
+  if (has("eta remain* left etc estimated")) return FieldRole::kRemainingTime;
+  if (has("timestamp stamp datetime date ts")) return FieldRole::kTimeStamp;
+  if ((unit.measure == Measure::kNone || unit.measure == Measure::kAnyRate) &&
+      (has(kTimeWords) || meaning.key == "data" || (has("cost") && has("batch step reader")))) {
+    unit.measure = Measure::kTime;
+    unit.scale = 0;
+  }
+  if (unit.measure == Measure::kTime && has("data dataload* loader reader"))
+    return has("percent") ? FieldRole::kOther : FieldRole::kDataWait;
+  return unit.is_speed() ? role_of_speed(words, meaning) : role_of_count(words, meaning.name);
+}
+
+}  // namespace
+
+double take_multiplier(std::string_view& suffix) {
+  constexpr std::pair<char, double> kMultipliers[] = {{'k', 1e3}, {'K', 1e3}, {'M', 1e6},
+                                                      {'B', 1e9}, {'G', 1e9}, {'T', 1e12}};
+  for (const auto& [letter, value] : kMultipliers)
+    if (suffix.starts_with(letter) &&
+        (suffix.size() == 1 || suffix[1] == ' ' || suffix.substr(1).starts_with("tok"))) {
+      suffix.remove_prefix(1);
+      return value;
+    }
+  return 1;
+}
+
+FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
+  FieldMeaning meaning;
+  meaning.multiplier = label == "kimg" ? 1e3 : take_multiplier(suffix);
+  // In "time (data): 2.0 (0.1)", the name in parentheses belongs to the second number.
+  if (label == "time (data)") label = "time";
+  if (suffix.starts_with(' ')) suffix.remove_prefix(1);
+  const MeasuredUnit after = unit_named(suffix);
+  const bool is_count = is_listed(suffix, "batch batches steps iters iterations updates epoch");
+  meaning.has_unit_suffix = suffix.empty() || suffix == "%" || is_count ||
+                            (!after.has_other_words && after.measure != Measure::kNone);
+  meaning.name = label.empty() || is_count ? suffix : label;
+  meaning.key = name_key(meaning.name);
+  meaning.id = std::hash<std::string>()(meaning.key);
+  if (!meaning.has_unit_suffix) return meaning;
+  // Weights & Biases exports a column as "RUN - METRIC".
+  std::string metric = meaning.name + (suffix == "%" ? "%" : "");
+  if (const std::size_t dash = metric.rfind(" - "); dash != std::string::npos)
+    metric.erase(0, dash);
+  const NameWords words = name_words(metric);
+  meaning.is_of_evaluation = has_listed_word(words, "eval* val valid validat* test testing dev cv");
+  meaning.unit = filled_unit(after, unit_named(metric));
+  meaning.role = role_of_field(words, meaning);
+  meaning.has_plain_name &= !label.empty();
+  if (meaning.role == FieldRole::kMemory && meaning.unit.scale == 0 && meaning.multiplier >= 1e6)
+    meaning.unit.scale = std::exchange(meaning.multiplier, 1);
+  return meaning;
+}
+
+}  // namespace stepcast

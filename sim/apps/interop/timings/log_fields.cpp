@@ -1,0 +1,398 @@
+#include "sim/apps/interop/timings/log_fields.h"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cmath>
+#include <utility>
+
+#include "sim/apps/interop/timings/chinese_terms.h"
+#include "sim/apps/interop/timings/log_text.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kStampName = "time stamp";
+
+char char_at(std::string_view text, std::size_t at) { return at < text.size() ? text[at] : '\0'; }
+
+/// A set of characters with a constant-time test.
+struct CharacterSet {
+  std::array<bool, 256> members{};
+
+  constexpr explicit CharacterSet(std::string_view characters) {
+    for (const char c : characters) members[static_cast<unsigned char>(c)] = true;
+  }
+  bool has(char c) const { return members[static_cast<unsigned char>(c)]; }
+};
+
+bool take_prefix(std::string_view& text, std::string_view prefix) {
+  if (char_at(text, 0) != prefix[0] || !text.starts_with(prefix)) return false;
+  text.remove_prefix(prefix.size());
+  return true;
+}
+
+void skip_blanks(std::string_view& text) {
+  while (text.starts_with(' ')) text.remove_prefix(1);
+}
+
+std::size_t digits_at(std::string_view text, std::size_t at = 0) {
+  std::size_t end = at;
+  while (is_ascii_digit(char_at(text, end))) ++end;
+  return end - at;
+}
+
+double take_digits(std::string_view& text) {
+  double value = 0;
+  for (; is_ascii_digit(char_at(text, 0)); text.remove_prefix(1))
+    value = 10 * value + (text[0] - '0');
+  return value;
+}
+
+/// Adds the decimals that follow the separator at the start of `text`.
+void take_decimals(std::string_view& text, LogField& field) {
+  double divisor = 1;
+  text.remove_prefix(1);
+  for (std::size_t count = digits_at(text); count > 0; --count) divisor *= 10;
+  field.value = (field.value * divisor + take_digits(text)) / divisor;
+  field.resolution = 1 / divisor;
+}
+
+/// Parses a number such as "1,307.5" or "1.2e+04". `text` must start with a digit.
+LogField take_decimal(std::string_view& text) {
+  const bool may_have_groups = digits_at(text) <= 3 && text[0] != '0';
+  LogField field{.value = take_digits(text), .resolution = 1};
+  while (may_have_groups && digits_at(text, 1) == 3 && take_prefix(text, ","))
+    field.value = 1000 * field.value + take_digits(text);
+  if (text.starts_with('.') && digits_at(text, 1) > 0) take_decimals(text, field);
+  const char sign = char_at(text, 1);
+  const std::size_t exponent = sign == '-' || sign == '+' ? 2 : 1;
+  if ((char_at(text, 0) | 0x20) == 'e' && digits_at(text, exponent) > 0) {
+    text.remove_prefix(exponent);
+    double power = 1;
+    for (auto left = static_cast<int>(std::min(take_digits(text), 99.0)); left > 0; --left)
+      power *= 10;
+    for (double* part : {&field.value, &field.resolution})
+      *part = sign == '-' ? *part / power : *part * power;
+  }
+  return field;
+}
+
+std::optional<LogField> take_colon_time(std::string_view& text) {
+  const std::size_t first = digits_at(text);
+  if (first == 0 || char_at(text, first) != ':' || digits_at(text, first + 1) != 2) return {};
+  LogField field{.value = take_digits(text), .resolution = 1};
+  for (int part = 0; part < 2 && digits_at(text, 1) == 2 && take_prefix(text, ":"); ++part)
+    field.value = 60 * field.value + take_digits(text);
+  if ((text.starts_with('.') && digits_at(text, 1) > 0) ||
+      ((text.starts_with(',') || text.starts_with(':')) && digits_at(text, 1) >= 3))
+    take_decimals(text, field);
+  return field;
+}
+
+/// Parses a date with a time. Only a date that starts with its year has a certain order of day and
+/// month, and gives the seconds since 1970. Any other gives the seconds since midnight.
+std::optional<LogField> take_date(std::string_view& text) {
+  const std::size_t first = digits_at(text);
+  const char separator = char_at(text, first);
+  if (first > 4 || (separator != '-' && separator != '/' && separator != '.')) return {};
+  std::string_view rest = text;
+  std::array<int, 3> parts{};
+  std::size_t count = 0;
+  do {
+    if (digits_at(rest) == 0 || digits_at(rest) > 4) return {};
+    parts[count++] = static_cast<int>(take_digits(rest));
+  } while (count < 3 && take_prefix(rest, {&separator, 1}));
+  if (count == 2 &&
+      (separator == '.' || first != 2 || text.size() - rest.size() != 5 || parts[1] > 31))
+    return {};
+  const std::size_t gap = rest.substr(0, 4).find_first_not_of(" T,_-:|][");
+  if (gap == std::string_view::npos || (count == 2 && digits_at(rest, gap) != 2)) return {};
+  rest.remove_prefix(gap);
+  const bool has_seconds = char_at(rest, digits_at(rest) + 3) == ':';
+  std::optional<LogField> time = take_colon_time(rest);
+  if (!time || (count == 2 && !has_seconds)) return {};
+  if (!has_seconds) time = {.value = 60 * time->value, .resolution = 60};
+  if (const auto date = std::chrono::year(parts[0]) / parts[1] / parts[2]; first == 4 && date.ok())
+    time->value +=
+        86400.0 * static_cast<double>(std::chrono::sys_days(date).time_since_epoch().count());
+  text = rest;
+  return time;
+}
+
+/// Parses a date whose time has no colons, as in the name of a file.
+std::optional<LogField> take_date_without_colons(std::string_view& text) {
+  static constexpr std::string_view kLayouts[] = {"00000000-000000", "0000-00-00-00-00-00"};
+  static constexpr CharacterSet kSeparators("-_. T");
+  const auto fits = [](char wanted, char c) {
+    return wanted == '0' ? is_ascii_digit(c) : kSeparators.has(c);
+  };
+  for (const std::string_view layout : kLayouts) {
+    if (!std::ranges::equal(layout, text.substr(0, layout.size()), fits) || !text.starts_with("20"))
+      continue;
+    std::string usual = "####-##-## ##:##:##";
+    for (const char c : text.substr(0, layout.size()))
+      if (is_ascii_digit(c)) usual[usual.find('#')] = c;
+    text.remove_prefix(layout.size());
+    std::string_view date = usual;
+    return take_date(date);
+  }
+  return {};
+}
+
+bool is_unix_time(double value) { return value > 1e9 && value < 4e9; }
+
+/// Returns the name at the end of `text`, which is the text between two numbers.
+std::string_view label_in(std::string_view text) {
+  constexpr std::size_t kMaxLabel = 64;
+  static constexpr CharacterSet kBeforeValue(" \t:=\"'[(#~-+."), kBeforeName("|,;:={}[\"'\t<>");
+  while (!text.empty() && kBeforeValue.has(text.back())) text.remove_suffix(1);
+  std::size_t begin = text.size();
+  // A unit in brackets belongs to the name: "time [ms]".
+  if (text.ends_with("s]") || text.ends_with("B]")) begin = std::min(begin, text.rfind('['));
+  for (; begin > 0 && text.size() - begin < kMaxLabel; --begin) {
+    const char c = text[begin - 1];
+    if (kBeforeName.has(c) || c == ']' || static_cast<unsigned char>(c) >= 0x80) break;
+    if (c == ' ' && begin > 1 && (text[begin - 2] == ' ' || text[begin - 2] == '-')) break;
+  }
+  while (begin < text.size() && !is_ascii_letter(text[begin]) && text[begin] != '_') ++begin;
+  return text.substr(begin, kMaxLabel);
+}
+
+/// Returns the interruption of training that `word` mentions, or kTraining.
+StepInterval::Kind pause_named(std::string_view word) {
+  using Kind = StepInterval::Kind;
+  static constexpr std::pair<std::string_view, Kind> kWords[] = {
+      {"eval", Kind::kEvaluation},       {"evaluate", Kind::kEvaluation},
+      {"evaluating", Kind::kEvaluation}, {"evaluation", Kind::kEvaluation},
+      {"val", Kind::kEvaluation},        {"valid", Kind::kEvaluation},
+      {"validate", Kind::kEvaluation},   {"validating", Kind::kEvaluation},
+      {"validation", Kind::kEvaluation}, {"test", Kind::kEvaluation},
+      {"testing", Kind::kEvaluation},    {"save", Kind::kCheckpoint},
+      {"saving", Kind::kCheckpoint},     {"saved", Kind::kCheckpoint},
+      {"checkpoint", Kind::kCheckpoint}, {"dumping", Kind::kCheckpoint},
+      {"resuming", Kind::kRestart},      {"resumed", Kind::kRestart},
+      {"restarting", Kind::kRestart}};
+  static constexpr CharacterSet kInitials("cdersvtCDERSVT");
+  if (word.size() < 3 || !kInitials.has(word[0])) return Kind::kTraining;
+  for (const auto& [name, kind] : kWords)
+    if (name[0] == (word[0] | 0x20) && name.size() == word.size() &&
+        std::equal(name.begin(), name.end(), word.begin(),
+                   [](char a, char b) { return a == (b | 0x20); }))
+      return kind;
+  return Kind::kTraining;
+}
+
+/// Returns the end of the possible unit that starts at `at`, such as "tok/s" or "ms per step".
+std::size_t end_of_unit(std::string_view text, std::size_t at) {
+  const std::size_t begin = at;
+  while (true) {
+    while (is_ascii_letter(char_at(text, at)) || char_at(text, at) == '%' ||
+           (char_at(text, at) == '/' && is_ascii_letter(char_at(text, at + 1))))
+      ++at;
+    const std::string_view rest = text.substr(at);
+    const std::size_t joint = rest.starts_with(" per ") ? 5 : rest.starts_with(" / ") ? 3 : 0;
+    if (at == begin || joint == 0 || !is_ascii_letter(char_at(rest, joint))) return at;
+    at += joint;
+  }
+}
+
+}  // namespace
+
+const LogField* LogRecord::find(FieldRole role) const {
+  for (const LogField& field : fields)
+    if (field.meaning->role == role) return &field;
+  return nullptr;
+}
+
+void LogRecord::add(const LogField& field) {
+  constexpr std::size_t kMaxFields = 256, kMaxOtherFields = 64;
+  const FieldRole role = field.meaning->role;
+  if (field.meaning->is_of_evaluation)
+    mentions = std::max(mentions, StepInterval::Kind::kEvaluation);
+  has_loss |= role == FieldRole::kLoss && mentions != StepInterval::Kind::kEvaluation;
+  if (fields.size() < (role <= FieldRole::kLoss ? kMaxOtherFields : kMaxFields))
+    fields.push_back(field);
+}
+
+std::optional<LogField> take_duration(std::string_view& text) {
+  static constexpr std::pair<std::string_view, double> kParts[] = {
+      {" days,", 86400}, {" day,", 86400}, {"d", 86400}, {"h", 3600},
+      {"min", 60},       {"m", 60},        {"s", 1}};
+  // Most numbers are followed by neither a colon nor a unit of time.
+  static constexpr CharacterSet kAfterFirstPart(":dhm");
+  if (const std::string_view rest = text.substr(digits_at(text));
+      !kAfterFirstPart.has(char_at(rest, 0)) && !rest.starts_with(" day") &&
+      !rest.starts_with(".0"))
+    return {};
+  LogField sum;
+  int parts = 0;
+  std::string_view end = text;
+  for (std::string_view rest = text; digits_at(rest) > 0 && sum.resolution != 1; ++parts) {
+    if (std::optional<LogField> time = take_colon_time(rest)) {
+      time->value += sum.value;
+      text = rest;
+      return time;
+    }
+    const double count = take_decimal(rest).value;
+    const auto* const part =
+        std::ranges::find_if(kParts, [&](const auto& row) { return take_prefix(rest, row.first); });
+    if (part == std::end(kParts) || is_ascii_letter(char_at(rest, 0)) ||
+        (parts > 0 && part->second >= sum.resolution))
+      break;
+    sum = {.value = sum.value + count * part->second, .resolution = part->second};
+    end = rest;
+    if (!take_prefix(rest, ":")) skip_blanks(rest);
+  }
+  if (parts < 2) return {};
+  text = end;
+  return sum;
+}
+
+const FieldMeaning& FieldScanner::meaning(std::string_view label, std::string_view suffix) {
+  const std::hash<std::string_view> hash;
+  const auto [entry, is_new] =
+      meanings_.try_emplace(hash(label) + (suffix.empty() ? 0 : 31 * hash(suffix)));
+  if (is_new)
+    entry->second = field_meaning(with_english_terms(label).value_or(std::string(label)), suffix);
+  return entry->second;
+}
+
+const FieldMeaning& FieldScanner::take_suffix(std::string_view label, std::string_view& text) {
+  std::size_t attached = end_of_unit(text, 0);
+  // In "epoch=0/step=10", the slash separates two fields.
+  if (text.starts_with('/') && !meaning(label, text.substr(0, attached)).unit.is_speed())
+    attached = 0;
+  const FieldMeaning& plain = meaning(label, text.substr(0, attached));
+  // A word after a space is either this number's unit or the next number's name.
+  if (char_at(text, attached) == ' ' && is_ascii_letter(char_at(text, attached + 1)) &&
+      (attached == 0 || plain.multiplier > 1 || text[0] == '%')) {
+    const std::size_t end = end_of_unit(text, attached + 1);
+    std::string_view rest = text.substr(end);
+    skip_blanks(rest);
+    const char next = char_at(rest, 0);
+    const bool expects_unit =
+        label.empty() || (attached == 0 && plain.unit.measure != MeasuredUnit::Measure::kNone &&
+                          plain.unit.scale == 0);
+    if (next != '=' && next != '_' && char_at(text, end) != ':' &&
+        (expects_unit || (!is_ascii_digit(next) && next != ':'))) {
+      const FieldMeaning& spaced = meaning(label, text.substr(0, end));
+      const bool is_name = spaced.unit.measure == MeasuredUnit::Measure::kNone &&
+                           (is_ascii_letter(next) || is_ascii_digit(next));
+      if (spaced.has_unit_suffix && !is_name) {
+        text.remove_prefix(end);
+        return spaced;
+      }
+    }
+  }
+  text.remove_prefix(attached);
+  return plain;
+}
+
+std::optional<LogField> FieldScanner::take_field(std::string_view label, std::string_view& text) {
+  if (digits_at(text) == 0) return {};
+  std::optional<LogField> date = take_date(text);
+  // After other words, a date without colons is usually part of the run's name.
+  if (!date && (label.empty() || label == "time" || label == "timestamp"))
+    date = take_date_without_colons(text);
+  if (date) {
+    const FieldMeaning& named = meaning(label);
+    date->meaning = named.role == FieldRole::kRemainingTime ? &meaning("") : &meaning(kStampName);
+    return date;
+  }
+  if (std::optional<LogField> time = take_duration(text)) {
+    const FieldMeaning& named = meaning(label);
+    const bool is_named = named.role == FieldRole::kRemainingTime ||
+                          named.unit.measure == MeasuredUnit::Measure::kTime;
+    time->meaning = is_named ? &meaning(label, "s") : &meaning(kStampName);
+    return time;
+  }
+  LogField field = take_decimal(text);
+  // The comma of "time 1,94 s" is a decimal comma, unlike those of "step 1,2" and "1,2,3".
+  if (text.starts_with(',') && field.resolution == 1 && digits_at(text, 1) > 0)
+    if (const char next = char_at(text, 1 + digits_at(text, 1));
+        (next == ' ' || is_ascii_letter(next)) && meaning(label).role < FieldRole::kTokenCounter &&
+        meaning(label).role != FieldRole::kEpoch)
+      take_decimals(text, field);
+  std::string_view rest = text;
+  skip_blanks(rest);
+  if (field.resolution == 1 && (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
+    skip_blanks(rest);
+    if (digits_at(rest) > 0) {
+      field.total = take_decimal(rest).value;
+      text = rest;
+    }
+  }
+  // The name follows the unit in "9.5 hours left".
+  if (label.empty() && text.starts_with(' ') &&
+      text.substr(end_of_unit(text, 1)).starts_with(" left"))
+    label = "left";
+  field.meaning = &take_suffix(label, text);
+  if (field.meaning->name.empty() && field.resolution < 1 && is_unix_time(field.value))
+    field.meaning = &meaning(kStampName);
+  field.value *= field.meaning->multiplier;
+  field.resolution *= field.meaning->multiplier;
+  if (field.resolution > 1) field.value = std::round(field.value);
+  if (!(field.value <= kMaxLoggedNumber)) field.value = NAN;
+  if (!(field.total <= kMaxLoggedNumber)) field.total = 0;
+  return field;
+}
+
+void FieldScanner::add_field(std::string_view label, bool is_negative, std::string_view& text,
+                             LogRecord& record) {
+  // The first number of "step: [3, 20]" is the epoch.
+  if (const std::string_view second = text.substr(digits_at(text));
+      second.starts_with(", ") && digits_at(second, 2) > 0 &&
+      char_at(second, 2 + digits_at(second, 2)) == ']' &&
+      meaning(label).role >= FieldRole::kBatchCounter) {
+    record.add({&meaning("epoch"), take_digits(text), 1});
+    text.remove_prefix(2);
+  }
+  LogField field = take_field(label, text).value_or(LogField{});
+  if (is_negative) field.value = -field.value;
+  if (record.fields.empty() && field.meaning->name.empty() && field.total == 0) {
+    if (is_unix_time(field.value)) {
+      field.meaning = &meaning(kStampName);
+    } else if (text.starts_with(':')) {
+      // The number before a colon is the rank that a launcher put there, except in Darknet's lines.
+      if (!text_after(text, " rate, ")) return;
+      field.meaning = &meaning("global step");
+    }
+  }
+  if (!text.empty()) record.add(field);
+}
+
+void FieldScanner::scan(std::string_view text, LogRecord& record) {
+  const std::optional<std::string> english = with_english_terms(text);
+  if (english) text = *english;
+  for (std::size_t at = 0; at < text.size();) {
+    if (is_ascii_letter(text[at])) {
+      const std::size_t begin = at;
+      while (is_ascii_letter(char_at(text, at))) ++at;
+      const std::string_view word = text.substr(begin, at - begin);
+      // A word in a path or a host name, such as "runs/test-3", mentions nothing.
+      if (char_at(text, begin - 1) != '/' && char_at(text, at) != '-')
+        record.mentions = std::max(record.mentions, pause_named(word));
+      if (char_at(text, at) == '_' || char_at(text, at) == '@') ++at;
+      // Digits belong to the name in "top5" and "lr_0", but not in "step100".
+      if (digits_at(text, at) > 0 &&
+          (at > begin + word.size() || (meaning(word).role < FieldRole::kBatchCounter &&
+                                        meaning(word).role != FieldRole::kEpoch)))
+        at += digits_at(text, at);
+    } else if (is_ascii_digit(text[at])) {
+      const bool is_negative = at > 1 && text[at - 1] == '-' && !is_ascii_letter(text[at - 2]);
+      const std::string_view label = label_in(text.substr(0, at));
+      // The first number of "time for 100 steps: 20s" is part of the name.
+      if (label.ends_with(" for") || label.ends_with(" last") || label.ends_with(" per")) {
+        at += digits_at(text, at);
+        continue;
+      }
+      text.remove_prefix(std::exchange(at, 0));
+      add_field(label, is_negative, text, record);
+    } else {
+      ++at;
+    }
+  }
+}
+
+}  // namespace stepcast

@@ -1,0 +1,63 @@
+// Splits a line of any log into its numbers, each with the name before it and the unit after it:
+//
+//   2026-03-01 12:00:07,250 step 20/500 | loss: 7.6 | 1,307 ms/step | eta 10m 27s
+//
+// has a time stamp, "step" with a total, "loss", "ms/step" and "eta".
+#pragma once
+
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "sim/apps/interop/timings/field_meaning.h"
+#include "sim/apps/interop/timings/run_times.h"
+
+namespace stepcast {
+
+struct LogField {
+  const FieldMeaning* meaning = nullptr;  ///< owned by the FieldScanner
+  double value = 0;
+  double resolution = 0;  ///< the value of the last printed digit
+  double total = 0;       ///< the 500 of "20/500"; 0: none
+};
+
+/// The fields of one report, and what the words around them say.
+struct LogRecord {
+  std::vector<LogField> fields = {};
+  /// The interruption of training that a word mentions; kTraining: none.
+  StepInterval::Kind mentions = StepInterval::Kind::kTraining;
+  bool has_loss = false;       ///< A training loss precedes any mention of evaluation.
+  bool is_bar = false;         ///< The record begins with tqdm's counter, elapsed time and speed.
+  std::string_view text = {};  ///< the line, or empty in a binary file
+  std::int64_t line = 0;
+
+  bool is_evaluation() const { return mentions == StepInterval::Kind::kEvaluation && !has_loss; }
+  const LogField* find(FieldRole role) const;
+  void add(const LogField& field);
+};
+
+/// Parses a duration such as "02:03", "1 day, 2:03:04.5" or "1m 30s" at the start of `text`, and
+/// advances `text` past it. The result is in seconds, and has no meaning.
+std::optional<LogField> take_duration(std::string_view& text);
+
+/// Finds fields, and remembers the meaning of each name, since the lines of a log repeat them.
+class FieldScanner {
+ public:
+  /// Adds the fields and words of `text` to `record`. A number at the very end may be truncated,
+  /// and is left out.
+  void scan(std::string_view text, LogRecord& record);
+  /// Parses the value at the start of `text` as the field `label`, and advances `text` past it.
+  std::optional<LogField> take_field(std::string_view label, std::string_view& text);
+  const FieldMeaning& meaning(std::string_view label, std::string_view suffix = {});
+  /// Returns whether the scanner remembers so many names that a new one should replace it.
+  bool is_full() const { return meanings_.size() > (1U << 15); }
+
+ private:
+  void add_field(std::string_view label, bool is_negative, std::string_view& text,
+                 LogRecord& record);
+  const FieldMeaning& take_suffix(std::string_view label, std::string_view& text);
+
+  std::unordered_map<std::uint64_t, FieldMeaning> meanings_;
+};
+
+}  // namespace stepcast

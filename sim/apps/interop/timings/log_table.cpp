@@ -1,0 +1,102 @@
+#include "sim/apps/interop/timings/log_table.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/interop/timings/chinese_terms.h"
+#include "sim/apps/interop/timings/log_text.h"
+#include "sim/base/plain_text.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kCellSeparators[] = {"\t", ",", ";", "|", "│", "  ", " "};
+
+void split_row(std::string_view line, std::string_view separator,
+               std::vector<std::string_view>& cells) {
+  cells.clear();
+  for (std::size_t at = 0; at <= line.size();) {
+    const std::size_t unquoted = at < line.size() && line[at] == '"' ? line.find('"', at + 1) : at;
+    const std::size_t end = std::min(line.find(separator, unquoted), line.size());
+    std::string_view cell = line.substr(at, end - at);
+    cell.remove_prefix(std::min(cell.find_first_not_of(" \""), cell.size()));
+    cell = cell.substr(0, cell.find_last_not_of(" \"") + 1);
+    if (!cell.empty() || separator[0] != ' ') cells.push_back(cell);
+    at = end + separator.size();
+  }
+}
+
+bool starts_with_digit(std::string_view cell) { return !cell.empty() && is_ascii_digit(cell[0]); }
+
+}  // namespace
+
+void LogTable::offer_header(std::string_view line) {
+  // A rule may separate the header from the first row.
+  if (std::ranges::any_of(line, is_ascii_letter) || with_english_terms(line)) offered_ = line;
+}
+
+bool LogTable::read_row(std::string_view line, FieldScanner& scanner, LogRecord& record) {
+  if (!header_.names.empty() && read_cells(header_, line, scanner, record)) return true;
+  if (offered_.empty() || std::ranges::none_of(line, is_ascii_digit)) return false;
+  const std::string offered = std::exchange(offered_, {});
+  for (const std::string_view separator : kCellSeparators) {
+    split_row(offered, separator, cells_);
+    const auto is_value = [&](std::string_view cell) {
+      return scanner.take_field("", cell) && cell.empty();
+    };
+    if (cells_.size() < 2 || std::ranges::any_of(cells_, is_value)) continue;
+    Header header{.separator = separator, .names = {cells_.begin(), cells_.end()}};
+    for (std::size_t i = 0; i < cells_.size(); ++i) {
+      if (is_listed(cells_[i], "key tag metric name")) header.metric = i;
+      if (cells_[i] == "value") header.value = i;
+    }
+    if (!read_cells(header, line, scanner, record)) continue;
+    header_ = std::move(header);
+    return true;
+  }
+  return false;
+}
+
+bool LogTable::read_cells(const Header& header, std::string_view line, FieldScanner& scanner,
+                          LogRecord& record) {
+  split_row(line, header.separator, cells_);
+  if (cells_.size() != header.names.size()) return false;
+  // Spaces also separate the words of a sentence, so most cells of such a row must be numbers.
+  if (header.separator[0] == ' ' &&
+      3 * std::ranges::count_if(cells_, starts_with_digit) < 2 * std::ssize(cells_))
+    return false;
+  if (!line.ends_with(' ')) cells_.back() = {};
+  LogRecord row{.text = record.text, .line = record.line};
+  const auto add_cell = [&](std::string_view name, std::string_view cell) {
+    std::string with_point;
+    if (header.separator == ";") {
+      std::ranges::replace_copy(cell, std::back_inserter(with_point), ',', '.');
+      cell = with_point;
+    }
+    const std::optional<LogField> field = scanner.take_field(name, cell);
+    if (field && (cell.empty() || field->meaning->role == FieldRole::kTimeStamp)) row.add(*field);
+  };
+  bool is_evaluation = false;
+  for (std::size_t i = 0; i < cells_.size(); ++i) {
+    const std::string& name = header.names[i];
+    // Weights & Biases adds the extremes of each exported column.
+    if (name.ends_with("__MIN") || name.ends_with("__MAX") || (header.metric && i == header.value))
+      continue;
+    if (starts_with_digit(cells_[i]))
+      add_cell(name, cells_[i]);
+    else
+      is_evaluation |= is_listed(cells_[i], "val valid validation eval test");
+  }
+  if (header.metric && header.value) add_cell(cells_[*header.metric], cells_[*header.value]);
+  if (std::ranges::none_of(row.fields, [](const LogField& field) {
+        const FieldRole role = field.meaning->role;
+        return role >= FieldRole::kSpeed || role == FieldRole::kEpoch || role == FieldRole::kLoss;
+      }))
+    return false;
+  if (is_evaluation) row.mentions = StepInterval::Kind::kEvaluation;
+  row.has_loss = !is_evaluation && row.find(FieldRole::kLoss) != nullptr;
+  record = std::move(row);
+  return true;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,154 @@
+#include "sim/apps/interop/timings/series_rows.h"
+
+#include <algorithm>
+#include <map>
+#include <numeric>
+#include <utility>
+
+namespace stepcast {
+namespace {
+
+using Kind = StepInterval::Kind;
+
+/// Returns for each row the largest factor by which a time or a rate differs from the row before.
+/// The start of a run and a logged pause count as large factors.
+std::vector<double> row_contrasts(const RecordSeries& series) {
+  const std::vector<SeriesRow>& rows = series.rows;
+  std::vector<double> contrasts(rows.size(), 1);
+  for (std::size_t c = 0; c < series.columns.size(); ++c) {
+    const SeriesColumn& column = series.columns[c];
+    if (column.meaning.role != FieldRole::kSpeed && column.meaning.role != FieldRole::kTimeStamp)
+      continue;
+    std::size_t rises = 0, falls = 0;
+    for (std::size_t i = 1; i < rows.size(); ++i) {
+      rises += rows[i].value(c) > rows[i - 1].value(c) ? 1 : 0;
+      falls += rows[i].value(c) < rows[i - 1].value(c) ? 1 : 0;
+    }
+    const bool is_clock = rises > 10 * (falls + 1);
+    const bool is_time = is_clock || column.meaning.unit.measure == MeasuredUnit::Measure::kTime;
+    double before = NAN;
+    for (std::size_t i = 1; i < rows.size(); ++i) {
+      // Adding the resolution keeps the tick of a coarse clock from looking like a stall.
+      const double now = 4 * column.resolution +
+                         (is_clock ? (rows[i].value(c) - rows[i - 1].value(c)) / rows[i].reports
+                                   : rows[i].value(c));
+      if (now > 0 && before > 0)
+        contrasts[i] = std::max(contrasts[i], is_time ? now / before : before / now);
+      before = now;
+    }
+  }
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    if (rows[i].reports > 1)
+      contrasts[i] = 1;
+    else if (rows[i].pause != Kind::kTraining || rows[i].begins_epoch)
+      contrasts[i] *= 2;
+    if (rows[i].begins_run) contrasts[i] = INFINITY;
+  }
+  return contrasts;
+}
+
+}  // namespace
+
+void absorb_row(SeriesRow& row, const SeriesRow& earlier,
+                const std::vector<SeriesColumn>& columns) {
+  const double share = earlier.reports / (earlier.reports + row.reports);
+  for (std::size_t i = 0; i < std::min(row.cells.size(), earlier.cells.size()); ++i) {
+    double& mean = row.cells[i].mean;
+    const double other = earlier.cells[i].mean;
+    const MeasuredUnit& unit = columns[i].meaning.unit;
+    if (!(other > 0 && mean > 0)) continue;
+    mean = unit.is_speed() && unit.measure != MeasuredUnit::Measure::kTime
+               ? 1 / (share / other + (1 - share) / mean)
+               : share * other + (1 - share) * mean;
+  }
+  row.reports += earlier.reports;
+  row.begins_run |= earlier.begins_run;
+  row.begins_epoch |= earlier.begins_epoch;
+}
+
+void merge_rows(RecordSeries& series) {
+  constexpr std::size_t kKeptAtEnds = 32;
+  constexpr double kStallContrast = 1.3;
+  std::vector<SeriesRow>& rows = series.rows;
+  const std::vector<double> contrasts = row_contrasts(series);
+  std::vector<std::size_t> order(rows.size());
+  std::iota(order.begin(), order.end(), 0);
+  const auto last = order.begin() + std::ssize(order) / 8;
+  std::nth_element(order.begin(), last, order.end(), [&](std::size_t a, std::size_t b) {
+    return std::pair(contrasts[a], a) > std::pair(contrasts[b], b);
+  });
+  std::vector<bool> is_kept(rows.size());
+  for (auto at = order.begin(); at != last; ++at) is_kept[*at] = contrasts[*at] > kStallContrast;
+  double reports = 0;
+  for (const SeriesRow& row : rows) reports += row.reports;
+  const double most_reports = 8 * reports / static_cast<double>(rows.size());
+  std::vector<SeriesRow> merged;
+  merged.reserve(rows.size());
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    if (i > kKeptAtEnds && i + kKeptAtEnds < rows.size() && !is_kept[i] && !is_kept[i - 1] &&
+        merged.back().reports + rows[i].reports <= most_reports) {
+      absorb_row(rows[i], merged.back(), series.columns);
+      if (rows[i].pause != merged.back().pause) rows[i].pause = Kind::kTraining;
+      merged.pop_back();
+    }
+    merged.push_back(std::move(rows[i]));
+  }
+  rows = std::move(merged);
+}
+
+void remove_damaged_rows(std::vector<SeriesRow>& rows) {
+  std::map<std::uint64_t, std::size_t> counts;
+  std::size_t most = 0;
+  for (const SeriesRow& row : rows) most = std::max(most, ++counts[row.shape]);
+  if (2 * most < rows.size()) return;
+  std::vector<SeriesRow> intact;
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const std::size_t count = counts[rows[i].shape];
+    if (count > 2 || count == most || rows[i].begins_run || rows[i].begins_epoch ||
+        rows[i].reports > 1)
+      intact.push_back(std::move(rows[i]));
+    else if (i + 1 < rows.size())
+      rows[i + 1].pause = std::max(rows[i + 1].pause, rows[i].pause);
+  }
+  rows = std::move(intact);
+}
+
+void add_sum_of_phases(RecordSeries& series) {
+  if (!series.counter) return;
+  std::vector<std::size_t> phases;
+  bool has_backward = false;
+  for (std::size_t c = 0; c < series.columns.size(); ++c) {
+    const FieldMeaning& meaning = series.columns[c].meaning;
+    if (meaning.unit.measure != MeasuredUnit::Measure::kTime) continue;
+    if (meaning.role == FieldRole::kSpeed && meaning.clarity != FieldMeaning::Clarity::kDoubtful)
+      return;
+    const std::vector<std::string> words = name_words(meaning.name);
+    const bool is_backward = has_listed_word(words, "backward bwd bw comput* model net");
+    has_backward |= is_backward;
+    if (is_backward || meaning.role == FieldRole::kDataWait ||
+        has_listed_word(words, "forward fwd fw opt optim*"))
+      phases.push_back(c);
+  }
+  if (!has_backward || phases.size() < 2) return;
+  SeriesColumn sum{
+      .meaning = {.role = FieldRole::kSpeed, .unit = series.columns[phases[0]].meaning.unit}};
+  for (SeriesRow& row : series.rows) {
+    row.cells.resize(series.columns.size());
+    row.cells.push_back({0, 0});
+  }
+  for (const std::size_t c : phases) {
+    FieldMeaning& phase = series.columns[c].meaning;
+    const double scale = sum.meaning.unit.scale;
+    const double factor = scale > 0 && phase.unit.scale > 0 ? phase.unit.scale / scale : 1;
+    for (SeriesRow& row : series.rows) {
+      row.cells.back().value += factor * row.cells[c].value;
+      row.cells.back().mean += factor * row.cells[c].mean;
+    }
+    sum.meaning.name += (c == phases[0] ? "" : "+") + phase.name;
+    if (phase.role == FieldRole::kSpeed) phase.role = FieldRole::kOther;
+  }
+  sum.meaning.key = name_key(sum.meaning.name);
+  series.columns.push_back(std::move(sum));
+}
+
+}  // namespace stepcast

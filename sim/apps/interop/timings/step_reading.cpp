@@ -1,0 +1,169 @@
+#include "sim/apps/interop/timings/step_reading.h"
+
+#include <algorithm>
+
+#include "sim/apps/interop/timings/line_spacing.h"
+#include "sim/apps/interop/timings/series_reading.h"
+#include "sim/apps/interop/timings/witnesses.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+/// A series that may time the training steps, with the hints that apply to it.
+struct SeriesCandidate {
+  const RecordSeries* series = nullptr;
+  LogHints hints = {};
+  std::optional<Note> warning = {};
+};
+
+bool has_stated_field(const RecordSeries& series, std::span<const StatedReading> stated) {
+  for (const StatedReading& reading : stated)
+    for (const SeriesColumn& column : series.columns)
+      if (!reading.field.empty() && reading.field == column.meaning.key &&
+          column.meaning.role != FieldRole::kMemory)
+        return true;
+  return false;
+}
+
+/// Returns the candidates in the order of preference.
+std::vector<SeriesCandidate> series_candidates(const LoggedTimes& log, const TimedJob& job,
+                                               const LogHints& hints,
+                                               std::span<const StatedReading> stated) {
+  const auto is_stated = [&](const RecordSeries& series) {
+    return has_stated_field(series, stated);
+  };
+  const auto is_step_bar = [&](const RecordSeries& series) {
+    return series.is_bar && series.total == static_cast<double>(hints.total_steps);
+  };
+  const auto is_timed = [](const RecordSeries& series) {
+    return !series.is_bar && series.has_step_timer();
+  };
+  const bool is_any_stated = std::ranges::any_of(log.series, is_stated);
+  std::vector<SeriesCandidate> candidates, inferred;
+  for (const RecordSeries& series : log.series) {
+    if (is_any_stated && !is_stated(series)) continue;
+    LogHints own = hints;
+    if (series.is_bar && hints.total_steps > 0 && !is_step_bar(series)) {
+      if (!series.shows_training || std::ranges::any_of(log.series, is_step_bar)) continue;
+      own.has_step_bar = false;
+    }
+    if (hints.has_step_timer && !is_any_stated && !is_timed(series)) {
+      // A program that is built on a framework may print its own lines in place of the framework's.
+      if (!series.shows_training || std::ranges::any_of(log.series, is_timed)) continue;
+      own = {};
+    }
+    const LineSpacing spacing = line_spacing(series, log, job, stated);
+    if (spacing.warning) {
+      // An inferred spacing is the last resort.
+      candidates.push_back({&series, own});
+      if (own.has_run_mean) continue;
+    }
+    own.steps_per_line = spacing.steps;
+    (spacing.warning ? inferred : candidates).push_back({&series, own, spacing.warning});
+  }
+  candidates.insert(candidates.end(), inferred.begin(), inferred.end());
+  return candidates;
+}
+
+std::string time_and_place(const StepStatistics& steps, const RunTimes& times) {
+  return counted(steps.steps, "step") + " of " + to_text(Seconds(steps.median)) +
+         (times.example_line > 0 ? " (line " + std::to_string(times.example_line) + ")" : "");
+}
+
+/// Reads the last run of a series, or an earlier one that is far longer, such as the pretraining
+/// before a short fine-tuning.
+SeriesReading read_main_run(const SeriesCandidate& candidate, const TimedJob& job,
+                            std::span<const StatedReading> stated, double seconds_elsewhere = 0) {
+  constexpr double kFarLonger = 4, kSamePace = 0.05;  // Both are assumptions.
+  const RecordSeries& series = *candidate.series;
+  SeriesReading used = read_series(series, job, candidate.hints, stated, seconds_elsewhere);
+  if (candidate.warning) used.warnings.push_back(*candidate.warning);
+  if (!series.earlier_run) return used;
+  SeriesReading other =
+      read_series(*series.earlier_run, job, candidate.hints, stated, seconds_elsewhere);
+  if (!other.statistics) return used;
+  // A counter that restarts in each epoch does not show the length of a run, but its steps do.
+  const bool is_far_longer = used.statistics
+                                 ? static_cast<double>(other.statistics->steps) >
+                                       kFarLonger * static_cast<double>(used.statistics->steps)
+                                 : series.earlier_run->length() > kFarLonger * series.length();
+  if (!candidate.hints.has_step_timer && is_far_longer) std::swap(used, other);
+  if (used.statistics && other.statistics &&
+      std::abs(other.statistics->median / used.statistics->median - 1) > kSamePace)
+    used.warnings.push_back(warning_note(
+        "several_runs",
+        "the log has several runs: the one with " + time_and_place(*used.statistics, used.times) +
+            " is used, and another has " + time_and_place(*other.statistics, other.times) +
+            "; to use that one, copy its lines to a separate file"));
+  return used;
+}
+
+}  // namespace
+
+StepReading read_steps(const LoggedTimes& log, const std::string& file, const TimedJob& job,
+                       const LogHints& hints, std::span<const StatedReading> stated) {
+  // The best reading so far is ambiguous, or exceeds the peak FLOP/s. Later series may resolve
+  // both.
+  SeriesReading best;
+  SeriesCandidate source;
+  for (const SeriesCandidate& candidate : series_candidates(log, job, hints, stated)) {
+    SeriesReading reading = read_main_run(candidate, job, stated);
+    if (!reading.statistics && reading.choices.empty()) continue;
+    const double seconds =
+        reading.statistics ? reading.statistics->median : reading.choices.front().seconds;
+    const bool is_possible = seconds >= job.least_seconds;
+    if (!best.choices.empty()) {
+      if (reading.statistics)
+        if (SeriesReading settled = read_main_run(source, job, stated, seconds); settled.statistics)
+          return settled;
+      continue;
+    }
+    const bool is_better =
+        best.statistics ? is_possible && candidate.series->shows_training && !candidate.warning
+                        : is_possible || reading.is_of_training || candidate.series->counter;
+    if (!is_better) continue;
+    if (best.statistics)
+      reading.warnings.push_back(warning_note(
+          "timers_differ",
+          "the log also has " + time_and_place(*best.statistics, best.times) +
+              ", which would exceed the peak FLOP/s; if that time is right, check the scenario"));
+    if (reading.statistics && (is_possible || candidate.hints.has_step_timer)) return reading;
+    best = std::move(reading);
+    source = candidate;
+  }
+  if (!best.choices.empty())
+    ask_for_reading(
+        {.file = file,
+         .line = static_cast<int>(best.times.example_line),
+         .message =
+             "the step time can be read in several ways" +
+             (best.times.example.empty() ? "" : " from this line:\n  " + best.times.example)},
+        best.choices);
+  return best;
+}
+
+std::string missing_times_text(const LoggedTimes& log) {
+  constexpr std::size_t kMaxNames = 8;
+  const std::string needed = "a time per step, a throughput, or a step counter with time stamps";
+  if (log.series.empty()) return "has no lines with " + needed;
+  const RecordSeries& series = log.series.front();
+  std::string names;
+  for (std::size_t c = 0; c < std::min(series.columns.size(), kMaxNames); ++c)
+    if (const std::string& name = series.columns[c].meaning.name; !name.empty())
+      names += (names.empty() ? "" : ", ") + quoted_field(name);
+  const bool lacks_counter = !series.counter && (series.column_of(FieldRole::kTimeStamp) ||
+                                                 series.column_of(FieldRole::kSpeed) ||
+                                                 series.column_of(FieldRole::kEpochTime));
+  return "has " + counted(std::ssize(series.rows), "record") +
+         (names.empty() ? "" : " with " + names) +
+         (series.example_line > 0 ? " (line " + std::to_string(series.example_line) + ")" : "") +
+         (lacks_counter ? ", but no step counter. State the steps, as in --measured-as "
+                          "10steps/line or 500steps/epoch"
+                        : ", but needs " + needed +
+                              ", beyond the first steps. If a field is one of these, name it: "
+                              "--measured-as FIELD=ms/step");
+}
+
+}  // namespace stepcast

@@ -1,0 +1,394 @@
+#include "sim/apps/interop/timings/times_recorder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/apps/interop/timings/progress_bar.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+using Kind = StepInterval::Kind;
+
+constexpr std::size_t kMaxSeries = 48, kMaxPeaks = 32;
+
+std::uint64_t mixed_key(std::uint64_t key, std::uint64_t part) { return key * 1'000'003 + part; }
+
+bool is_count_field(const LogField& field) {
+  return field.value >= 0 && field.value == std::floor(field.value);
+}
+
+/// Returns the index of the field that most surely counts steps.
+std::optional<std::size_t> counter_in(const std::vector<LogField>& fields) {
+  std::optional<std::size_t> named, unnamed;
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    const FieldMeaning& meaning = *fields[i].meaning;
+    if (!is_count_field(fields[i])) continue;
+    if (meaning.role >= FieldRole::kTokenCounter &&
+        (!named || meaning.role > fields[*named].meaning->role))
+      named = i;
+    if (meaning.role != FieldRole::kOther) continue;
+    // The counter is the second fraction of "[3/90][20/500]", and the number in "20 | loss 7.6".
+    const bool is_fraction = fields[i].total > 0 && fields[i].value <= fields[i].total;
+    if (is_fraction ? !unnamed || meaning.name.empty()
+                    : !unnamed && meaning.name.empty() && fields[i].resolution == 1 &&
+                          i + 1 < fields.size() && fields[i + 1].meaning->role == FieldRole::kLoss)
+      unnamed = i;
+  }
+  return named && (!unnamed || fields[*named].meaning->role > FieldRole::kSampleCounter) ? named
+                                                                                         : unnamed;
+}
+
+/// Returns whether a line is a time stamp and a list of numbers, the form in which VITS and its
+/// descendants log their losses and their step.
+bool is_stamped_list(const LogRecord& record) {
+  const std::vector<LogField>& fields = record.fields;
+  return fields.size() > 2 && record.mentions == Kind::kTraining && record.text.ends_with("] ") &&
+         fields.front().meaning->role == FieldRole::kTimeStamp &&
+         fields.back().meaning->name.empty() && fields.back().resolution < 1;
+}
+
+/// Returns the lines of the JSON string that `text` begins with. Only the escapes that matter to a
+/// terminal are decoded.
+std::vector<std::string> lines_of_string(std::string_view text) {
+  std::string plain;
+  for (std::size_t at = 1; at + 1 < text.size() && text[at] != '"'; ++at) {
+    if (text[at] != '\\') {
+      plain += text[at];
+    } else if (const char c = text[++at]; c == 'u') {
+      plain += text.substr(at).starts_with("u001b") ? '\x1b' : ' ';
+      at += 4;
+    } else {
+      plain += c == 'n' || c == 'r' || c == 'b' ? '\n' : c == 't' ? '\t' : c;
+    }
+  }
+  return split_at(without_terminal_codes(plain), "\n");
+}
+
+/// Returns the length of `text` up to the next object of a JSON array.
+std::size_t end_of_array_element(std::string_view text) {
+  for (std::size_t at = text.find('{', 3); at != std::string_view::npos;
+       at = text.find('{', at + 1))
+    if (const std::string_view before = text.substr(0, at);
+        before.ends_with("},") || before.ends_with("}, "))
+      return at;
+  return text.size();
+}
+
+}  // namespace
+
+bool LoggedTimes::has_steps() const {
+  return std::ranges::any_of(series, [](const RecordSeries& one) {
+    const bool has_time =
+        one.column_of(FieldRole::kSpeed) || one.column_of(FieldRole::kTimeStamp) ||
+        one.column_of(FieldRole::kRemainingTime) || one.column_of(FieldRole::kEpochTime);
+    return !one.is_evaluation &&
+           (one.has_step_timer() || (one.counter && one.shows_training && has_time));
+  });
+}
+
+bool LoggedTimes::has_field(std::string_view key) const {
+  const auto has_key = [&](const auto& field) { return !key.empty() && field.meaning.key == key; };
+  return std::ranges::any_of(peaks, has_key) ||
+         std::ranges::any_of(series, [&](const RecordSeries& one) {
+           return std::ranges::any_of(one.columns, has_key);
+         });
+}
+
+void TimesRecorder::add(const PlainLine& line) {
+  std::string_view text = line.text;
+  const std::string_view content =
+      text.substr(std::min(text.find_first_not_of(" \t"), text.size()));
+  if (std::exchange(line_, line.number) == 0) is_json_ = text == "{ " || text == "[ ";
+  is_notebook_ |= is_json_ && content.starts_with("\"cells\": [");
+  if (is_notebook_) return add_notebook_line(content);
+  if (is_json_ && add_to_object(content)) return;
+  while (!text.empty()) {
+    const std::size_t end = end_of_array_element(text);
+    add_text(text.substr(0, end), line.is_nested_bar);
+    text.remove_prefix(end);
+  }
+}
+
+void TimesRecorder::add_notebook_line(std::string_view text) {
+  if (text.starts_with("\"outputs\":") || text.starts_with("\"source\":"))
+    is_in_outputs_ = text[1] == 'o';
+  else if (is_in_outputs_ && text.starts_with('"'))
+    for (const std::string& line :
+         lines_of_string(text.starts_with("\"text\": \"") ? text.substr(8) : text))
+      add_text(line + ' ');
+}
+
+/// Joins the lines of an object in an indented JSON array. Returns false for any other line.
+bool TimesRecorder::add_to_object(std::string_view text) {
+  if (text.starts_with('{') || object_.size() > kMaxLineBytes) {
+    object_.clear();
+    object_depth_ = 0;
+  }
+  if (object_depth_ == 0 && text != "{ ") return false;
+  object_ += text;
+  if (text.ends_with("{ ")) ++object_depth_;
+  if (text.starts_with('}') && --object_depth_ == 0) add_text(object_);
+  return true;
+}
+
+void TimesRecorder::reset_scanned(std::string_view text) {
+  scanned_.fields.clear();
+  scanned_ = {.fields = std::move(scanned_.fields), .text = text, .line = line_};
+  if (!scanner_.is_full()) return;
+  close_record();
+  scanner_ = {};
+}
+
+void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
+  while (const std::optional<BarDrawing> bar = parse_bar(text)) {
+    reset_scanned(text.substr(0, text.size() - bar->rest.size()));
+    add_bar(*bar, is_nested_bar);
+    text = bar->rest;
+  }
+  // A bar that could not be parsed is broken, or counts bytes.
+  if (text.size() < 2 || text.find("%|") != std::string_view::npos) return;
+  reset_scanned(text);
+  const bool is_row = table_.read_row(text, scanner_, scanned_);
+  if (!is_row) scanner_.scan(text, scanned_);
+  if (!scanned_.has_loss) times_.ending.add(text, line_);
+  note_peaks();
+  if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
+    times_.steps_per_epoch = steps->value;
+  // The size of the evaluation set may follow under the same name.
+  if (const LogField* samples = scanned_.find(FieldRole::kSamplesPerEpoch))
+    times_.samples_per_epoch = std::max(times_.samples_per_epoch, samples->value);
+  const std::vector<LogField>& fields = scanned_.fields;
+  split_epoch_and_batch();
+  RecordPlace place = place_of_scanned();
+  if (is_row) {
+    place.shape = 0;
+    return open_record(place, table_.has_metric_column() ? fields.back().meaning->id : 0);
+  }
+  if (continues_record()) return open_.fields.push_back(fields.back());
+  close_record();
+  if (!place.counter && (line_ == 1 || fields.size() <= 1)) table_.offer_header(text);
+  if (SeriesBuilder* const bar = scanned_.has_loss ? builder_of(latest_bar_) : nullptr)
+    bar->series().shows_training = true;
+  if (place.counter) {
+    // The counter and the next name identify a print statement, whose later fields may come and go.
+    const std::size_t next = std::min(*place.counter + 1, fields.size() - 1);
+    const FieldMeaning& counter = *fields[*place.counter].meaning;
+    return open_record(
+        place, mixed_key(static_cast<std::uint64_t>(counter.role), fields[next].meaning->id));
+  }
+  if (const LogField* epoch = scanned_.find(FieldRole::kEpoch);
+      epoch != nullptr && epoch->resolution == 1 &&
+      std::exchange(heading_epoch_, epoch->value) != epoch->value)
+    ++headings_;
+  const LogField* named = scanned_.find(scanned_.has_loss ? FieldRole::kLoss : FieldRole::kSpeed);
+  if (named == nullptr) named = scanned_.find(FieldRole::kEpochTime);
+  if (named == nullptr && is_stamped_list(scanned_)) {
+    scanned_.has_loss = true;
+    return open_record({.shape = place.shape}, place.shape);
+  }
+  if (named != nullptr)
+    open_record({.shape = place.shape}, named->meaning->id);
+  else
+    note_pause(scanned_.mentions);
+}
+
+void TimesRecorder::add_bar(const BarDrawing& bar, bool is_nested) {
+  const double speed = bar.seconds_per_step > 0 ? bar.seconds_per_step : NAN;
+  const bool counts_samples =
+      bar.unit != "it" && is_listed(bar.unit, "sample* img* image* example*");
+  scanned_.is_bar = true;
+  scanned_.add({&scanner_.meaning(counts_samples ? "samples seen" : "progress bar"),
+                static_cast<double>(bar.step), 1, static_cast<double>(bar.total)});
+  scanned_.add({&scanner_.meaning("elapsed", "s"), bar.elapsed, 1});
+  scanned_.add({&scanner_.meaning("", "s/it"), speed});
+  if (bar.label.ends_with(':')) scanner_.scan(bar.label, scanned_);
+  RecordPlace place{.counter = kBarCounter, .epoch = headings_};
+  // A label that begins with a fraction, such as "3/100", counts epochs.
+  const LogField* epoch = scanned_.find(FieldRole::kEpoch);
+  if (const std::size_t first = kBarSpeed + 1;
+      epoch == nullptr && first < scanned_.fields.size() && scanned_.fields[first].total > 0)
+    epoch = &scanned_.fields[first];
+  if (epoch != nullptr && is_count_field(*epoch)) place.epoch = epoch->value;
+  scanned_.has_loss |= epoch != nullptr ||
+                       (!bar.label.empty() &&
+                        has_listed_word(name_words(bar.label), "train training iteration steps"));
+  const Kind labeled = scanned_.mentions;
+  scanner_.scan(bar.postfix, scanned_);
+  scanned_.mentions = Kind::kTraining;
+  if (bar.is_of_other_work()) return note_pause(labeled);
+  // The inner one of two bars counts the batches of an epoch, or those of an evaluation.
+  if (bar.step == 0) return;
+  if (is_nested && !scanned_.has_loss) return note_pause(Kind::kEvaluation);
+  note_peaks();
+  open_record(place, mixed_key(scanned_.fields[kBarCounter].meaning->id,
+                               static_cast<std::uint64_t>(bar.total)));
+  latest_bar_ = open_key_;
+  close_record();
+}
+
+void TimesRecorder::add_scalar(std::string_view tag, double value, double step, double date) {
+  reset_scanned("");
+  const FieldMeaning& meaning = scanner_.meaning(tag);
+  // Megatron-LM writes each scalar again with the samples or tokens in place of the step.
+  if (text_after(tag, " vs ")) return;
+  if (meaning.is_of_evaluation) return note_pause(Kind::kEvaluation);
+  scanned_.add({&scanner_.meaning("step"), step, 1});
+  scanned_.add({&scanner_.meaning("time stamp"), date, date == std::floor(date) ? 1.0 : 0.0});
+  scanned_.add({&meaning, value});
+  note_peaks();
+  open_record({.counter = 0}, meaning.id);
+}
+
+/// Reads "Batch 3/200" as batch 200 of epoch 3, once the second number has proved to be the
+/// counter.
+void TimesRecorder::split_epoch_and_batch() {
+  constexpr int kRisesOfCounter = 3;
+  std::vector<LogField>& fields = scanned_.fields;
+  const std::optional<std::size_t> at = scanned_.has_loss ? counter_in(fields) : std::nullopt;
+  if (!at) return;
+  const LogField field = fields[*at];
+  const bool is_same = field.meaning->id == fraction_.id;
+  if (fraction_.rises < kRisesOfCounter) {
+    const int rises = fraction_.rises + (field.total > fraction_.total ? 1 : 0);
+    const bool continues =
+        is_same && field.value == fraction_.value && field.total >= fraction_.total;
+    fraction_ = {field.meaning->id, field.value, field.total, continues ? rises : 0};
+  } else if (is_same) {
+    fields[*at] = {field.meaning, field.total, 1};
+    fields.insert(fields.begin() + static_cast<std::ptrdiff_t>(*at) + 1,
+                  {&scanner_.meaning("epoch"), field.value, 1});
+  }
+}
+
+RecordPlace TimesRecorder::place_of_scanned() const {
+  const std::vector<LogField>& fields = scanned_.fields;
+  RecordPlace place{.counter = counter_in(fields)};
+  for (std::size_t i = place.counter.value_or(0) + 1; i < fields.size(); ++i)
+    place.shape = mixed_key(place.shape, fields[i].meaning->id);
+  if (!place.counter || fields[*place.counter].meaning->role == FieldRole::kUpdateCounter)
+    return place;
+  const LogField* epoch = scanned_.find(FieldRole::kEpoch);
+  // The epoch may precede a counter without a name: "Train: 3 [20/500]" or "[3/90][20/500]".
+  if (fields[*place.counter].meaning->name.empty())
+    for (std::size_t i = 0; i < *place.counter && epoch == nullptr; ++i)
+      if (fields[i].total > 0 || fields[i].meaning->key.ends_with("train")) epoch = &fields[i];
+  place.epoch = epoch != nullptr && epoch->value >= 0 ? std::floor(epoch->value) : headings_;
+  return place;
+}
+
+/// Returns whether the scanned line is one more field of a record that spans several lines.
+bool TimesRecorder::continues_record() const {
+  constexpr std::size_t kMaxFields = 512;
+  const std::vector<LogField>& fields = scanned_.fields;
+  if (open_.fields.empty() || open_.fields.size() > kMaxFields || !open_place_.counter ||
+      fields.empty())
+    return false;
+  const FieldMeaning& meaning = *fields.back().meaning;
+  const bool is_indented = scanned_.text.starts_with('\t') || text_after(scanned_.text, "    ");
+  if (fields.size() > (fields[0].meaning->role == FieldRole::kTimeStamp ? 2U : 1U) ||
+      fields.back().total > 0 ||
+      (!is_indented && (scanned_.mentions != Kind::kTraining || meaning.role == FieldRole::kEpoch ||
+                        meaning.role > FieldRole::kSampleCounter)))
+    return false;
+  return std::ranges::none_of(
+      open_.fields, [&](const LogField& field) { return field.meaning->id == meaning.id; });
+}
+
+void TimesRecorder::open_record(RecordPlace place, std::uint64_t key) {
+  close_record();
+  std::swap(open_, scanned_);
+  open_.text = open_text_ = open_.text;
+  open_place_ = place;
+  open_key_ = mixed_key(key, open_.has_loss ? 1 : 1 + static_cast<std::uint64_t>(open_.mentions));
+}
+
+void TimesRecorder::close_record() {
+  if (open_.fields.empty()) return;
+  SeriesBuilder* builder = builder_of(open_key_);
+  if (builder == nullptr) {
+    if (builders_.size() == kMaxSeries)
+      builders_.erase(std::ranges::min_element(builders_, {}, [](auto& entry) {
+        // The oldest of the series that have shown nothing yet makes room first.
+        const RecordSeries& series = entry.second.series();
+        const bool is_useful = series.shows_training || series.column_of(FieldRole::kSpeed);
+        return is_useful && series.counter ? series.merit() : 0;
+      }));
+    builder = &builders_.emplace_back(open_key_, SeriesBuilder()).second;
+    builder->series().is_evaluation = open_.mentions != Kind::kTraining && !open_.has_loss;
+  }
+  open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;
+  const RecordSeries& series = builder->series();
+  const std::size_t rows = series.rows.size();
+  builder->add(open_, open_place_);
+  // The lines of a traceback may mention a loss, but have no counter.
+  if (rows > 0 && series.rows.size() != rows &&
+      ((series.counter && series.shows_training) || series.has_step_timer() ||
+       series.column_of(FieldRole::kEpoch)))
+    times_.ending.recover(open_.line);
+  if (open_.mentions != Kind::kTraining)
+    for (auto& [key, other] : builders_)
+      if (key != open_key_) other.note_pause(open_.mentions);
+  open_.fields.clear();
+}
+
+SeriesBuilder* TimesRecorder::builder_of(std::uint64_t key) {
+  for (auto& [known, builder] : builders_)
+    if (known == key) return &builder;
+  return nullptr;
+}
+
+bool TimesRecorder::is_routine_line() {
+  SeriesBuilder* const builder = open_.fields.empty() ? nullptr : builder_of(open_key_);
+  return builder != nullptr && builder->series().rows.size() > 1000;
+}
+
+void TimesRecorder::note_peaks() {
+  for (const LogField& field : scanned_.fields) {
+    if (field.meaning->role != FieldRole::kMemory || scanned_.is_evaluation() || !(field.value > 0))
+      continue;
+    // At start-up, "max memory" is the GPU's capacity.
+    if (field.meaning->unit.memory_kind.empty() && text_after(field.meaning->key, "max") &&
+        !counter_in(scanned_.fields))
+      continue;
+    const auto peak = std::ranges::find_if(times_.peaks, [&](const LoggedPeak& known) {
+      return known.meaning.id == field.meaning->id &&
+             known.meaning.unit.scale == field.meaning->unit.scale;
+    });
+    if (peak != times_.peaks.end())
+      peak->value = std::max(peak->value, field.value);
+    else if (times_.peaks.size() < kMaxPeaks)
+      times_.peaks.push_back({*field.meaning, field.value});
+  }
+}
+
+void TimesRecorder::note_pause(Kind pause) {
+  if (pause == Kind::kTraining) return;
+  close_record();
+  for (auto& [key, builder] : builders_) builder.note_pause(pause);
+}
+
+void TimesRecorder::begin_run() {
+  close_record();
+  times_.peaks.clear();
+  times_.ending.recover(line_);
+  for (auto& [key, builder] : builders_) builder.series().is_of_earlier_run = true;
+}
+
+LoggedTimes TimesRecorder::finish() && {
+  close_record();
+  for (auto& [key, builder] : builders_)
+    if (!builder.series().is_of_earlier_run) times_.series.push_back(std::move(builder).finish());
+  std::ranges::stable_sort(times_.series, std::greater(), [](const RecordSeries& series) {
+    // Of two bars that both show training, the one with more steps is not that of the epochs.
+    const SeriesRow& last = series.rows.back();
+    return std::pair(series.merit(), !series.is_bar ? static_cast<double>(series.rows.size())
+                                     : series.shows_training ? last.position
+                                                             : last.value(kBarElapsed));
+  });
+  return std::move(times_);
+}
+
+}  // namespace stepcast

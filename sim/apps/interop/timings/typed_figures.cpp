@@ -1,0 +1,156 @@
+#include "sim/apps/interop/timings/typed_figures.h"
+
+#include <algorithm>
+
+#include "sim/apps/interop/timings/witnesses.h"
+#include "sim/base/messages/problem_codes.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+using Measure = MeasuredUnit::Measure;
+
+[[noreturn]] void reject_typed(std::string_view text, const std::string& rule) {
+  throw Error(ErrorKind::kInput, {{.message = "the measurement " + quoted_field(text) + " " + rule,
+                                   .code = problem_code::kBadValue,
+                                   .related = {"--measured"}}});
+}
+
+/// Removes the sign of "~1.2s", and moves the unit of "MFU 36%" or "mfu=0.36" after its number.
+std::string with_number_first(std::string value) {
+  if (value.starts_with('~') && is_ascii_digit(value[1])) return value.substr(1);
+  const std::size_t digit = value.find_first_of("0123456789");
+  if (digit == 0 || digit == std::string::npos || value.find_last_of(" =:", digit) != digit - 1)
+    return value;
+  const std::string name = value.substr(0, value.find_last_not_of(" =:", digit - 1) + 1);
+  const MeasuredUnit unit = unit_named(name);
+  return unit.has_other_words || unit.measure == Measure::kNone ? value
+                                                                : value.substr(digit) + ' ' + name;
+}
+
+/// Splits `text` at semicolons, at the commas that are not within a number, and between a size and
+/// another value.
+std::vector<std::string> typed_values(std::string text) {
+  const auto has_size = [](std::string part) {
+    std::erase_if(part, is_ascii_digit);
+    return has_listed_word(name_words(part), "g gb gib mb mib");
+  };
+  for (std::size_t i = 1; i < text.size(); ++i) {
+    const bool precedes_number = is_ascii_digit(text[i + 1]);
+    const std::size_t begin = text.rfind(';', i) + 1;
+    if (text[i] == ','
+            ? !(is_ascii_digit(text[i - 1]) && precedes_number)
+            : text[i] == ' ' && precedes_number && text.find_first_of("0123456789", begin) < i &&
+                  has_size(text.substr(begin, text.find_first_of(",;", i) - begin)) &&
+                  !(text[i - 1] == 'm' || text[i - 1] == 'h'))
+      text[i] = ';';
+  }
+  std::vector<std::string> values;
+  for (const std::string& value : split_at(text, ";"))
+    if (const std::size_t begin = value.find_first_not_of(' '); begin != std::string::npos)
+      values.push_back(
+          with_number_first(value.substr(begin, value.find_last_not_of(' ') + 1 - begin)));
+  return values;
+}
+
+std::pair<double, MeasuredUnit> typed_number(const std::string& text) {
+  const std::string padded = text + "  ";
+  std::string_view rest = padded;
+  if (const std::optional<LogField> time = take_duration(rest))
+    return {time->value, unit_named("s " + std::string(rest))};
+  double value = take_number(rest).value_or(0);
+  if (rest.starts_with(',')) reject_typed(text, "has a decimal comma; write a point");
+  if (rest.starts_with(' ')) rest.remove_prefix(1);
+  if (rest.starts_with("G ") && unit_named(rest).measure == Measure::kNone)
+    reject_typed(text, "has no complete unit; for a peak memory, write GiB or GB");
+  value *= take_multiplier(rest);
+  return {value, unit_named(rest)};
+}
+
+PossibleReading typed_speed(const std::string& text, double value, const MeasuredUnit& unit,
+                            const TimedJob& job) {
+  if (unit.span > MeasuredUnit::Span::kMicrobatch ||
+      (unit.measure == Measure::kTime && unit.scope == MeasuredUnit::Scope::kTotal))
+    reject_typed(text, "covers an unknown number of steps; give the time of one step");
+  std::vector<PossibleReading> readings;
+  for (const MeasuredUnit& possible : possible_units(unit, job))
+    readings.push_back({possible, seconds_per_step(value, possible, job)});
+  if (readings.empty())
+    reject_typed(text,
+                 "counts what the scenario does not state per step; give the step time, or for a "
+                 "capture set "
+                 "capture.tokens_per_step or capture.samples_per_step");
+  keep_physical_readings(readings, job);
+  if (readings.size() > 1 || unit.measure == Measure::kNone)
+    ask_for_reading({.message = "the measurement " + quoted_field(text) +
+                                (unit.measure == Measure::kNone ? " needs a unit:"
+                                                                : " can be read in several ways:")},
+                    readings);
+  if (!(readings[0].seconds < kMaxLoggedNumber))
+    reject_typed(text, "is out of range; check the number and its unit");
+  return {readings[0].unit, readings[0].seconds, text};
+}
+
+}  // namespace
+
+bool looks_like_figures(std::string_view text) {
+  const std::vector<std::string> values = typed_values(lower_case(text));
+  if (values.empty()) return false;
+  const std::string& first = values.front();
+  if (first == "oom") return true;
+  if (!is_ascii_digit(first[first[0] == '.' || first[0] == '-' ? 1 : 0])) return false;
+  // A name has an extension, as in "12345.out", or joins numbers, as in "2026-03-01/" and "7b_run".
+  for (std::size_t i = 1; i < first.size(); ++i) {
+    const char c = first[i], next = first[i + 1];
+    if ((c == '.' && is_ascii_letter(next)) ||
+        (c == '/' && (next == '\0' || is_ascii_digit(next))) ||
+        (c == '-' && is_ascii_digit(first[i - 1])))
+      return false;
+  }
+  const std::string unit =
+      first.substr(std::min(first.find_first_not_of("0123456789.,e-"), first.size()));
+  return unit.find_first_of("_-/") == std::string::npos || unit.find(' ') != std::string::npos ||
+         unit_named(unit).measure != Measure::kNone || unit.ends_with("/step");
+}
+
+TypedFigures typed_figures(const std::string& text, const TimedJob& job,
+                           std::span<const StatedReading> stated) {
+  TypedFigures figures;
+  TimedJob stated_job = job;
+  for (const StatedReading& reading : stated)
+    if (reading.microbatches > 0) stated_job.microbatches = reading.microbatches;
+  for (const std::string& typed : typed_values(with_plain_spaces(text))) {
+    if (lower_case(typed) == "oom") {
+      figures.out_of_memory = true;
+      continue;
+    }
+    auto [value, unit] = typed_number(typed);
+    if (value <= 0) reject_typed(typed, "must start with a positive number");
+    if (unit.has_other_words)
+      reject_typed(
+          typed,
+          "has an unknown unit; write, for example, 6.42s, 1.2it/s, \"10200 tokens/s/GPU\", "
+          "\"41% MFU\" or \"54 GiB reserved\", and join several with commas");
+    for (const StatedReading& reading : stated) {
+      const MeasuredUnit filled = filled_unit(unit, reading.unit);
+      if (reading.field.empty() &&
+          (reading.unit.measure == Measure::kNone ? !unit.times_steps()
+                                                  : reading.unit.measure == filled.measure))
+        unit = filled;
+      if (reading.counts == StatedReading::Counts::kMicrobatches)
+        unit.span = MeasuredUnit::Span::kMicrobatch;
+    }
+    if (unit.measure == Measure::kMemory)
+      figures.peaks.push_back(
+          {std::min(value * unit.scale, kMaxLoggedNumber), unit.memory_kind, quoted_field(typed)});
+    else if (figures.speed)
+      reject_typed(text, "has two speeds; give one for each run");
+    else
+      figures.speed = typed_speed(typed, value, unit, stated_job);
+  }
+  return figures;
+}
+
+}  // namespace stepcast

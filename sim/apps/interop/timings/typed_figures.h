@@ -1,0 +1,23 @@
+// Reads measurements as people type them: "6.42s", "163k tokens/s total", "1m30s, 54 GiB reserved".
+#pragma once
+
+#include <optional>
+
+#include "sim/apps/interop/timings/peak_reading.h"
+
+namespace stepcast {
+
+struct TypedFigures {
+  std::optional<PossibleReading> speed = {};  ///< its `field` is the typed text
+  std::vector<PeakReading> peaks = {};
+  bool out_of_memory = false;
+};
+
+/// Returns whether `text` is "oom" or starts like a number, and is not plainly a file name.
+bool looks_like_figures(std::string_view text);
+
+/// Throws Error(kInput) for a value that cannot be read, or that has several possible readings.
+TypedFigures typed_figures(const std::string& text, const TimedJob& job,
+                           std::span<const StatedReading> stated);
+
+}  // namespace stepcast

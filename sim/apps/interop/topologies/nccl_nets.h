@@ -1,0 +1,30 @@
+// Selects the NICs in NCCL's XML that a topology uses, and computes their bandwidth.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/apps/interop/topologies/bounded_xml.h"
+#include "sim/apps/interop/topologies/node_sketch.h"
+
+namespace stepcast {
+
+/// A NIC: one distinct <net> element of NCCL's topology XML.
+struct NcclNet {
+  std::string name;
+  BytesPerSec port;  ///< port bandwidth; zero if unknown
+  /// Identifies the physical card by its host and PCI bus. Empty if the NIC is not a PCI device.
+  std::string card;
+  pugi::xml_node pci;      ///< the NIC's <pci> element; null if there is none
+  bool lacks_gdr = false;  ///< whether GPUDirect RDMA is off for this NIC (gdr="0")
+};
+
+/// Returns the NICs that the topology uses. Virtual functions of a listed physical NIC are dropped.
+/// So are NICs slower than the fastest, because they often serve storage and NCCL uses the fastest
+/// NICs. A NIC's bandwidth is limited by its port and by its share of the card's PCIe slot, and all
+/// NICs are given the lowest such bandwidth. Adds notes and warnings about these choices to
+/// `sketch`.
+std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& xml,
+                                   NodeSketch& sketch, Problems& problems);
+
+}  // namespace stepcast

@@ -1,0 +1,113 @@
+#include "sim/apps/judge/diagnosis/diagnosis.h"
+
+#include <algorithm>
+
+#include "sim/base/plain_text.h"
+
+namespace stepcast {
+namespace {
+
+std::vector<Cause> find_causes(const TracedRun& run, Hardware* hardware, Seconds step_time) {
+  const RankExcess excess = find_slow_ranks(run);
+  const std::vector<Micros> expected = expected_transfers(run, hardware);
+  std::vector<Cause> causes = {excess.cause,
+                               slow_collectives(run, expected, hardware),
+                               data_loading(run),
+                               launch_bound(run),
+                               host_stalls(run, excess),
+                               host_synchronization(run),
+                               unexplained_gaps(run),
+                               untraced_ranks(run),
+                               unjudged_communication(run, expected, hardware)};
+  if (hardware != nullptr && hardware->has_device_of(run.traces.front()))
+    causes.push_back(slow_gemms(run, *hardware));
+  std::erase_if(causes,
+                [&](const Cause& cause) { return cause.cost <= step_time * kLeastCauseShare; });
+  // Sort by decreasing cost. A cost that is only an upper bound is halved for sorting, because the
+  // true cost is somewhere between zero and that bound.
+  std::ranges::stable_sort(causes, std::greater(), [](const Cause& cause) {
+    return cause.is_upper_bound ? cause.cost / 2.0 : cause.cost;
+  });
+  return causes;
+}
+
+void add_prediction(const Prediction& prediction, Diagnosis& diagnosis) {
+  const std::int64_t ranks = std::ssize(prediction.job.ranks), rank = diagnosis.measured.rank;
+  if (rank >= ranks)
+    throw Error(ErrorKind::kUsage, "the trace is of rank " + std::to_string(rank) +
+                                       ", but the scenario has only " + counted(ranks, "rank") +
+                                       "; give the scenario of the traced run");
+  if (diagnosis.world_size > 0 && diagnosis.world_size != ranks)
+    diagnosis.warnings.push_back(warning_note(
+        "other_rank_count",
+        "the traced run has " + counted(diagnosis.world_size, "rank") + ", but the scenario has " +
+            std::to_string(ranks) + ", so the prediction is of another run",
+        {{"traced_ranks", std::to_string(diagnosis.world_size)},
+         {"ranks", std::to_string(ranks)}}));
+  if (!prediction.report.warning.empty())
+    diagnosis.warnings.push_back(warning_note("prediction_limits", prediction.report.warning));
+  diagnosis.predicted = predicted_split(prediction, rank);
+  Published measured;
+  measured.step_time = diagnosis.measured.step_time;
+  diagnosis.verdict = verdict_of(measured, prediction.report);
+}
+
+void warn_of_hardware(const RankTimeline& trace, const Hardware& hardware, Diagnosis& diagnosis) {
+  if (!hardware.has_device_of(trace))
+    diagnosis.warnings.push_back(
+        warning_note("other_device",
+                     "the trace is of " + (diagnosis.device.empty() ? "a GPU" : diagnosis.device) +
+                         ", which is not the only device of " + hardware.name() + " (" +
+                         hardware.device().name + "), so GEMMs are not judged",
+                     {{"device", diagnosis.device}}));
+  else if (trace.kernels.empty())
+    diagnosis.warnings.push_back(warning_note(
+        "no_gemm_shapes",
+        "GEMMs are not judged, because the trace has no aten::mm with shapes; profile with "
+        "record_shapes=True"));
+  const bool has_unnamed_groups = std::ranges::any_of(trace.collectives, [](const auto& what) {
+    return what.group.empty() && !what.ranks.empty();
+  });
+  if (has_unnamed_groups && trace.process.groups.empty())
+    diagnosis.warnings.push_back(warning_note(
+        "no_process_groups",
+        "the trace names no process groups, so every collective is taken to be among all ranks"));
+}
+
+}  // namespace
+
+const RankTimeline& trace_of_rank(const TracedRun& run, std::int64_t rank) {
+  std::vector<std::int64_t> traced;
+  for (const RankTimeline& trace : run.traces) {
+    if (rank < 0 || trace.process.rank == rank) return trace;
+    traced.push_back(trace.process.rank);
+  }
+  throw Error(ErrorKind::kUsage, "--rank " + std::to_string(rank) +
+                                     " has no trace; the traces are of " + ranks_text(traced));
+}
+
+Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options) {
+  const RankTimeline& shown = trace_of_rank(run, options.rank);
+  Diagnosis diagnosis;
+  diagnosis.device = shown.on_cpu ? "CPU" : shown.process.device;
+  diagnosis.world_size = std::max<std::int64_t>(shown.process.world_size, 0);
+  diagnosis.steps = run.all_steps(shown);
+  diagnosis.measured = measured_split(run, shown);
+  for (const RankTimeline& trace : run.traces)
+    diagnosis.ranks.push_back(measured_split(run, trace));
+  diagnosis.warnings = run.warnings;
+  if (shown.on_cpu && !shown.process.device.empty())
+    diagnosis.warnings.push_back(
+        warning_note("no_gpu_kernels",
+                     "the host has a " + shown.process.device +
+                         ", but the trace has no GPU kernels, so it is read as training "
+                         "on the CPU; for a GPU, profile with ProfilerActivity.CUDA",
+                     {{"device", shown.process.device}}));
+  if (options.prediction != nullptr) add_prediction(*options.prediction, diagnosis);
+  if (options.hardware != nullptr) warn_of_hardware(shown, *options.hardware, diagnosis);
+  diagnosis.parts = compare_parts(diagnosis.measured, diagnosis.predicted.value_or(StepSplit{}));
+  diagnosis.causes = find_causes(run, options.hardware, diagnosis.measured.step_time);
+  return diagnosis;
+}
+
+}  // namespace stepcast

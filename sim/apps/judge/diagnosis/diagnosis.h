@@ -1,0 +1,52 @@
+// Explains a real training step from its profiler traces: where the time goes, how that differs
+// from the prediction, and what each cause costs. tools/manual/diagnose.md describes the method.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/apps/judge/diagnosis/causes.h"
+#include "sim/apps/judge/diagnosis/step_split.h"
+#include "sim/base/messages/note.h"
+#include "sim/report/verdict.h"
+
+namespace stepcast {
+
+/// A cause of lost time is not reported if it costs less than this fraction of the step time.
+inline constexpr double kLeastCauseShare = 0.01;
+
+struct Diagnosis {
+  std::string device;           ///< empty if the trace does not name it
+  std::int64_t world_size = 0;  ///< 0 if the trace does not state it
+  double steps = 0;
+  StepSplit measured;  ///< the step-time breakdown of the rank that DiagnoseOptions::rank selects
+  std::vector<StepSplit> ranks;  ///< the step-time breakdown of each traced rank
+  /// The breakdown of the simulated step, which lacks the correction from measured runs.
+  std::optional<StepSplit> predicted;
+  /// The measured step against the predicted one and its interval. It is set with `predicted`.
+  std::optional<Verdict> verdict;
+  /// The components of the step, by decreasing difference from the prediction. Without a
+  /// prediction, they are ordered by decreasing measured time.
+  std::vector<SplitPart> parts;
+  std::vector<Cause> causes;  ///< the most costly one first
+  std::vector<Note> warnings;
+};
+
+struct DiagnoseOptions {
+  std::int64_t rank = -1;  ///< the rank whose step is broken down; -1: the lowest traced rank
+  /// The cluster model that provides expected times. If it is null, GEMMs and most collectives
+  /// cannot be checked for slowness.
+  Hardware* hardware = nullptr;
+  const Prediction* prediction = nullptr;
+};
+
+/// Returns the trace of `rank`, or the first trace if `rank` is -1. Throws Error(kUsage) if the
+/// rank has no trace.
+const RankTimeline& trace_of_rank(const TracedRun& run, std::int64_t rank);
+
+/// Breaks down the traced step, and finds the causes of lost time. Throws Error(kUsage) if
+/// `options.rank` has no trace, or does not exist in the prediction.
+Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options = {});
+
+}  // namespace stepcast

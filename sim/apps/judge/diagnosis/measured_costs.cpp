@@ -1,0 +1,172 @@
+#include "sim/apps/judge/diagnosis/measured_costs.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "sim/apps/judge/diagnosis/causes.h"
+#include "sim/apps/judge/diagnosis/step_split.h"
+#include "sim/base/numerics/statistics.h"
+
+namespace stepcast {
+namespace {
+
+/// For a normal distribution, the standard deviation divided by the median absolute deviation.
+constexpr double kSigmasPerDeviation = 1.4826;
+constexpr double kLeastPointSigma = 0.02;
+/// The valid range of a software stack's efficiency factors, such as gemm_efficiency.
+constexpr double kLeastEfficiency = 0.01, kMaxEfficiency = 2;
+
+MeasuredKernel point_of(const Kernel& kernel, std::vector<double> times) {
+  const double middle = median(times);
+  for (double& time : times) time = std::abs(time - middle);
+  const double sigma =
+      std::clamp(kSigmasPerDeviation * median(times) / middle, kLeastPointSigma, 1.0);
+  return {.kernel = kernel,
+          .time = from_micros(middle),
+          .relative_sigma = std::round(sigma * 1e4) / 1e4};
+}
+
+Seconds time_in(const StepSplit& split, std::initializer_list<KernelClass> classes) {
+  Seconds sum;
+  for (const KernelClass one : classes) sum += split.by_class[static_cast<std::size_t>(one)];
+  return sum;
+}
+
+/// Returns the CPU's time to launch the ops of one step.
+Seconds launch_time(const Program& program, const CostModel& costs) {
+  Seconds sum;
+  for (const Call& call : program.calls)
+    for (const Op& op : program.blocks[call.block].ops) {
+      if (op.captured) continue;
+      if (const auto* compute = std::get_if<Compute>(&op.what))
+        sum += costs.issue_compute(compute->kernel);
+      else if (const auto* work = std::get_if<HostWork>(&op.what);
+               work && work->what == HostTask::kLaunch)
+        sum += costs.issue_compute({.kind = KernelKind::kCopy}) * static_cast<double>(work->times);
+      else if (std::holds_alternative<Collective>(op.what))
+        sum += costs.issue_collective();
+      else if (std::holds_alternative<Send>(op.what) || std::holds_alternative<Recv>(op.what))
+        sum += costs.issue_p2p();
+    }
+  return sum;
+}
+
+class StackOverrides {
+ public:
+  /// Overrides the stack's efficiency factor `key`. Its current value, `efficiency`, is scaled so
+  /// that the predicted time matches the measured time.
+  void scale_efficiency(const char* key, double efficiency, Seconds predicted, Seconds measured) {
+    if (predicted <= Seconds(0) || measured <= Seconds(0)) return;
+    const double scaled = efficiency * (predicted / measured);
+    if (scaled < kLeastEfficiency || scaled > kMaxEfficiency)
+      throw Error(ErrorKind::kInput,
+                  std::string("the stack's ") + key + " would be " + number_text(scaled, 3) +
+                      ", outside of 0.01 to 2: the trace has " + to_text(measured) +
+                      " where the prediction has " + to_text(predicted) +
+                      "; give the scenario of the traced run");
+    set(key, number_text(scaled, 4));
+  }
+  void set_time(const char* key, Seconds time) {
+    set(key, number_text(time.value() * 1e6, 4) + " us");
+  }
+
+  std::vector<std::string> changes = {std::string("stack.source=") + kDiagnosedCostsMark,
+                                      "stack.collective_sms=0", "stack.collective_memory_share=0"};
+
+ private:
+  void set(const char* key, const std::string& value) {
+    changes.push_back(std::string("stack.") + key + "=" + value);
+  }
+};
+
+void add_network(const TracedRun& run, const Scenario& scenario, StackOverrides& overrides) {
+  Hardware hardware(scenario);
+  const std::vector<Micros> times = expected_transfers(run, &hardware);
+  Micros expected = 0, measured = 0;
+  for (std::size_t m = 0; m < times.size(); ++m) {
+    const TracedCollective& what = run.collective(run.meetings[m]);
+    if (times[m] < 0 || what.operation == "sendrecv" || !hardware.spans_nodes(what.ranks)) continue;
+    expected += times[m];
+    measured += run.meetings[m].transfer();
+  }
+  overrides.scale_efficiency("network_efficiency", scenario.stack.network_efficiency,
+                             from_micros(expected), from_micros(measured));
+}
+
+void add_host(const TracedRun& run, const RankTimeline& trace, const Scenario& scenario,
+              const Prediction& prediction, StackOverrides& overrides) {
+  const Job& job = prediction.job;
+  const StackProfile& stack = scenario.stack;
+  const Program& program =
+      job.programs[job.ranks[static_cast<std::size_t>(trace.process.rank)].program];
+  const Seconds launching = launch_time(program, cost_models(scenario)[program.device]);
+  if (launching > Seconds(0)) {
+    const double factor = from_micros(trace.launching / run.steps(trace)) / launching;
+    overrides.set_time("issue_forward", stack.issue_forward * factor);
+    overrides.set_time("issue_backward", stack.issue_backward * factor);
+    overrides.set_time("issue_linear", stack.issue_linear * factor);
+    overrides.set_time("issue_update", stack.issue_update * factor);
+    overrides.set_time("issue_expert", stack.issue_expert * factor);
+    overrides.set_time("issue_routing", stack.issue_routing * factor);
+    overrides.set_time("issue_collective", stack.issue_collective * factor);
+    overrides.set_time("issue_p2p", stack.issue_p2p * factor);
+  }
+  overrides.set_time("per_microbatch", Seconds(0));
+  overrides.set_time("per_step",
+                     from_micros(total_of(host_time(run, trace, HostActivity::kStall))));
+}
+
+}  // namespace
+
+std::vector<MeasuredKernel> measured_points(const TracedRun& run) {
+  std::map<std::tuple<std::string_view, KernelDims, Dtype, bool>, OperatorSamples> all;
+  for (const RankTimeline& trace : run.traces)
+    for (const auto& [kernel, times] : trace.kernels) {
+      OperatorSamples& timed =
+          all[{info(kernel.kind).name, kernel.dims, kernel.dtype, kernel.causal}];
+      timed.kernel = kernel;
+      timed.times.insert(timed.times.end(), times.begin(), times.end());
+    }
+  std::vector<MeasuredKernel> points;
+  for (const auto& [key, timed] : all)
+    if (!timed.times.empty()) points.push_back(point_of(timed.kernel, timed.times));
+  return points;
+}
+
+DeviceProfile with_points(DeviceProfile profile, const std::vector<MeasuredKernel>& points) {
+  for (MeasuredKernel point : points)
+    if (point.kernel.kind == KernelKind::kGemmWgrad) {
+      std::swap(point.kernel.dims[0], point.kernel.dims[1]);
+      profile.points.set(point);
+    }
+  for (const MeasuredKernel& point : points) profile.points.set(point);
+  return profile;
+}
+
+std::vector<std::string> measured_stack_costs(const TracedRun& run, const RankTimeline& trace,
+                                              const Scenario& scenario) {
+  using enum KernelClass;
+  // Predict without the slowdown that concurrent collectives cause in kernels. The traced kernel
+  // times already include that slowdown, so it becomes part of the fitted efficiencies.
+  Scenario undisturbed = scenario;
+  undisturbed.stack.collective_sms = undisturbed.stack.collective_memory_share = 0;
+  const Prediction prediction = predict(undisturbed);
+  const StepSplit predicted = predicted_split(prediction, trace.process.rank);
+  const StepSplit measured = measured_split(run, trace);
+  const StackProfile& stack = scenario.stack;
+  StackOverrides overrides;
+  const auto scale = [&](const char* key, double efficiency,
+                         std::initializer_list<KernelClass> of) {
+    overrides.scale_efficiency(key, efficiency, time_in(predicted, of), time_in(measured, of));
+  };
+  scale("gemm_efficiency", stack.gemm_efficiency, {kGemm, kConvolution});
+  scale("attention_efficiency", stack.attention_efficiency, {kAttention});
+  scale("memory_efficiency", stack.memory_efficiency, {kNorm, kOptimizer, kOther});
+  add_network(run, scenario, overrides);
+
+  if (trace.has_launches || trace.on_cpu) add_host(run, trace, scenario, prediction, overrides);
+  return std::move(overrides.changes);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,39 @@
+// Joins all that stepcast says about a measured run: the verdict, the run over time and the likely
+// causes.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "sim/apps/judge/verdict/acceptance.h"
+#include "sim/apps/judge/verdict/causes/ranking.h"
+#include "sim/apps/judge/verdict/history/run_history.h"
+
+namespace stepcast {
+
+struct Assessment {
+  const MeasuredRun* run = nullptr;
+  Verdict verdict = {};
+  RunHistory history = {};
+  std::optional<CauseRanking> causes = {};
+  /// The verdict on the pace that the run sustains, if the median step in `verdict` hides that
+  /// pace: the steps after a lasting slowdown, or the mean step of a run with many stalls.
+  std::optional<Verdict> sustained = {};
+  std::string failure = {};  ///< why the run fails the Acceptance, or empty
+
+  const Verdict& decisive_verdict() const { return sustained ? *sustained : verdict; }
+};
+
+/// Returns the assessments of `all`, which must outlive them, without causes. The run that needs
+/// the most attention comes first: a run of the job before others, then one outside its interval,
+/// then the slowest.
+std::vector<Assessment> assessments_of(const MeasuredRuns& all, const Acceptance& acceptance = {});
+
+/// Like assessments_of(), but ranks the causes of the first run if it is far from its prediction,
+/// fails `acceptance`, slows down or has findings. The other runs serve as evidence.
+std::vector<Assessment> assess(const MeasuredRuns& all, const Acceptance& acceptance,
+                               const Library& library,
+                               const std::function<void(const std::string& work)>& on_work = {});
+
+}  // namespace stepcast

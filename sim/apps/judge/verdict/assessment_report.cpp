@@ -1,0 +1,281 @@
+#include "sim/apps/judge/verdict/assessment_report.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "sim/apps/judge/verdict/causes/ranking_report.h"
+#include "sim/apps/judge/verdict/history/history_report.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/report/answer_parts.h"
+#include "sim/report/report_document.h"
+#include "sim/report/step_answer.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+/// Describes the steps that count, and those that were left out: "median of 90 steps, without 10 of
+/// warm-up".
+std::string counted_steps_text(const MeasuredRun& run) {
+  using enum StepInterval::Kind;
+  const Published& measured = run.scenario.published;
+  if (measured.steps == 0) return "";
+  std::string without;
+  for (const auto& [kind, name] : {std::pair(kWarmUp, "warm-up"),
+                                   {kEvaluation, "evaluations"},
+                                   {kCheckpoint, "checkpoints"},
+                                   {kRestart, "restarts"}})
+    if (std::ranges::count(run.times.intervals, kind, &StepInterval::kind) > 0)
+      without += (without.empty() ? ", without " : ", ") + std::string(name);
+  return "median of " + counted(measured.steps, "step") + without;
+}
+
+void add_reading_lines(Document& document, const MeasuredRun& run) {
+  const Published& measured = run.scenario.published;
+  const RunTimes& times = run.times;
+  const std::string steps = counted_steps_text(run);
+  const std::string how =
+      times.reading + (times.reading.empty() || steps.empty() ? "" : "; ") + steps;
+  const std::string source = measured.is_typed         ? "the measured figures of " + run.name
+                             : measured.source.empty() ? run.name
+                                                       : measured.source;
+  // The reading of a typed value quotes that value.
+  const bool is_quoted = times.intervals.empty() && times.example.empty() && !times.reading.empty();
+  document.line("read", is_quoted ? how : source + (how.empty() ? "" : ": " + how));
+  if (!times.example.empty())
+    document.optional(Need::kHigh)
+        .line(times.example_line > 0 ? "line " + std::to_string(times.example_line) : "",
+              times.example);
+  if (document.shows(Detail::kVerbose) && measured.step_time_p90 > Seconds(0))
+    document.line("spread",
+                  "80 % of the logged steps take " +
+                      unit_of_step(measured.step_time)
+                          .range(measured.step_time_p10.value(), measured.step_time_p90.value()));
+}
+
+/// Fits a comparison on one line, below a headline that has its ratio. `kind` describes the
+/// measured value.
+std::string interval_line(const JudgedValue& value, const ShownUnit& unit, std::string_view kind) {
+  return std::string(value.outcome() == Outcome::kInside ? "inside" : "outside") +
+         " the 90 % interval of " + unit.range(value.low, value.high) + ": " +
+         unit.number(value.measured) + " " + std::string(kind) + ", " +
+         unit.number(value.predicted) + " predicted";
+}
+
+std::string memory_line(const Verdict& verdict) {
+  if (verdict.out_of_memory || !has_comparable_memory(verdict)) return memory_verdict_text(verdict);
+  const MemoryKind kind = verdict.memory_kind;
+  const bool is_of_allocator = kind == MemoryKind::kAllocated || kind == MemoryKind::kReserved;
+  return interval_line(
+      *verdict.memory, unit_of_size(Bytes(std::llround(verdict.memory->predicted))),
+      is_of_allocator ? kMemoryKindNames[static_cast<std::size_t>(kind)] : "measured");
+}
+
+/// Returns a sentence that says why the verdict is not that on the median step, or "".
+std::string sustained_text(const Assessment& assessment) {
+  if (!assessment.sustained) return "";
+  return assessment.history.slows_down() ? slowdown_text(assessment.history)
+                                         : "That is the mean, with stalls and slow phases.";
+}
+
+/// Returns the first failure among `all` as a sentence, or "".
+std::string first_failure_text(std::span<const Assessment> all) {
+  for (const Assessment& one : all)
+    if (!one.failure.empty()) return one.run->name + " fails the check: " + one.failure + ".";
+  return "";
+}
+
+void add_verdict_title(Document& document, std::span<const Assessment> all) {
+  const Verdict& verdict = all.front().decisive_verdict();
+  // A tolerance or another run can fail a check that the interval of this run would pass.
+  const std::string failure = verdict.is_inside() ? first_failure_text(all) : "";
+  document.title(failure.empty() ? verdict_headline(verdict) : failure);
+  document.subtitle(sustained_text(all.front()));
+}
+
+void add_verdict_lines(Document& document, const Assessment& assessment) {
+  const Verdict& verdict = assessment.verdict;
+  const MeasuredRun& run = *assessment.run;
+  if (verdict.time)
+    document.line(
+        assessment.sustained ? "median step" : "step time",
+        interval_line(*verdict.time, unit_of_step(Seconds(verdict.time->predicted)), "measured"));
+  if (verdict.memory)
+    document.line("memory", memory_line(verdict));
+  else if (run.report.facts->has_memory)
+    document.optional(Need::kMedium)
+        .line("memory", "not measured; predicted " + memory_summary(run.report));
+  if (verdict.time && !verdict.out_of_memory && run.report.fit == Fit::kDoesNotFit)
+    document.line("warning",
+                  "the job ran although it is predicted not to fit, so its scenario may lack a "
+                  "setting that saves memory");
+  if (const auto stored = std::ssize(run.scenario.software.measured_runs); stored > 0)
+    document.line("baseline", "the prediction includes " + counted(stored, "run") +
+                                  " that its stack has stored");
+}
+
+void add_judged_job(Document& document, const Assessment& assessment) {
+  const MeasuredRun& run = *assessment.run;
+  const Scenario& scenario = run.scenario;
+  const StepFacts& facts = *run.report.facts;
+  document.line("job",
+                facts.model + " on " + gpus_label(scenario.topology, scenario.num_gpus) + ", " +
+                    job_summary(scenario, facts),
+                ", ");
+  document.optional(Need::kHigh).line("plan", facts.plan_summary, ", ");
+  const Seconds time(assessment.decisive_verdict().time.value_or(JudgedValue()).measured);
+  if (time == Seconds(0) || facts.tokens == 0) return;
+  const double mfu = run.report.causal_mfu() * (run.report.step_time / time);
+  document.optional(Need::kLow)
+      .line("measured speed", count_text(facts.tokens / time.value()) + " " + facts.unit + "/s" +
+                                  (mfu > 0 ? printed(", MFU %.0f %%", 100 * mfu) : ""));
+}
+
+/// Returns a line for each run, or at Detail::kUsual for the first few and a count of the rest.
+LabeledLines listed_verdicts(std::span<const Assessment> runs, const char* label, Detail detail) {
+  const std::size_t listed = detail == Detail::kUsual && runs.size() > 2 ? 1 : runs.size();
+  LabeledLines lines;
+  for (const Assessment& one : runs.first(listed))
+    lines.emplace_back(lines.empty() ? label : "", run_verdict_text(one));
+  const std::span rest = runs.subspan(listed);
+  const auto outside = std::ranges::count_if(
+      rest, [](const Assessment& one) { return !one.decisive_verdict().is_inside(); });
+  if (!rest.empty())
+    lines.emplace_back("", counted(std::ssize(rest), "more run") + ", of which " +
+                               (outside == 0 ? "none" : std::to_string(outside)) +
+                               " outside the interval; --verbose lists them");
+  return lines;
+}
+
+Document prediction_after_verdicts(const Scenario& scenario, const Report& report,
+                                   std::span<const Assessment> all, Detail detail,
+                                   const LabeledLines& more) {
+  Document document(detail);
+  for (const std::string& sentence : verdict_sentences(all, detail)) document.title(sentence);
+  if (!all.empty()) document.gap();
+  add_step_answer(document, scenario, report, more);
+  add_step_details(document, scenario, report);
+  return document;
+}
+
+void write_reading(JsonWriter& json, const MeasuredRun& run) {
+  const Published& measured = run.scenario.published;
+  json.key("read");
+  json.begin_object();
+  json.member("source", measured.source);
+  if (!run.times.reading.empty()) json.member("as", run.times.reading);
+  if (run.times.example_line > 0) json.member("line", run.times.example_line);
+  if (!run.times.example.empty()) json.member("text", run.times.example);
+  if (measured.steps > 0) json.member("steps", measured.steps);
+  if (measured.step_time_p90 > Seconds(0)) {
+    json.member("step_time_p10_s", measured.step_time_p10.value());
+    json.member("step_time_p90_s", measured.step_time_p90.value());
+  }
+  json.end_object();
+}
+
+}  // namespace
+
+std::string run_verdict_text(const Assessment& assessment) {
+  const Verdict& verdict = assessment.decisive_verdict();
+  const char* const pace =
+      assessment.history.slows_down() ? ", after its slowdown" : ", with its stalls";
+  std::string text = assessment.run->name + (assessment.sustained ? pace : "") + ": " +
+                     (verdict.time ? time_verdict_text(*verdict.time) : "");
+  if (verdict.memory && (!verdict.time || verdict.memory_outcome() != Outcome::kInside))
+    text += (verdict.time ? ". Memory: " : "") + memory_verdict_text(verdict);
+  return text;
+}
+
+Document verdict_document(std::span<const Assessment> all, Detail detail,
+                          const LabeledLines& more) {
+  const Assessment& first = all.front();
+  const MeasuredRun& run = *first.run;
+  Document document(detail);
+  add_verdict_title(document, all);
+  document.gap();
+  add_verdict_lines(document, first);
+  document.figure("steps");
+  add_history_lines(document, run, first.history);
+  add_reading_lines(document, run);
+  add_judged_job(document, first);
+  for (const auto& [label, text] : listed_verdicts(all.subspan(1), "other runs", detail))
+    document.optional(Need::kHigh).line(label, text);
+  for (const auto& [label, text] : more) document.optional(Need::kMedium).line(label, text);
+  std::vector<std::string> warnings = run.report.limits;
+  for (const Problem& caveat : run.report.facts->doubts) warnings.push_back(caveat.text());
+  add_warnings(document, warnings);
+  if (!first.causes) return document;
+  document.gap();
+  document.page_heading("Likely causes");
+  add_causes(document, *first.causes);
+  return document;
+}
+
+Document judged_step_document(const Scenario& scenario, const Report& report,
+                              std::span<const Assessment> all, Detail detail, LabeledLines more) {
+  if (!is_about_run(all)) return prediction_after_verdicts(scenario, report, all, detail, more);
+  const Assessment& first = all.front();
+  const bool is_corrected = report.expected_step_time != first.run->report.expected_step_time;
+  // A prediction that has learned from a faulty run is of little use until the fault is found.
+  if (is_corrected && (!first.causes || detail != Detail::kUsual))
+    more.emplace(more.begin(), "corrected",
+                 expected_step_text(report) + ", after learning from your runs");
+  Document document = verdict_document(all, detail, more);
+  document.input_warnings(scenario.input_warnings);
+  if (!first.causes && !first.history.projection) add_run_line(document, scenario, report);
+  if (document.shows(Detail::kPage)) {
+    document.heading("Where the predicted time goes");
+    document.figure("answer");
+  } else if (!first.causes) {
+    document.gap();
+    std::vector<Share> shares = report.compute;
+    shares.insert(shares.end(), report.idle.begin(), report.idle.end());
+    add_share_bars(document, std::move(shares));
+  }
+  // The details must not compare the run once more, with a prediction that it has corrected.
+  Scenario unmeasured = scenario;
+  unmeasured.published = {};
+  add_step_details(document, unmeasured, report);
+  return document;
+}
+
+std::vector<std::string> verdict_sentences(std::span<const Assessment> all, Detail detail) {
+  std::vector<std::string> sentences;
+  for (const auto& [label, text] : listed_verdicts(all, "", detail))
+    sentences.push_back(text + ".");
+  if (!all.empty() && all.front().causes)
+    sentences.insert(sentences.begin() + 1,
+                     "Likely cause: " + causes_summary(*all.front().causes) + ".");
+  return sentences;
+}
+
+void write_assessments(JsonWriter& json, std::span<const Assessment> all) {
+  if (all.empty()) return;
+  json.key("verdicts");
+  json.begin_array();
+  for (const Assessment& one : all) {
+    json.begin_object();
+    json.member("name", one.run->name);
+    json.member("is_of_job", one.run->is_of_job);
+    json.member("inside", one.decisive_verdict().is_inside());
+    if (!one.failure.empty()) json.member("failure", one.failure);
+    write_verdict_figures(json, one.verdict);
+    if (one.sustained) {
+      json.key("sustained");
+      json.begin_object();
+      write_verdict_figures(json, {.time = one.sustained->time});
+      json.end_object();
+    }
+    write_reading(json, *one.run);
+    write_history(json, one.history);
+    if (one.causes) write_causes(json, *one.causes);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace stepcast

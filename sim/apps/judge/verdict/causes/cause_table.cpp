@@ -1,0 +1,96 @@
+#include "sim/apps/judge/verdict/causes/cause_table.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "sim/apps/judge/verdict/causes/cause_groups.h"
+#include "sim/apps/judge/verdict/causes/fault_changes.h"
+
+namespace stepcast {
+namespace faults {
+namespace {
+
+std::vector<CauseKind> prediction_causes(const Scenario& scenario, const Report& report,
+                                         bool is_outside) {
+  // About a third of the runs that people check are assumed to have no fault. Large errors are
+  // assumed to be twice as frequent where no measured run is near.
+  constexpr double kFaultless = 35;
+  const double prior = kFaultless * (report.evidence.has_near_run() ? 1 : 2);
+  const bool is_live = !scenario.stack.kernel_library.empty();
+  const std::string wording = is_live ? "the profiles do not describe this machine"
+                                      : "stepcast's model or the scenario is wrong";
+  CauseKind model{
+      .code = kModelCause,
+      .name = "the model",
+      .scope = kPrediction,
+      .fix = is_live ? "Time its kernels with stepcast profile --for SCENARIO -o FILE, and set "
+                       "device_profile. stepcast live --compare checks the rest of the model."
+                     : "Compare the scenario with the run's settings (--verbose). If they agree, "
+                       "trust the run: stepcast fit saves it in a stack.",
+      .forms = {{only_if(is_outside, kFaultless), wording}}};
+  // A wrong unit, or the scenario of another job, can give any factor, and its symptoms are far
+  // less predictable.
+  constexpr double kOtherJobLooseness = 4;
+  for (const Severities& any : {factors_between(2, 4, 1e5), factors_between(0.5, 0.25, 1e-5)})
+    for (const auto finish : {stretch_step, scale_tensors})
+      model.forms.push_back({0.7, wording, {}, any, kFactor, finish, kOtherJobLooseness});
+  for (const double worst : {30.0, 0.03}) {
+    model.forms.push_back({prior,
+                           wording,
+                           {},
+                           large_errors(&Observation::first_ratio, worst),
+                           kFactor,
+                           stretch_step});
+    model.forms.push_back({prior,
+                           wording,
+                           {},
+                           large_errors(&Observation::memory_ratio, worst),
+                           kFactor,
+                           scale_tensors});
+  }
+  // A similar run that the user has stored has already checked the model and the scenario.
+  constexpr double kAfterOwnRun = 0.1;
+  if (report.evidence.has_near_run() && report.evidence.nearest_is_own)
+    for (CauseForm& form : model.forms) form.prior *= kAfterOwnRun;
+  const bool ran_out = scenario.published.out_of_memory;
+  return {
+      model,
+      {.code = kNoCause,
+       .name = "nothing",
+       .scope = kPrediction,
+       .fix = ran_out ? "Lower the microbatch size, or find a plan that fits with stepcast search."
+                      : "Nothing needs a fix.",
+       .forms = {{only_if(!is_outside, kFaultless),
+                  ran_out ? "the job needs that much memory"
+                          : "the difference is a usual error of the prediction"}}}};
+}
+
+/// Divides the prior of `cause` among its forms, so that more forms do not make it likelier.
+CauseKind with_divided_prior(CauseKind cause) {
+  constexpr double kPercentPerWeight = 6;
+  std::erase_if(cause.forms, [](const CauseForm& form) { return form.prior == 0; });
+  double total = 0;
+  for (const CauseForm& form : cause.forms) total += form.prior;
+  for (CauseForm& form : cause.forms) form.prior *= kPercentPerWeight * cause.weight / total;
+  return cause;
+}
+
+}  // namespace
+}  // namespace faults
+
+std::vector<CauseKind> cause_table(const MeasuredRun& run, const Library& library,
+                                   bool is_outside) {
+  const Scenario& scenario = run.scenario;
+  std::vector<CauseKind> table = faults::prediction_causes(scenario, run.report, is_outside);
+  for (const auto& group :
+       {faults::link_causes(scenario, library), faults::device_causes(scenario),
+        faults::host_causes(scenario, run.report), faults::kernel_causes(scenario, run.report),
+        faults::plan_causes(scenario, run.report, run.is_imported)})
+    std::ranges::transform(group, std::back_inserter(table), faults::with_divided_prior);
+  // stepcast's own runtime executes the scenario, so its settings cannot differ.
+  if (!scenario.stack.kernel_library.empty())
+    std::erase_if(table, [](const CauseKind& kind) { return kind.scope == CauseScope::kSettings; });
+  return table;
+}
+
+}  // namespace stepcast

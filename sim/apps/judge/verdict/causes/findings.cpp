@@ -1,0 +1,228 @@
+#include "sim/apps/judge/verdict/causes/findings.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "sim/apps/fit/calibration/nccl_tests.h"
+#include "sim/apps/judge/verdict/causes/gpu_samples.h"
+#include "sim/apps/judge/verdict/causes/related_runs.h"
+#include "sim/apps/judge/verdict/causes/split_readings.h"
+#include "sim/base/input/input_file.h"
+#include "sim/base/messages/problem_codes.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text/number_suffix.h"
+#include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+struct TypedFinding {
+  std::string_view prefix;
+  const Symptom* symptom;
+};
+constexpr TypedFinding kTypedFindings[] = {
+    {"busbw=", &symptoms::kNetworkBusbw},
+    {"nccl-network=", &symptoms::kSockets},
+    {"node-busbw=", &symptoms::kNodeBusbw},
+    {"synthetic-data=", &symptoms::kSyntheticData},
+    {"one-node=", &symptoms::kOneNode},
+    {"one-gpu=", &symptoms::kOneGpu},
+    {"one-rank=", &symptoms::kOneGpu},
+    {"samples-per-step=", &symptoms::kSamples},
+    {"tokens-per-step=", &symptoms::kTokens},
+    {"peak-tensors=", &symptoms::kPeakTensors},
+    {"resident-tensors=", &symptoms::kResidentTensors},
+};
+
+const TypedFinding* typed_finding(const std::string& argument) {
+  for (const TypedFinding& typed : kTypedFindings)
+    if (argument.starts_with(typed.prefix)) return &typed;
+  return nullptr;
+}
+
+enum class FindingFile : std::uint8_t { kNone, kNcclTests, kGpuSamples, kTrace };
+
+FindingFile finding_in_head(std::string_view head) {
+  const auto has = [&](std::string_view text) { return head.find(text) != std::string_view::npos; };
+  if (has("\"traceEvents\"") || (has("\"schemaVersion\"") && has("\"deviceProperties\"")))
+    return FindingFile::kTrace;
+  // A job's log may begin with the output of nvidia-smi, or with a benchmark of its nodes.
+  if (has("loss") || has("Loss") || has("iteration ")) return FindingFile::kNone;
+  if (!has("step") && begins_gpu_samples(head.substr(0, head.find('\n'))))
+    return FindingFile::kGpuSamples;
+  const bool is_benchmark = (has("nThread") && has("minBytes")) ||
+                            (has("algbw") && has("busbw") && has("(GB/s)")) || has("\"bus_bw\"");
+  return is_benchmark ? FindingFile::kNcclTests : FindingFile::kNone;
+}
+
+/// Returns the beginning of a file or of an archive's first member; empty if it cannot be read.
+std::string finding_head(const std::string& path) {
+  constexpr std::size_t kHeadBytes = 1 << 18;
+  try {
+    const InputFile file(path);
+    const auto stream = file.is_archive() ? file.next_member() : file.contents();
+    return stream ? std::string(utf8_stream(*stream).peek(kHeadBytes)) : "";
+  } catch (const Error&) {
+    return "";  // The reader of runs reports why the file cannot be read.
+  }
+}
+
+/// A folder is a finding only if it holds nothing but traces.
+FindingFile finding_at(const std::string& path) {
+  std::error_code error;
+  if (!std::filesystem::is_directory(path, error)) return finding_in_head(finding_head(path));
+  FindingFile found = FindingFile::kNone;
+  for (const auto& entry : std::filesystem::directory_iterator(path, error)) {
+    if (entry.path().filename().string().starts_with('.')) continue;
+    found = finding_in_head(finding_head(entry.path().string()));
+    if (found != FindingFile::kTrace) return FindingFile::kNone;
+  }
+  return found;
+}
+
+[[noreturn]] void reject_finding(const std::string& argument, const std::string& why,
+                                 std::string_view code = problem_code::kIncompatible) {
+  throw Error(
+      ErrorKind::kInput,
+      {{.message = "--measured " + argument + " " + why, .code = code, .related = {"--measured"}}});
+}
+
+template <typename Quantity>
+double typed_quantity(const std::string& argument, std::string_view text) {
+  std::string why;
+  const auto quantity = parse_quantity<Quantity>(text, why);
+  if (!quantity) reject_finding(argument, why, problem_code::kBadValue);
+  return static_cast<double>(quantity->value());
+}
+
+SymptomReading transport_reading(std::string_view network, const std::string& source) {
+  return {&symptoms::kSockets,
+          is_listed(lower_case(network), "socket* net/socket* tcp") ? 1.0 : 0.0, source};
+}
+
+/// Appends the network that NCCL_DEBUG=INFO names at the beginning of the log `path`, if it does.
+void add_logged_transport(const std::string& path, CauseFindings& findings) {
+  constexpr std::string_view kMark = "NCCL INFO Using network ";
+  const std::string head = finding_head(path);
+  if (const std::size_t place = head.find(kMark); place != std::string::npos)
+    findings.readings.push_back(
+        transport_reading(std::string_view(head).substr(place + kMark.size()), path));
+}
+
+SymptomReading typed_reading(const std::string& argument, const TypedFinding& typed,
+                             const MeasuredRun& run, Seconds step) {
+  const std::string_view text = std::string_view(argument).substr(typed.prefix.size());
+  const Symptom* symptom = typed.symptom;
+  if (symptom == &symptoms::kNetworkBusbw && run.report.num_nodes == 1)
+    symptom = &symptoms::kNodeBusbw;
+  using enum Symptom::Unit;
+  if (symptom->unit == kTransport) {
+    if (text.empty() || text == "NAME")
+      reject_finding(argument, "must name NCCL's network, such as IB or Socket",
+                     problem_code::kBadValue);
+    return transport_reading(text, argument);
+  }
+  const double value =
+      symptom->unit == kBandwidth ? typed_quantity<BytesPerSec>(argument, text)
+      : symptom->unit == kBytes   ? typed_quantity<Bytes>(argument, text)
+      : symptom->unit == kShareOfStep
+          ? typed_quantity<Seconds>(argument, text) / step.value()
+          : number_of<double>(text).value_or(suffixed_number("tokens", text).value_or(0));
+  constexpr double kLargestValue = 1e15;
+  if (!(value > 0 && value < kLargestValue))
+    reject_finding(argument, "must give a number above 0 and below 1e15", problem_code::kBadValue);
+  return {symptom, value, argument};
+}
+
+/// Rejects a reading for which the job has no prediction.
+void check_reading(const SymptomReading& reading, const MeasuredRun& run) {
+  const Scenario& job = run.scenario;
+  const StepFacts& facts = *run.report.facts;
+  const auto require = [&](const Symptom& symptom, bool holds, const std::string& why) {
+    if (reading.symptom == &symptom && !holds) reject_finding(reading.source, why);
+  };
+  const std::string replicas =
+      "needs a larger, described job that shrinks to that size by lowering plan.dp alone; pass the "
+      "smaller run with its own scenario, as FILE+VALUE";
+  require(symptoms::kOneNode, with_fewer_replicas(job, job.topology.node.gpus).has_value(),
+          replicas);
+  require(symptoms::kOneGpu, with_fewer_replicas(job, 1).has_value(), replicas);
+  require(symptoms::kNetworkBusbw, run.report.num_nodes > 1,
+          "times links between nodes, but the job has one node; run the benchmark on that node");
+  require(symptoms::kSockets, run.report.num_nodes > 1,
+          "concerns links between nodes, but the job has one node; remove it");
+  require(symptoms::kNodeBusbw, std::min(num_ranks(job), job.topology.node.gpus) > 1,
+          "times links within a node, which the job does not use; remove it");
+  require(symptoms::kSamples, facts.samples > 0,
+          "needs the job's own count; set capture.samples_per_step");
+  require(symptoms::kTokens, facts.counts_tokens() && facts.tokens > 0,
+          "needs a job that counts tokens; give samples-per-step");
+  if (reading.symptom->unit == Symptom::Unit::kBytes && !facts.has_memory)
+    reject_finding(reading.source, "needs a job whose memory is predicted; remove it");
+}
+
+/// Keeps the largest message of all benchmarks within a node, and that of all between nodes.
+void add_benchmarks(const std::string& path, const MeasuredRun& job, CauseFindings& findings) {
+  for (const NcclTestsRun& run : read_nccl_tests(path, {}).runs) {
+    if (run.ranks < 2 || !run.groups.empty())
+      reject_finding(path,
+                     "must time one group of at least 2 ranks; run all_reduce_perf on the job's "
+                     "GPUs, without NCCL_TESTS_SPLIT");
+    const NcclTestsPoint largest = std::ranges::max(run.points, {}, &NcclTestsPoint::size);
+    const Symptom* symptom = run.hosts > 1 ? &symptoms::kNetworkBusbw : &symptoms::kNodeBusbw;
+    LinkBenchmark& benchmark =
+        run.hosts > 1 ? findings.benchmarks.network : findings.benchmarks.node;
+    const auto is_earlier = [&](const SymptomReading& other) { return other.symptom == symptom; };
+    if (std::ranges::any_of(findings.readings, is_earlier) && largest.size <= benchmark.bytes)
+      continue;
+    std::erase_if(findings.readings, is_earlier);
+    benchmark = {run.op, largest.size, run.hosts, run.ranks / run.hosts};
+    const double algbw = static_cast<double>(largest.size) / (largest.time_us * 1e-6);
+    // A benchmark on more GPUs than the job has is compared with one of the job's size.
+    findings.readings.push_back({.symptom = symptom,
+                                 .value = algbw * busbw_factor(run.op, static_cast<int>(run.ranks)),
+                                 .source = path,
+                                 .looseness = run.ranks > num_ranks(job.scenario) ? 2.0 : 1.0});
+  }
+}
+
+}  // namespace
+
+bool is_finding(const std::string& argument) {
+  return typed_finding(argument) || finding_at(argument) != FindingFile::kNone;
+}
+
+CauseFindings read_findings(const std::vector<std::string>& arguments, const MeasuredRun& run,
+                            Seconds step) {
+  CauseFindings findings;
+  std::vector<std::string> samples, traces;
+  for (const std::string& argument : arguments) {
+    const TypedFinding* typed = typed_finding(argument);
+    const bool explains_memory = typed && (typed->symptom->unit == Symptom::Unit::kBytes ||
+                                           typed->symptom->unit == Symptom::Unit::kCount);
+    if (step == Seconds(0) && !explains_memory)
+      reject_finding(argument, "is evidence about a step time, but " + run.name +
+                                   " has none; add the job's log or step time with --measured");
+    if (typed)
+      findings.readings.push_back(typed_reading(argument, *typed, run, step));
+    else if (const FindingFile kind = finding_at(argument); kind == FindingFile::kNcclTests)
+      add_benchmarks(argument, run, findings);
+    else
+      (kind == FindingFile::kTrace ? traces : samples).push_back(argument);
+  }
+  for (const SymptomReading& reading : findings.readings) check_reading(reading, run);
+  if (step == Seconds(0)) return findings;
+  std::vector<std::string> logs = arguments;
+  logs.insert(logs.begin(), run.name);
+  // The first log that names NCCL's network counts, because the others only repeat it.
+  for (const std::string& log : logs)
+    if (run.report.num_nodes > 1 &&
+        std::ranges::count(findings.readings, &symptoms::kSockets, &SymptomReading::symptom) == 0)
+      add_logged_transport(log, findings);
+  if (!samples.empty()) add_gpu_samples(samples, run, findings.readings);
+  if (!traces.empty()) findings.split = traced_split(traces, run.scenario, step);
+  return findings;
+}
+
+}  // namespace stepcast

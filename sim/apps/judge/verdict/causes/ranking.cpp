@@ -1,0 +1,301 @@
+#include "sim/apps/judge/verdict/causes/ranking.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+
+#include "sim/apps/judge/verdict/causes/discrepancy.h"
+#include "sim/apps/judge/verdict/causes/findings.h"
+#include "sim/apps/judge/verdict/causes/next_measurement.h"
+#include "sim/apps/judge/verdict/causes/related_runs.h"
+#include "sim/apps/judge/verdict/causes/split_readings.h"
+#include "sim/base/numerics/portable_math.h"
+
+namespace stepcast {
+namespace {
+
+/// These chances are conventions.
+constexpr double kNearlyCertain = 0.9, kLikelyHealthy = 0.5, kRuledOutBelow = 0.005;
+
+constexpr double kUnusualScore = 2, kConflictingScore = 4;
+
+/// Returns by how many of its assumed errors `reading` differs from its value in `state`.
+double deviation_of(const SymptomReading& reading, const StepState& state) {
+  const Symptom& symptom = *reading.symptom;
+  return std::abs(symptom.score(reading.value) - symptom.score(symptom.expected(state))) /
+         reading.looseness;
+}
+
+/// Holds the hypotheses about one run while the evidence is applied to them.
+class CauseInference {
+ public:
+  CauseInference(const MeasuredRuns& all, const MeasuredRun& run, const Library& library,
+                 const MeasuredSplit& split)
+      : all_(all),
+        run_(run),
+        discrepancy_(run),
+        findings_(read_findings(all.findings, run, discrepancy_.step())),
+        table_(cause_table(run, library, discrepancy_.is_outside())),
+        simulator_(run.scenario, run.report, discrepancy_.step() > Seconds(0),
+                   findings_.benchmarks),
+        healthy_(simulator_.healthy()) {
+    healthy_.spread = discrepancy_.expected_spread(0);
+    add_split_readings(split.ranks.empty() ? findings_.split : split, num_ranks(run.scenario),
+                       healthy_, findings_.readings);
+    discrepancy_.add_log_readings(findings_.readings);
+    if (simulator_.is_timed()) times_.emplace(run, discrepancy_.step(), discrepancy_.before());
+  }
+
+  CauseRanking rank(const std::function<void(const std::string&)>& on_work) {
+    for (const CauseKind& cause : table_) {
+      if (on_work) on_work("simulating a possible cause: " + cause.name);
+      for (const CauseForm& form : cause.forms) add_hypotheses(cause, form);
+    }
+    // The run's own time and memory decide which hypotheses are worth simulating on other jobs.
+    weigh({});
+    if (times_) related_ = times_->add_related(all_, hypotheses_);
+    for (const Symptom* smaller : {&symptoms::kOneNode, &symptoms::kOneGpu})
+      if (is_known(smaller)) predict_smaller(smaller);
+    weigh(findings_.readings);
+    return result(choose_measurement());
+  }
+
+ private:
+  void add_hypotheses(const CauseKind& cause, const CauseForm& form) {
+    const double relevance = discrepancy_.relevance_of(cause, form);
+    // For an expensive job, the rare forms of a cause are not simulated.
+    constexpr double kRarePrior = 1.1;
+    const bool is_spared = simulator_.is_expensive() && form.change && form.prior < kRarePrior;
+    if (relevance * form.prior == 0 || is_spared) return;
+    const double time_ratio = discrepancy_.is_about_memory() ? 1 : discrepancy_.ratio();
+    for (Hypothesis& hypothesis : hypotheses_of(cause, form, simulator_, time_ratio)) {
+      hypothesis.prior *= relevance;
+      hypothesis.state.spread = discrepancy_.expected_spread(cause.jitter.spread);
+      // A time that was computed from a throughput is that of the scenario's number of tokens.
+      if (run_.times.is_from_throughput && hypothesis.state.tokens > 0)
+        hypothesis.effect -= natural_log(hypothesis.state.tokens / healthy_.tokens);
+      const double ratio = discrepancy_.ratio_under(hypothesis, healthy_);
+      if (ratio <= 0) continue;
+      double& reach = reach_.try_emplace(&cause, 1).first->second;
+      if (is_beyond(ratio, reach)) reach = ratio;
+      if (discrepancy_.is_explained_by(hypothesis, healthy_)) hypotheses_.push_back(hypothesis);
+    }
+  }
+
+  /// Returns whether the ratio `a` is farther than `b` in the direction in which the run differs.
+  bool is_beyond(double a, double b) const { return discrepancy_.ratio() < 1 ? a < b : a > b; }
+
+  bool is_known(const Symptom* symptom) const {
+    return std::ranges::count(findings_.readings, symptom, &SymptomReading::symptom) > 0;
+  }
+
+  double time_likelihood(const Hypothesis& hypothesis) const {
+    return times_ ? times_->likelihood(hypothesis, &hypothesis - hypotheses_.data()) : 1;
+  }
+
+  double likelihood_of(SymptomReading reading, const Hypothesis& hypothesis) const {
+    if (reading.symptom == &symptoms::kSpread) reading.coverage = hypothesis.cause->jitter.chance;
+    // A smaller job is faster only if it does not get the one slow device.
+    const bool is_node = reading.symptom == &symptoms::kOneNode;
+    if (hypothesis.cause->scope == CauseScope::kOneDevice &&
+        (is_node || reading.symptom == &symptoms::kOneGpu))
+      reading.coverage =
+          1 - 1 / static_cast<double>(is_node ? run_.report.num_nodes : num_ranks(run_.scenario));
+    reading.looseness *= hypothesis.form->looseness;
+    return reading.likelihood(hypothesis.state, healthy_);
+  }
+
+  void weigh(std::span<const SymptomReading> readings) {
+    for (Hypothesis& one : hypotheses_)
+      one.chance =
+          one.prior * time_likelihood(one) * discrepancy_.memory_likelihood(one.state, healthy_);
+    normalize();
+    for (const SymptomReading& reading : readings) {
+      for (Hypothesis& one : hypotheses_) one.chance *= likelihood_of(reading, one);
+      normalize();
+    }
+  }
+
+  void normalize() {
+    const double total = total_chance(hypotheses_);
+    for (Hypothesis& hypothesis : hypotheses_) hypothesis.chance /= total;
+  }
+
+  /// Predicts the job on one node or on one GPU. Returns false if it cannot run there.
+  bool predict_smaller(const Symptom* symptom) {
+    const bool is_node = symptom == &symptoms::kOneNode;
+    const auto smaller =
+        with_fewer_replicas(run_.scenario, is_node ? run_.scenario.topology.node.gpus : 1);
+    try {
+      if (!smaller || (!is_known(symptom) && !fits_in_memory(*smaller, smaller->plan)))
+        return false;
+      add_smaller_job(*smaller, is_node ? &StepState::on_one_node : &StepState::on_one_gpu,
+                      healthy_, hypotheses_);
+    } catch (const Error& error) {
+      // A run that would only be suggested must not prevent the answer.
+      if (is_known(symptom) || error.kind() == ErrorKind::kInternal) throw;
+      return false;
+    }
+    return true;
+  }
+
+  std::optional<NextMeasurement> choose_measurement() {
+    for (const auto cause : grouped_by(hypotheses_, &Hypothesis::cause))
+      if (total_chance(cause) >=
+          (cause.front().cause->code == kNoCause ? kLikelyHealthy : kNearlyCertain))
+        return {};
+    const bool spans_nodes = run_.report.num_nodes > 1;
+    const Symptom* smaller = spans_nodes ? &symptoms::kOneNode : &symptoms::kOneGpu;
+    const bool has_run =
+        is_known(smaller) || std::ranges::any_of(related_, [&](const MeasuredRun* other) {
+          return (spans_nodes ? other->report.num_nodes : other->scenario.num_gpus) == 1;
+        });
+    if (has_run || discrepancy_.is_about_memory() || simulator_.is_expensive() ||
+        !predict_smaller(smaller))
+      smaller = nullptr;
+    // The memory that the run has reported need not be measured again.
+    std::vector<SymptomReading> known = findings_.readings;
+    if (const auto memory = run_.verdict().memory)
+      known.push_back({&symptoms::kDeviceMemory, memory->measured, run_.name});
+    return best_measurement(possible_measurements(run_, discrepancy_.is_about_memory(), smaller),
+                            known, hypotheses_, healthy_);
+  }
+
+  /// Returns the best hypothesis of the likeliest cause besides `cause`.
+  const Hypothesis& rival_of(const CauseKind* cause) const {
+    return best_fit(std::ranges::max(
+        grouped_by(hypotheses_, &Hypothesis::cause), {}, [&](std::span<const Hypothesis> other) {
+          return other.front().cause == cause ? 0 : total_chance(other);
+        }));
+  }
+
+  /// Names the evidence that speaks most against `cause`, compared with the likeliest hypothesis.
+  std::string contradiction_of(std::span<const Hypothesis> cause) const {
+    const Hypothesis& leader = best_fit(hypotheses_);
+    const Hypothesis& own = *std::ranges::min_element(cause, {}, [&](const Hypothesis& one) {
+      return std::abs(natural_log(discrepancy_.ratio_under(one, healthy_) / discrepancy_.ratio()));
+    });
+    std::string strongest = "seldom this severe";
+    double least_odds = 0.2;
+    const auto consider = [&](const std::string& name, const auto& likelihood) {
+      const double odds = likelihood(own) / likelihood(leader);
+      if (odds >= least_odds) return;
+      least_odds = odds;
+      strongest = "does not fit " + name;
+    };
+    consider("the healthy start", [&](const Hypothesis& one) {
+      return discrepancy_.relevance_of(*one.cause, *one.form);
+    });
+    consider(related_.empty() ? "the step time" : "the step times of the runs",
+             [&](const Hypothesis& one) { return time_likelihood(one); });
+    consider("the run's memory use", [&](const Hypothesis& one) {
+      return discrepancy_.memory_likelihood(one.state, healthy_);
+    });
+    for (const SymptomReading& reading : findings_.readings)
+      consider(reading.source, [&](const Hypothesis& one) { return likelihood_of(reading, one); });
+    return strongest;
+  }
+
+  std::vector<CauseRanking::Clue> clues() const {
+    const Hypothesis& likeliest = rival_of(nullptr);
+    const double step = discrepancy_.step().value();
+    std::vector<CauseRanking::Clue> all;
+    for (const SymptomReading& reading : findings_.readings) {
+      const Symptom& symptom = *reading.symptom;
+      const double measured = reading.shown.value_or(reading.value),
+                   expected = symptom.shown_in(healthy_);
+      const bool is_unusual = deviation_of(reading, healthy_) > kUnusualScore;
+      const bool conflicts = is_unusual && likeliest.form->looseness == 1 &&
+                             deviation_of(reading, likeliest.state) > kConflictingScore;
+      all.push_back({std::string(symptom.code), reading.source,
+                     symptom.text(measured, step) +
+                         " (expected: " + symptom.value_text(expected, healthy_.step()) +
+                         (conflicts ? "; the likeliest cause does not fit this)" : ")"),
+                     measured, expected, is_unusual});
+    }
+    for (const MeasuredRun* other : related_) {
+      const JudgedValue time = *other->verdict().time;
+      all.push_back({"other_run", other->name,
+                     to_text(Seconds(time.measured)) +
+                         " in another run (expected: " + to_text(Seconds(time.predicted)) + ")",
+                     time.measured, time.predicted, time.outcome() != Outcome::kInside});
+    }
+    std::ranges::stable_sort(all, std::greater(), &CauseRanking::Clue::is_unusual);
+    return all;
+  }
+
+  std::string fix_of(const CauseKind& cause) const {
+    if (cause.scope != CauseScope::kOneDevice) return cause.fix;
+    for (const SymptomReading& reading : findings_.readings)
+      if (!reading.slowest.empty() && deviation_of(reading, healthy_) > kUnusualScore)
+        return "The slowest is " + reading.slowest + ". " + cause.fix;
+    return cause.fix;
+  }
+
+  CauseRanking::Candidate candidate_of(std::span<const Hypothesis> own,
+                                       const std::optional<NextMeasurement>& next) const {
+    const Hypothesis& best = best_fit(own);
+    return {.code = std::string(best.cause->code),
+            .text = best.text(),
+            .fix = fix_of(*best.cause),
+            .chance = total_chance(own),
+            .severity = best.factor,
+            .ratio = discrepancy_.ratio_under(best, healthy_),
+            .would_show = next ? next->outcome(best.state, healthy_, rival_of(best.cause).state,
+                                               discrepancy_.step().value())
+                               : ""};
+  }
+
+  CauseRanking result(const std::optional<NextMeasurement>& next) const {
+    CauseRanking ranking;
+    ranking.is_about_memory = discrepancy_.is_about_memory();
+    ranking.findings = clues();
+    if (next)
+      ranking.next_measurement = {std::string(next->code), next->instruction, next->argument,
+                                  next->command};
+    std::vector<Hypothesis> faultless;
+    for (const auto& [cause, reach] : reach_) {
+      const std::span<const Hypothesis> own(
+          std::ranges::lower_bound(hypotheses_, cause, {}, &Hypothesis::cause),
+          std::ranges::upper_bound(hypotheses_, cause, {}, &Hypothesis::cause));
+      if (cause->scope == CauseScope::kPrediction) {
+        faultless.insert(faultless.end(), own.begin(), own.end());
+      } else if (total_chance(own) >= kRuledOutBelow) {
+        ranking.causes.push_back(candidate_of(own, next));
+      } else {
+        const bool is_too_small = own.empty() || is_beyond(discrepancy_.least_ratio(), reach);
+        ranking.ruled_out.push_back({std::string(cause->code), cause->name, reach,
+                                     is_too_small ? "" : contradiction_of(own)});
+      }
+    }
+    if (!faultless.empty()) ranking.no_fault = candidate_of(faultless, next);
+    std::ranges::stable_sort(ranking.causes, std::greater(), &CauseRanking::Candidate::chance);
+    return ranking;
+  }
+
+  const MeasuredRuns& all_;
+  const MeasuredRun& run_;
+  Discrepancy discrepancy_;
+  CauseFindings findings_;
+  std::vector<CauseKind> table_;
+  StateSimulator simulator_;
+  StepState healthy_;
+  std::optional<StepTimeEvidence> times_;
+  std::vector<const MeasuredRun*> related_;
+  std::vector<Hypothesis> hypotheses_;  ///< in the order of `table_`
+  /// The CauseRanking::Excluded::reach of each cause that the job can have, in the order of
+  /// `table_`.
+  std::map<const CauseKind*, double> reach_;
+};
+
+}  // namespace
+
+CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
+                         const std::function<void(const std::string& work)>& on_work,
+                         const MeasuredSplit& split) {
+  const Verdict verdict = all.runs[run].verdict();
+  if (!verdict.time && !verdict.memory) return {};
+  return CauseInference(all, all.runs[run], library, split).rank(on_work);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,59 @@
+// Ranks the causes for which a measured run differs from its prediction. tools/manual/causes.md
+// describes the method.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/apps/judge/verdict/causes/measured_split.h"
+#include "sim/apps/judge/verdict/measured_run.h"
+
+namespace stepcast {
+
+struct CauseRanking {
+  struct Candidate {
+    std::string code;
+    std::string text;  ///< the cause at the severity that would explain the run
+    std::string fix;
+    double chance = 0;
+    double severity = 1;          ///< the factor that `text` states; 1 for a cause without degrees
+    double ratio = 1;             ///< the factor by which it changes the time or the memory
+    std::string would_show = {};  ///< what it predicts for the next measurement
+  };
+  struct Excluded {
+    std::string code, name;
+    double reach = 1;  ///< the farthest plausible `ratio` in the run's direction
+    /// The evidence against it; empty if it cannot be large enough.
+    std::string contradiction = {};
+  };
+  struct Clue {
+    std::string code, source, text;
+    double measured = 0, expected = 0;
+    bool is_unusual = false;
+  };
+  struct Suggestion {
+    std::string code, instruction;
+    std::string argument;  ///< the value of --measured that hands the result back
+    std::string command;   ///< the shell command that makes it, or empty
+  };
+
+  bool is_about_memory = false;
+  std::vector<Candidate> causes;  ///< the faults of the run, the likeliest first
+  /// The alternative that the prediction is off. It is unset for a slowdown that begins midway.
+  std::optional<Candidate> no_fault;
+  std::vector<Excluded> ruled_out;
+  std::vector<Clue> findings;  ///< the evidence besides the run's time and memory
+  /// It is unset if the first cause is nearly certain, or if no measurement would help.
+  std::optional<Suggestion> next_measurement;
+};
+
+/// Ranks the causes for `all.runs[run]`, given the other runs, the findings and `split`, which a
+/// runtime may have measured itself. Calls `on_work` before each simulated cause. Throws the errors
+/// of read_findings().
+CauseRanking rank_causes(const MeasuredRuns& all, std::size_t run, const Library& library,
+                         const std::function<void(const std::string& work)>& on_work = {},
+                         const MeasuredSplit& split = {});
+
+}  // namespace stepcast

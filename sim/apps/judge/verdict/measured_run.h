@@ -1,0 +1,40 @@
+// A run that the user has measured, with the prediction that was made without it.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/apps/interop/timings/run_times.h"
+#include "sim/apps/judge/verdict/causes/measured_split.h"
+#include "sim/report/verdict.h"
+
+namespace stepcast {
+
+struct MeasuredRun {
+  std::string name;   ///< the file, or the value that the user typed
+  Scenario scenario;  ///< the job that ran; `scenario.published` holds the measurements
+  Report report;      ///< the prediction of `scenario`
+  RunTimes times = {};
+  /// Whether this is a run of the job that the user asks about, and not of a related one.
+  bool is_of_job = false;
+  bool is_probe = false;
+  MeasuredSplit split = {};  ///< the parts of the step, if the runtime has measured them
+  /// True for the run that the job's scenario states, if --measured gives a newer one. It then
+  /// serves only as evidence.
+  bool is_superseded = false;
+  /// Whether the settings were read from the run's own log or configuration, without guesses.
+  bool is_imported = false;
+
+  Verdict verdict() const {
+    return verdict_of(scenario.published, report, scenario.software.measured_runs);
+  }
+};
+
+/// Everything that --measured and the scenario say about real runs.
+struct MeasuredRuns {
+  std::vector<MeasuredRun> runs;
+  /// The arguments that are no runs, but evidence for causes (causes/findings.h).
+  std::vector<std::string> findings = {};
+};
+
+}  // namespace stepcast

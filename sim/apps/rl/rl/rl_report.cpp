@@ -1,0 +1,318 @@
+#include "sim/apps/rl/rl/rl_report.h"
+
+#include "sim/base/json_list.h"
+#include "sim/base/messages/message_json.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/report/answer_parts.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
+#include "sim/report/owned_cost.h"
+#include "sim/report/report_document.h"
+#include "sim/report/report_json.h"
+#include "sim/report/verdict.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+std::string whole_percent(double share) { return printed("%.0f %%", 100 * share); }
+
+ByPhase<Seconds> measured_phases(const RlSettings& rl) {
+  const MeasuredPhases& times = rl.measured;
+  return {times.weight_sync, times.generation, Seconds(0),
+          times.log_probs,   times.reference,  times.update};
+}
+
+/// Returns one end of a phase's 90 % interval: the lower end if `sign` is -1, and the upper end if
+/// it is 1.
+Seconds interval_end(const RlEstimate& expected, RlPhase phase, double sign) {
+  return expected.phases[phase] * exponential(sign * kSigmasOf90Percent * expected.sigmas[phase]);
+}
+
+std::string money_before_comma(Dollars rent, Dollars owned) {
+  if (owned > Dollars(0)) return to_text(owned) + " as owned, ";
+  return rent > Dollars(0) ? to_text(rent) + " rent, " : "";
+}
+
+std::pair<std::string, std::string> run_line(const Report& report, const OwnedCost& owned) {
+  if (!report.run) return {"whole run", "add --rl-steps for its days and cost"};
+  const WholeRun& run = *report.run;
+  if (!run.ends)
+    return {"whole run", "never finishes: failures are too frequent to reach the next checkpoint"};
+  const ShownUnit unit = unit_of_run(run.time);
+  const auto at = [&](Seconds step) {
+    return unit.text(run.time.value() * (step / report.expected_step_time));
+  };
+  return {with_thousands(run.steps) + (run.steps == 1 ? " step" : " steps"),
+          duration_text(run.time) + " (90 %: " + at(report.step_time_low) + " to " +
+              at(report.step_time_high) + "), " + money_before_comma(run.rent, owned.run) +
+              count_text(run.tokens) + " tokens"};
+}
+
+void write_phases(JsonWriter& json, const RlScenario& scenario, const RlPrediction& prediction) {
+  const RlEstimate& expected = prediction.expected;
+  json.key("phases");
+  json.begin_array();
+  for (const RlPhase phase : kRlPhases) {
+    if (expected.phases[phase] == Seconds(0)) continue;
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("name", kPhaseKeys[phase]);
+    json.member("time_s", prediction.simulated[phase].value());
+    json.member("expected_time_s", expected.phases[phase].value());
+    json.member("relative_sigma", expected.sigmas[phase]);
+    json.member("memory_bytes", prediction.memory.phases[phase].value());
+    if (const Seconds measured = measured_phases(scenario.rl)[phase]; measured > Seconds(0))
+      json.member("measured_s", measured.value());
+    json.end_object();
+  }
+  json.end_array();
+}
+
+std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPrediction& prediction) {
+  const Scenario& trainer = scenario.trainer;
+  const RlSettings& rl = scenario.rl;
+  return {"RL step of " + trainer.model.name + " on " + std::to_string(scenario.num_gpus()) +
+              " x " + trainer.topology.device.name + " (" + trainer.topology.name + ")" +
+              (rl.staleness > 0 ? ", generating one step ahead, beside training" : ""),
+          prediction.report.facts->batch + " (at most " +
+              with_thousands(static_cast<double>(rl.responses.max)) + "), in " +
+              counted(rl.minibatches, "minibatch") +
+              (rl.reference ? ", with a reference model" : ""),
+          "generation: " + engine_settings_key(scenario),
+          "training: " + trainer_settings_key(scenario)};
+}
+
+/// A measured time that differs from the simulated time by more than this factor probably has the
+/// wrong unit. The value is half of 60, the error from confusing minutes with seconds.
+constexpr double kImplausibleFactor = 30;
+
+/// Returns the report line that compares the measured step time with the prediction interval.
+/// Returns no line if there is no measurement.
+LabeledLines measured_step_line(const RlScenario& scenario, const RlPrediction& prediction) {
+  const Report& report = prediction.report;
+  const Seconds measured = scenario.rl.measured.step_time;
+  // A prediction that has learned from runs may have learned from this one.
+  if (measured <= Seconds(0) || prediction.expected.own_runs > 0) return {};
+  std::string verdict = time_verdict_text({.measured = measured.value(),
+                                           .predicted = report.expected_step_time.value(),
+                                           .low = report.step_time_low.value(),
+                                           .high = report.step_time_high.value()});
+  if (std::max(measured / report.step_time, report.step_time / measured) > kImplausibleFactor)
+    verdict += "; check its unit";
+  return {{"measured", verdict}};
+}
+
+/// Returns the line with the step times for other response lengths, if any were predicted.
+LabeledLines other_lengths_line(const RlScenario&, const RlPrediction& prediction) {
+  std::string lengths;
+  for (const auto& [mean, time] : prediction.other_lengths)
+    lengths += (lengths.empty() ? "" : "; ") +
+               unit_of_step(prediction.report.expected_step_time).text(time.value()) +
+               " with responses of " + with_thousands(mean) + " tokens";
+  if (lengths.empty()) return {};
+  return {{"other lengths", lengths}};
+}
+
+LabeledLines rl_evidence_line(const RlScenario&, const RlPrediction& prediction) {
+  const std::int64_t own_runs = prediction.expected.own_runs;
+  return {{"evidence", own_runs > 0
+                           ? counted(own_runs, "run") + " of yours with this model and GPU"
+                           : "published RL runs; a verl log in --measured narrows the interval"}};
+}
+
+LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
+  const Report& report = prediction.report;
+  const OwnedCost owned = owned_cost(billed_scenario(scenario), report).value_or(OwnedCost{});
+  LabeledLines lines = {{"step time", step_time_text(report)}};
+  for (const auto lines_of : {measured_step_line, other_lengths_line, rl_evidence_line})
+    std::ranges::move(lines_of(scenario, prediction), std::back_inserter(lines));
+  lines.emplace_back("tokens/s", with_thousands(report.expected_tokens_per_s()) +
+                                     "; the update has an MFU of " +
+                                     whole_percent(prediction.update_mfu));
+  lines.emplace_back("per step", money_before_comma(report.rent_per_step, owned.per_step) +
+                                     to_text(report.energy_per_step));
+  lines.push_back(run_line(report, owned));
+  lines.emplace_back(
+      "tail", "engines that have finished are idle for " + whole_percent(prediction.idle_share) +
+                  " of generation; the slowest decodes a tenth of its batch or less for " +
+                  whole_percent(prediction.tail_share));
+  lines.emplace_back("KV cache", count_text(static_cast<double>(prediction.cache_tokens)) +
+                                     " tokens per engine, " +
+                                     counted(prediction.preemptions, "preemption"));
+  lines.emplace_back("memory", rl_memory_text(prediction.memory) + "; RL memory is not validated");
+  return lines;
+}
+
+Table phase_table(const RlScenario& scenario, const RlPrediction& prediction) {
+  const RlEstimate& expected = prediction.expected;
+  const bool is_measured = scenario.rl.measured.step_time > Seconds(0);
+  Table table{{text_column("phase"), "time", "of the step", "90 %", "memory"}};
+  if (is_measured) table.columns.emplace_back("measured");
+  for (const RlPhase phase : kRlPhases) {
+    const Seconds time = expected.phases[phase], measured = measured_phases(scenario.rl)[phase];
+    if (time == Seconds(0)) continue;
+    const bool is_given = phase == kReward;
+    Table::Row& row = table.add(
+        {std::string(kPhaseLabels[phase]), to_text(time), whole_percent(time / expected.step_time),
+         is_given
+             ? "given"
+             : step_range_text(interval_end(expected, phase, -1), interval_end(expected, phase, 1)),
+         is_given ? "-" : to_text(prediction.memory.phases[phase])});
+    if (is_measured) row.cells.push_back(measured > Seconds(0) ? to_text(measured) : "-");
+  }
+  return table;
+}
+
+/// Returns the expected time of each phase, for the bar chart. The bars show fractions of the sum
+/// of all phases, which exceeds the step time if phases overlap.
+std::vector<Share> phase_shares(const RlEstimate& expected) {
+  std::vector<Share> shares;
+  for (const RlPhase phase : kRlPhases)
+    shares.push_back({std::string(kPhaseLabels[phase]), expected.phases[phase]});
+  return shares;
+}
+
+}  // namespace
+
+std::string rl_memory_text(const RlMemory& memory) {
+  const Bytes peak = memory.phases[memory.peak_phase];
+  const std::string verdict = std::string(name_of(memory.fit)) + ": ";
+  if (memory.cache_is_too_small)
+    return verdict +
+           "the engine's share has no space for its weights and the KV cache of one sequence";
+  if (!memory.fits_on_host() && peak <= memory.capacity)
+    return verdict + "offload needs " + to_text(memory.on_host) +
+           " of host memory for each GPU, and topology.node.host_memory leaves " +
+           to_text(memory.host_capacity);
+  if (memory.cache_may_be_too_small && peak + kRlMemoryRisk <= memory.capacity)
+    return verdict +
+           "a vLLM that sorts the logits has no space for a KV cache unless "
+           "rl.generation.max_num_seqs is lower";
+  return verdict + std::string(kPhaseLabels[memory.peak_phase]) + " needs " + to_text(peak) +
+         " of " + to_text(memory.capacity);
+}
+
+void add_rl_answer(Document& document, const RlScenario& scenario, const RlPrediction& prediction) {
+  const Scenario& trainer = scenario.trainer;
+  const Report& report = prediction.report;
+  const RlSettings& rl = scenario.rl;
+  document.title("RL of " + trainer.model.name + " on " +
+                 gpus_label(trainer.topology, scenario.num_gpus()) + ": " +
+                 expected_step_text(report) + ", " + fit_clause(prediction.memory.fit) + ".");
+  document.input_warnings(trainer.input_warnings);
+  document.gap();
+  document.line("job",
+                report.facts->batch + (rl.engine.has_adapters ? ", LoRA" : "") +
+                    (rl.reference ? ", a reference model" : "") +
+                    (rl.staleness > 0 ? ", one step ahead" : "") + ", " + trainer.stack.name,
+                ", ");
+  document.line("generation", engine_settings_key(scenario), ", ");
+  document.line("training", trainer_summary(scenario), ", ");
+  document.line("memory", rl_memory_text(prediction.memory) + "; not validated for RL");
+  if (report.run)
+    add_run_line(document, billed_scenario(scenario), report);
+  else if (const auto owned = owned_cost(billed_scenario(scenario), report))
+    document.line("per step",
+                  money_text(owned->per_step) + " as owned; add --rl-steps for the whole run");
+  else if (report.rent_per_step > Dollars(0))
+    document.line("per step",
+                  money_text(report.rent_per_step) + "; add --rl-steps for the whole run");
+  document.lines(measured_step_line(scenario, prediction));
+  for (const auto& [label, text] : other_lengths_line(scenario, prediction))
+    document.optional(Need::kMedium).line(label, text);
+  if (prediction.expected.own_runs > 0) document.lines(rl_evidence_line(scenario, prediction));
+  add_warnings(document, {report.warnings.begin() + std::ssize(trainer.input_warnings),
+                          report.warnings.end()});
+  document.gap();
+}
+
+void add_rl_details(Document& document, const RlScenario& scenario,
+                    const RlPrediction& prediction) {
+  document.figure("phases");
+  document.begin_details();
+  document.page_heading("All figures");
+  document.list(rl_heading(scenario, prediction));
+  document.gap();
+  document.lines(rl_figures(scenario, prediction));
+  document.gap();
+  document.page_heading("Phases");
+  document.table(phase_table(scenario, prediction));
+}
+
+Document rl_document(const RlScenario& scenario, const RlPrediction& prediction, Detail detail) {
+  Document document(detail);
+  add_rl_answer(document, scenario, prediction);
+  if (!document.shows(Detail::kPage)) add_share_bars(document, phase_shares(prediction.expected));
+  if (document.shows(Detail::kVerbose)) add_rl_details(document, scenario, prediction);
+  return document;
+}
+
+Document rl_memory_document(const RlScenario& scenario, const RlPrediction& prediction,
+                            Detail detail) {
+  Document document(detail);
+  add_rl_answer(document, scenario, prediction);
+  if (document.shows(Detail::kVerbose))
+    add_rl_details(document, scenario, prediction);
+  else
+    document.table(phase_table(scenario, prediction));
+  return document;
+}
+
+std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
+                    const std::vector<std::string>& settings,
+                    const std::function<void(JsonWriter&)>& write_more) {
+  const Report& report = prediction.report;
+  JsonWriter json;
+  json.begin_object();
+  json.member("schema", "stepcast.rl/1");
+  json.member("scenario", scenario.trainer.name);
+  json.member("model", scenario.trainer.model.name);
+  json.member("topology", scenario.trainer.topology.name);
+  json.member("num_gpus", scenario.num_gpus());
+  json.member("engines", engine_settings_key(scenario));
+  json.member("trainer", trainer_settings_key(scenario));
+  json.member("step_time_s", report.step_time.value());
+  write_expected_time(json, report);
+  json.member("grade", name_of(report.grade));
+  if (scenario.rl.measured.step_time > Seconds(0))
+    json.member("measured_step_time_s", scenario.rl.measured.step_time.value());
+  json.member("tokens_per_step", report.facts->tokens);
+  json.member("update_mfu", prediction.update_mfu);
+  write_phases(json, scenario, prediction);
+  json.key("other_lengths");
+  json.begin_array();
+  for (const auto& [mean, time] : prediction.other_lengths) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("response_mean", mean);
+    json.member("expected_step_time_s", time.value());
+    json.end_object();
+  }
+  json.end_array();
+  json.member("generation_idle_share", prediction.idle_share);
+  json.member("generation_tail_share", prediction.tail_share);
+  json.member("cache_tokens", prediction.cache_tokens);
+  json.member("preemptions", prediction.preemptions);
+  json.member("fit", name_of(prediction.memory.fit));
+  json.member("memory_is_validated", false);
+  json.member("peak_memory_bytes", prediction.memory.phases[prediction.memory.peak_phase].value());
+  json.member("memory_capacity_bytes", prediction.memory.capacity.value());
+  json.member("host_memory_bytes", prediction.memory.on_host.value());
+  json.member("host_capacity_bytes", prediction.memory.host_capacity.value());
+  json.member("rent_per_step_usd", report.rent_per_step.value());
+  if (const auto owned = owned_cost(billed_scenario(scenario), report))
+    json.member("owned_cost_per_step_usd", owned->per_step.value());
+  json.member("energy_per_step_j", report.energy_per_step.value());
+  if (report.run) write_run(json, billed_scenario(scenario), report);
+  if (!settings.empty()) write_list(json, "settings", settings);
+  write_warnings(json, report.coded_warnings);
+  if (write_more) write_more(json);
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,34 @@
+// Formats the prediction of an RL step as text, HTML or JSON.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/base/document/document.h"
+#include "sim/base/json_writer.h"
+
+namespace stepcast {
+
+/// add_rl_answer() adds the short summary of an RL report. add_rl_details() adds the detailed
+/// sections, with a placeholder for the chart "phases".
+void add_rl_answer(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
+void add_rl_details(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
+
+Document rl_document(const RlScenario& scenario, const RlPrediction& prediction, Detail detail);
+/// Like rl_document(), but shows each phase's memory instead of its share of the time.
+Document rl_memory_document(const RlScenario& scenario, const RlPrediction& prediction,
+                            Detail detail);
+
+/// Returns whether the step fits in memory and why, such as "fits: update needs 61.2 GiB of 79.6
+/// GiB".
+std::string rl_memory_text(const RlMemory& memory);
+
+/// Formats the prediction as JSON, with the keys in tools/manual/json-output.md. `settings` are the
+/// overrides that a search chose. `write_more` may append members.
+std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
+                    const std::vector<std::string>& settings = {},
+                    const std::function<void(JsonWriter&)>& write_more = {});
+
+}  // namespace stepcast

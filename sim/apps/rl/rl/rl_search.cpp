@@ -1,0 +1,296 @@
+#include "sim/apps/rl/rl/rl_search.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <numeric>
+#include <utility>
+
+#include "sim/apps/choose/search/ranking.h"
+#include "sim/apps/choose/search/simple_plans.h"
+#include "sim/apps/choose/search/training_changes.h"
+#include "sim/apps/rl/rl/rl_evidence.h"
+#include "sim/apps/rl/rl/rl_report.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/shown_unit.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+// The following limits are heuristics that keep the search small.
+
+/// The most tokens per GPU in one microbatch that the search tries. Larger microbatches are assumed
+/// to be no more efficient.
+constexpr std::int64_t kMaxTokensPerGpu = 32768;
+/// The search tries microbatch token limits that are multiples of this value times the
+/// context-parallel size.
+constexpr std::int64_t kTokenBudgetUnit = 1024;
+constexpr std::int64_t kMaxTrainerTp = 8, kMaxTrainerPp = 16, kMaxTrainerCp = 8;
+/// The number of tensor-parallel sizes that are tried for the generation engines, starting with the
+/// smallest that fits in memory.
+constexpr std::int64_t kTriedEngineSizes = 3;
+
+/// Returns a layer assignment for the case that `pp` does not divide `layers`, and null otherwise.
+/// The first and last stages get fewer layers, because they also hold the embedding and the head.
+std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t pp) {
+  if (layers % pp == 0) return nullptr;
+  const std::int64_t at_ends = layers - (pp - 2) * (layers / pp + 1);
+  StagePlan stages;
+  stages.first_stage_layers = std::max<std::int64_t>((at_ends + 1) / 2, 0);
+  stages.last_stage_layers = std::max<std::int64_t>(at_ends / 2, 0);
+  return std::make_shared<const StagePlan>(std::move(stages));
+}
+
+/// Returns the candidate parallelism plans for the RL trainer, ordered by increasing model
+/// parallelism. They use verl's Megatron-Core backend if the scenario's framework is Megatron, and
+/// otherwise its FSDP backend with Ulysses sequence parallelism.
+std::vector<Plan> trainer_plans(const RlScenario& question) {
+  const Scenario& trainer = question.trainer;
+  const bool is_megatron = trainer.software.framework == Framework::kMegatron;
+  const std::int64_t gpus = trainer.num_gpus,
+                     node = std::min<std::int64_t>(trainer.topology.node.gpus, kMaxTrainerTp);
+  const std::int64_t max_tp = is_megatron ? node : 1;
+  const std::int64_t max_pp = is_megatron ? kMaxTrainerPp : 1;
+  std::vector<Plan> plans;
+  for (std::int64_t tp = 1; tp <= max_tp; tp *= 2)
+    for (std::int64_t pp = 1; pp <= max_pp; pp *= 2)
+      for (std::int64_t cp = 1; cp <= kMaxTrainerCp && gpus % (tp * pp * cp) == 0; cp *= 2) {
+        Plan plan{.tp = tp,
+                  .pp = pp,
+                  .dp = gpus / (tp * pp * cp),
+                  .cp = cp,
+                  .sequence_parallel = tp > 1,
+                  .zero_stage = is_megatron ? 1 : 3,
+                  .says_recompute = true};
+        if (plan.dp * question.rl.minibatches > question.rl.sequences()) continue;
+        plan.stages = uneven_stages(trainer.model.num_layers, pp);
+        if (cp > 1)
+          plan.cp_exchange = is_megatron ? ContextExchange::kRing : ContextExchange::kUlysses;
+        if (!is_megatron) plan.replicas.defer_grad_sync = false;
+        plans.push_back(plan);
+        if (!is_megatron || !trainer.model.experts.are_used()) continue;
+        // Try two expert-parallel sizes: one node, and all GPUs of a pipeline stage.
+        const std::int64_t widest = std::gcd(gpus / pp, trainer.model.experts.count);
+        plans.back().experts.tensor_ranks = 1;
+        plans.back().experts.ranks = std::gcd(widest, trainer.topology.node.gpus);
+        if (widest == plans.back().experts.ranks) continue;
+        plans.push_back(plans.back());
+        plans.back().experts.ranks = widest;
+      }
+  std::ranges::stable_sort(
+      plans, {}, [](const Plan& plan) { return std::pair(plan.tp * plan.pp * plan.cp, plan.cp); });
+  return plans;
+}
+
+/// Returns the GPU memory that any phase may use: `capacity` minus a safety margin.
+Bytes memory_limit(Bytes capacity, double headroom) {
+  return capacity - std::max(kRlMemoryRisk,
+                             Bytes(std::llround(headroom * static_cast<double>(capacity.value()))));
+}
+
+class RlSearch {
+ public:
+  RlSearch(const RlScenario& question, const RlSearchOptions& options)
+      : tried_(question),
+        pattern_(options.pattern),
+        kept_tp_(options.keeps_engine_tp ? question.rl.engine.tp : 0),
+        limit_(memory_limit(question.trainer.topology.device.memory_capacity, options.headroom)),
+        responses_(response_lengths(question.rl.responses, question.rl.prompts,
+                                    question.rl.samples_per_prompt)),
+        lengths_(sequence_moments(question.rl, responses_)) {
+    tried_.has_plan = true;
+    tried_.rl.measured = {};
+    tried_.rl.engine.cuda_graphs = true;
+    tried_.rl.log_prob_token_budget = tried_.rl.log_prob_micro_batch_size = 0;
+  }
+
+  void add_choices(std::size_t count, std::vector<RlChoice>& choices) {
+    for (const Plan& plan : trainer_plans(tried_)) {
+      if (!same_plan(pattern_.applied_to(plan), plan)) continue;
+      std::optional<RlChoice> best;
+      tried_.trainer.plan = plan;
+      // Try full recomputation first: if the plan does not fit with it, it cannot fit without.
+      for (const Recompute recompute : {Recompute::kFull, Recompute::kNone}) {
+        tried_.trainer.plan.recompute = recompute;
+        const std::optional<TrainerMemory> memory = take_largest_budget();
+        if (!memory) break;
+        try_engines(*memory, trainer_times(tried_, lengths_), best);
+      }
+      if (!best) continue;
+      choices.push_back(std::move(*best));
+      if (--count == 0) return;
+    }
+  }
+
+ private:
+  /// Sets `tried_.rl.token_budget` (tokens per microbatch) to the largest useful value that fits in
+  /// memory, and returns the trainer's memory use with it. Returns nullopt if no budget fits.
+  std::optional<TrainerMemory> take_largest_budget() {
+    RlSettings& rl = tried_.rl;
+    const Plan& plan = tried_.trainer.plan;
+    const std::int64_t unit = kTokenBudgetUnit * plan.cp,
+                       least = (rl.longest_sequence() + unit - 1) / unit * unit;
+    const double needed = lengths_.mean * static_cast<double>(rl.sequences()) /
+                          static_cast<double>(rl.minibatches * plan.dp);
+    std::optional<TrainerMemory> fitting;
+    std::int64_t chosen = least;
+    for (rl.token_budget = least;; rl.token_budget *= 2) {
+      const Scenario update = update_scenario(tried_, lengths_);
+      if (!plan_problems(update, update.plan).empty()) break;
+      const TrainerMemory memory = trainer_memory(tried_, lengths_);
+      if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
+      fitting = memory;
+      chosen = rl.token_budget;
+      // With pipeline parallelism, stop at the smallest token limit per microbatch. A larger limit
+      // gives fewer microbatches and thus a larger pipeline bubble.
+      if (plan.pp > 1 || static_cast<double>(chosen) >= needed ||
+          2 * chosen > kMaxTokensPerGpu * plan.cp)
+        break;
+    }
+    rl.token_budget = chosen;
+    return fitting;
+  }
+
+  void try_engines(const TrainerMemory& memory, const TrainerTimes& times,
+                   std::optional<RlChoice>& best) {
+    RlSettings& rl = tried_.rl;
+    const std::int64_t max_tp = kept_tp_ > 0 ? kept_tp_ : tried_.engine_gpus();
+    for (const bool offload : {false, true})
+      for (std::int64_t tp = std::max<std::int64_t>(kept_tp_, 1), fitting = 0;
+           fitting < kTriedEngineSizes && tp <= max_tp; tp *= 2) {
+        if (!why_not_engine_tp(tried_, tp).empty()) break;
+        rl.offload = offload;
+        rl.engine.tp = tp;
+        rl.engine.memory_utilization = largest_share(memory);
+        if (rl.engine.memory_utilization <= 0) break;
+        const Rollout& rollout = current_rollout();
+        const RlMemory needed = rl_memory(tried_, rollout.decoder(), memory);
+        if (needed.fit != Fit::kFits || needed.phases[needed.peak_phase] > limit_) continue;
+        ++fitting;
+        RlWork work{lengths_, rollout, memory, times};
+        const Seconds time = estimate_step(tried_, phase_times(tried_, work, rl.costs)).step_time;
+        if (!best || time < best->step_time) best = RlChoice{tried_, std::move(work), time};
+      }
+  }
+
+  /// Returns the largest gpu_memory_utilization that leaves space for the trainer, in steps of 0.05
+  /// and at most vLLM's default of 0.9.
+  double largest_share(const TrainerMemory& memory) const {
+    constexpr double kStepsPerGpu = 20, kMaxSteps = 18;
+    // The assumed GPU memory that the inference engine needs beyond its gpu_memory_utilization
+    // limit, such as for the CUDA context.
+    constexpr Bytes kAllowance{std::int64_t{2} << 30};
+    const Bytes capacity = tried_.trainer.topology.device.memory_capacity;
+    Bytes outside = capacity - limit_ + kAllowance;
+    if (tried_.rl.pool_gpus == 0 && !tried_.rl.offload) outside += memory.state + memory.reference;
+    return std::min(std::floor(kStepsPerGpu * (1 - outside / capacity)), kMaxSteps) / kStepsPerGpu;
+  }
+
+  const Rollout& current_rollout() {
+    const std::pair key(tried_.rl.engine.tp, tried_.rl.engine.memory_utilization);
+    if (!rollouts_.contains(key)) rollouts_.emplace(key, rollout_of(tried_, responses_));
+    return rollouts_.at(key);
+  }
+
+  RlScenario tried_;
+  const PlanPattern& pattern_;
+  // The tensor-parallel size of the inference engines, or 0 if the search chooses it.
+  const std::int64_t kept_tp_;
+  const Bytes limit_;
+  std::vector<std::int64_t> responses_;
+  SequenceMoments lengths_;
+  std::map<std::pair<std::int64_t, double>, Rollout> rollouts_;
+};
+
+}  // namespace
+
+std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOptions& options) {
+  const std::size_t plans = options.is_exhaustive ? SIZE_MAX : options.plans;
+  const std::int64_t gpus = question.num_gpus();
+  std::vector<std::int64_t> pools = {question.rl.pool_gpus};
+  if (question.rl.pool_gpus > 0 && gpus % 4 == 0)
+    for (const std::int64_t pool : {gpus / 4, gpus / 2, 3 * gpus / 4})
+      if (pool != question.rl.pool_gpus) pools.push_back(pool);
+  std::vector<RlChoice> choices;
+  for (const std::int64_t pool : pools) {
+    RlScenario divided = question;
+    divided.rl.pool_gpus = pool;
+    divided.trainer.num_gpus = gpus - pool;
+    RlSearch(divided, options).add_choices(std::max<std::size_t>(plans / pools.size(), 1), choices);
+  }
+  const auto is_rejected = [](const RlChoice& choice) {
+    return !why_not_verl_batch(choice.scenario).empty();
+  };
+  // Drop the choices whose batch size verl would reject. If it would reject every choice, keep them
+  // all, so that the report can suggest a valid batch size.
+  if (!std::ranges::all_of(choices, is_rejected)) std::erase_if(choices, is_rejected);
+  std::ranges::stable_sort(choices, {}, &RlChoice::step_time);
+  return choices;
+}
+
+std::size_t recommended_choice(const std::vector<RlChoice>& choices) {
+  const auto chosen = std::ranges::min_element(choices, {}, [&](const RlChoice& choice) {
+    return std::pair(choice.step_time > choices.front().step_time * (1 + kEqualWithin),
+                     complexity_of(choice.scenario.trainer.plan));
+  });
+  return static_cast<std::size_t>(chosen - choices.begin());
+}
+
+std::vector<std::string> changes_to(const RlScenario& chosen) {
+  const RlSettings& rl = chosen.rl;
+  return {"num_gpus=" + std::to_string(chosen.num_gpus()),
+          plan_setting(chosen.trainer.plan),
+          "rl.generation.tp=" + std::to_string(rl.engine.tp),
+          "rl.generation.gpu_memory_utilization=" + number_text(rl.engine.memory_utilization),
+          "rl.generation.gpus=" + std::to_string(rl.pool_gpus),
+          "rl.generation.cuda_graphs=true",
+          rl.offload ? "rl.offload=true" : "rl.offload=false",
+          "rl.token_budget=" + std::to_string(rl.token_budget),
+          "rl.log_prob_token_budget=null",
+          "rl.log_prob_micro_batch_size=null",
+          "rl.measured=null"};
+}
+
+Document rl_search_document(const RlScenario& question, const std::vector<RlChoice>& choices,
+                            const RlScenario& best, const RlPrediction& prediction, Detail detail) {
+  Document document(detail);
+  add_rl_answer(document, best, prediction);
+  const std::size_t recommended = recommended_choice(choices);
+  const ShownUnit unit = unit_of_step(choices.front().step_time);
+  Table table{.columns = {"row", "step", "engines", text_column("training")}, .wraps = true};
+  for (const RlChoice& choice : choices) {
+    const RlScenario& chosen = choice.scenario;
+    const bool is_best = table.rows.size() == recommended;
+    table
+        .add_choice(table.rows.size() + 1, is_best,
+                    {unit.text(choice.step_time.value()),
+                     std::to_string(chosen.engine_gpus() / chosen.rl.engine.tp) + " x TP " +
+                         std::to_string(chosen.rl.engine.tp),
+                     trainer_summary(chosen)})
+        .need = is_best || &choice == &choices.front() ? Need::kEssential : Need::kHigh;
+  }
+  document.table(std::move(table));
+  if (recommended > 0)
+    document.paragraph("Row " + std::to_string(recommended + 1) + " is the simplest within " +
+                       number_text(100 * kEqualWithin) + " % of the best.");
+  if (!document.shows(Detail::kVerbose)) return document;
+  add_rl_details(document, best, prediction);
+  document.gap();
+  document.page_heading("Other settings");
+  document.paragraph(
+      "The best settings for each simulated plan; batches, lengths and staleness are unchanged:");
+  for (const RlChoice& choice : choices) {
+    document.line(to_text(choice.step_time), trainer_settings_key(choice.scenario), ", ");
+    document.line("", engine_settings_key(choice.scenario), ", ");
+  }
+  if (const Seconds measured = question.rl.measured.step_time; measured > Seconds(0))
+    document.paragraph("Your run took " + to_text(measured) + " per step.");
+  document.paragraph(
+      question.rl.pool_gpus > 0
+          ? "Pools of 1/4, 1/2 and 3/4 of the GPUs are tried too, if the batch divides."
+          : "--generation-gpus tries a separate pool, whose responses are one step old.");
+  return document;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,191 @@
+#include "sim/apps/rl/rl/trainer_passes.h"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "sim/lowering/forward_only.h"
+#include "sim/predict/step_mix.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+namespace {
+
+/// The bytes per logit in a forward-only pass. The pass holds the logits, and their softmax for
+/// computing the policy's entropy, both in 16 bits.
+constexpr std::int64_t kForwardBytesPerLogit = 4;
+/// The activation memory of a forward-only pass, in bytes per element of the hidden state. The pass
+/// saves no activations, so only one layer's tensors exist at a time. Their size is assumed to
+/// equal 20 hidden states in 16 bits, a rough estimate that has not been measured.
+constexpr std::int64_t kForwardBytesPerHiddenElement = 40;
+/// The token count of a run's largest microbatch is assumed to be this many standard deviations
+/// above the mean.
+constexpr double kLargestMicrobatchSigmas = 3;
+/// The simulation replaces the varying sequence lengths with one representative length. It is a
+/// multiple of this value, so that the GEMM dimensions are aligned.
+constexpr std::int64_t kSequenceAlignment = 16;
+
+/// How microbatches are formed: with at most `tokens` tokens each, or with a fixed number of
+/// `sequences` if `tokens` is 0.
+struct MicrobatchRule {
+  std::int64_t tokens = 0, sequences = 1;
+};
+
+MicrobatchRule update_rule(const RlScenario& scenario) {
+  return {scenario.rl.token_budget, scenario.trainer.plan.micro_batch_size};
+}
+
+MicrobatchRule forward_rule(const RlScenario& scenario) {
+  const RlSettings& rl = scenario.rl;
+  if (rl.log_prob_token_budget > 0) return {.tokens = rl.log_prob_token_budget};
+  return rl.log_prob_micro_batch_size > 0
+             ? MicrobatchRule{.sequences = rl.log_prob_micro_batch_size}
+             : update_rule(scenario);
+}
+
+std::int64_t rounded_up(double count, std::int64_t unit) {
+  return std::max<std::int64_t>(std::llround(std::ceil(count / static_cast<double>(unit))), 1) *
+         unit;
+}
+
+/// The number and sizes of one replica's microbatches in one pass.
+struct Microbatches {
+  std::int64_t count = 1;
+  double mean_tokens = 0, max_tokens = 0;
+};
+
+/// Splits the sequences generated in one RL step into `parts` equal minibatches. Returns the
+/// microbatches that one data-parallel replica runs for one minibatch.
+Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& lengths,
+                             std::int64_t parts, MicrobatchRule rule) {
+  const Plan& plan = scenario.trainer.plan;
+  const double sequences =
+      static_cast<double>(scenario.rl.sequences()) / static_cast<double>(parts * plan.dp);
+  const double tokens = sequences * lengths.mean;
+  const bool has_token_budget = rule.tokens > 0;
+  const double needed = has_token_budget ? tokens / static_cast<double>(rule.tokens)
+                                         : sequences / static_cast<double>(rule.sequences);
+  // An interleaved schedule needs a multiple of pp microbatches.
+  const std::int64_t count = rounded_up(needed, plan.virtual_stages > 1 ? plan.pp : 1);
+
+  // Estimate the run's largest microbatch as one sequence of the maximum length plus n = `others`
+  // sequences. If their lengths are independent, their sum has the mean n * mean and the standard
+  // deviation sqrt(n) * sd.
+  const double max_sequences = has_token_budget ? sequences : static_cast<double>(rule.sequences);
+  const double others = std::max(std::min(sequences, max_sequences) - 1, 0.0);
+  const double sd = std::sqrt(std::max(lengths.mean_square - lengths.mean * lengths.mean, 0.0));
+  const auto longest = static_cast<double>(scenario.rl.longest_sequence());
+  const double other_tokens =
+      others * lengths.mean + kLargestMicrobatchSigmas * sd * std::sqrt(others);
+  const double most = longest + std::min(other_tokens, others * longest);
+  return {.count = count,
+          .mean_tokens = tokens / static_cast<double>(count),
+          .max_tokens = has_token_budget ? std::min(most, static_cast<double>(rule.tokens)) : most};
+}
+
+/// Returns `trainer` configured for `count` microbatches of about `tokens` tokens each. The real
+/// sequence lengths L are replaced by a single length S. Attention over T tokens costs (T / E[L]) *
+/// E[L^2] with the real lengths, and T * S with the length S. Choosing S = E[L^2] / E[L] therefore
+/// preserves the work of both attention and the GEMMs.
+Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, double tokens,
+                           std::int64_t count) {
+  Plan& plan = trainer.plan;
+  plan.micro_batch_size =
+      std::max<std::int64_t>(std::llround(tokens * lengths.mean / lengths.mean_square), 1);
+  trainer.training.seq_len = rounded_up(tokens / static_cast<double>(plan.micro_batch_size),
+                                        std::lcm(2 * plan.cp * plan.tp, kSequenceAlignment));
+  trainer.training.global_batch_size = count * plan.micro_batch_size * plan.dp;
+  trainer.run = default_run_settings();
+  return trainer;
+}
+
+/// Returns the time of a forward-only pass over M = all.count microbatches. Once the pipeline is
+/// full, each further microbatch adds the same time. So with h = pp + 1, two simulations give
+///   T(M) = T(2h) + (T(2h) - T(h)) (M - 2h) / h.
+Seconds forward_time(Scenario trainer, const SequenceMoments& lengths, const Microbatches& all) {
+  trainer.plan = forward_first(trainer.plan);
+  const std::int64_t half = trainer.plan.pp + 1, simulated = std::min(all.count, 2 * half);
+  trainer = with_microbatches(std::move(trainer), lengths, all.mean_tokens, simulated);
+  const Job job = write_programs(trainer);
+  const auto time_of = [&](std::int64_t count) {
+    return simulate_busy_time(trainer, forward_only(job, static_cast<std::uint32_t>(count)));
+  };
+  const Seconds time = time_of(simulated);
+  if (simulated == all.count) return time;
+  return time + (time - time_of(half)) *
+                    (static_cast<double>(all.count - simulated) / static_cast<double>(half));
+}
+
+}  // namespace
+
+SequenceMoments sequence_moments(const RlSettings& rl, std::span<const std::int64_t> responses) {
+  SequenceMoments moments;
+  const auto count = static_cast<double>(responses.size());
+  for (const std::int64_t response : responses) {
+    const double length = rl.padded ? static_cast<double>(rl.longest_sequence())
+                                    : rl.prompt_mean + static_cast<double>(response);
+    moments.mean += length / count;
+    moments.mean_square += length * length / count;
+  }
+  return moments;
+}
+
+Scenario update_scenario(const RlScenario& scenario, const SequenceMoments& lengths) {
+  const Microbatches all =
+      microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
+  return with_microbatches(scenario.trainer, lengths, all.mean_tokens, all.count);
+}
+
+TrainerTimes trainer_times(const RlScenario& scenario, const SequenceMoments& lengths) {
+  const Scenario update = update_scenario(scenario, lengths);
+  const auto updates = static_cast<double>(scenario.rl.minibatches * scenario.rl.epochs);
+  const std::int64_t microbatches =
+      update.training.global_batch_size / (update.plan.micro_batch_size * update.plan.dp);
+  const Microbatches forward = microbatches_of(scenario, lengths, 1, forward_rule(scenario));
+  return {.update = predict_step_time(update, write_programs(update)) * updates,
+          .forward = forward_time(scenario.trainer, lengths, forward),
+          .update_microbatches = updates * static_cast<double>(microbatches),
+          .forward_microbatches = static_cast<double>(forward.count)};
+}
+
+TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& lengths) {
+  const Plan& plan = scenario.trainer.plan;
+  const Microbatches all =
+      microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
+  // Use at most 2 * pp microbatches. The pipeline has then reached its steady state, so more
+  // microbatches would not raise the peak memory.
+  const Scenario largest = with_microbatches(scenario.trainer, lengths, all.max_tokens,
+                                             std::min(all.count, 2 * plan.pp));
+  const Report report = predict_memory(largest, write_programs(largest));
+  const StageMemory& stage = report.memory[report.fullest_stage];
+  const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
+  const Model& model = scenario.trainer.model;
+  const double token_bytes =
+      static_cast<double>(kForwardBytesPerLogit * model.vocab_size +
+                          kForwardBytesPerHiddenElement * model.hidden_size) /
+      static_cast<double>(plan.tp * plan.cp);
+  // The reference model needs its own GPU memory only without FSDP and without LoRA. FSDP keeps it
+  // on the host, and with LoRA it is the policy with its adapters disabled.
+  const bool holds_reference =
+      scenario.rl.reference && plan.zero_stage < 3 && !scenario.rl.engine.has_adapters;
+  const bool streams_reference =
+      scenario.rl.reference && plan.zero_stage == 3 && !scenario.rl.engine.has_adapters;
+  const Bytes reference = holds_reference ? weights : Bytes(0);
+  Bytes on_host = stage.on_host;
+  // Each rank stores a shard of the reference model's 16-bit weights in host memory.
+  if (streams_reference) on_host += Bytes(2 * count_parameters(model).total / plan.world_size());
+  const Bytes gradients = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kGradients)];
+  return {
+      .weights = weights,
+      .state = stage.peak.resident_total,
+      .forward = Bytes(std::llround(
+          token_bytes * microbatches_of(scenario, lengths, 1, forward_rule(scenario)).max_tokens)),
+      .update = stage.reserved,
+      .reference = reference,
+      .on_host = on_host,
+      // Offloading frees the gradients and does not copy them to the host, so exclude them.
+      .offloaded = stage.peak.resident_total - gradients + reference,
+      .host_capacity = stage.host_capacity};
+}
+
+}  // namespace stepcast

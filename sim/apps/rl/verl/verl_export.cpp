@@ -1,0 +1,315 @@
+#include "sim/apps/rl/verl/verl_export.h"
+
+#include <algorithm>
+#include <numeric>
+#include <set>
+#include <vector>
+
+#include "sim/apps/rl/rl/rl_prediction.h"
+#include "sim/apps/rl/verl/verl_trainers.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/plan/adapters.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+/// Quotes `text` for both the shell and Hydra, so that Hydra receives it as a literal string.
+std::string hydra_word(const std::string& text) {
+  constexpr std::string_view kPlain =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
+  if (text.find('/') != std::string::npos && text.find_first_not_of(kPlain) == std::string::npos)
+    return text;
+  std::string quoted = "\"";
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    // Escape double quotes and "${", and the backslashes that directly precede them or the closing
+    // quote. Hydra and OmegaConf treat all other backslashes literally.
+    const std::size_t next = std::min(text.find_first_not_of('\\', i), text.size());
+    const std::string_view rest = std::string_view(text).substr(next);
+    if (rest.starts_with('"') || rest.starts_with("${") || (rest.empty() && next > i))
+      quoted += '\\';
+    quoted += text[i];
+  }
+  return shell_word(quoted + '"');
+}
+
+/// Returns the path `given`, quoted as a shell argument. If `given` is empty, returns a reference
+/// to the environment variable `variable` instead.
+std::string path_word(const std::string& given, const std::string& variable) {
+  return given.empty() ? "\"'${" + variable + ":?}'\"" : hydra_word(given);
+}
+
+class VerlOverrides {
+ public:
+  VerlOverrides(const RlScenario& scenario, const LaunchOptions& options)
+      : scenario_(scenario), rl_(scenario.rl), plan_(scenario.trainer.plan) {
+    add_batch();
+    worker("model.path", path_word(options.checkpoint, "MODEL_PATH"));
+    add("data.train_files", path_word(options.dataset, "TRAIN_FILES"));
+    add("data.val_files", path_word("", "VAL_FILES"));
+    add_model();
+    is_megatron() ? add_megatron() : add_fsdp();
+    add_microbatches();
+    add_engine();
+    add_gpus("trainer.", scenario.trainer.num_gpus);
+    if (rl_.pool_gpus > 0) add_gpus("rollout.", rl_.pool_gpus);
+    if (const std::int64_t steps = options.steps > 0 ? options.steps : rl_.steps; steps > 0)
+      add("trainer.total_training_steps", std::to_string(steps));
+    for (const auto& [name, value] : network_environment(scenario.trainer.topology))
+      add("++ray_kwargs.ray_init.runtime_env.env_vars." + name, hydra_word(value));
+    add("trainer.logger", "console");
+    add("trainer.save_freq", "20");
+    add("trainer.resume_mode", "auto");
+    problems_.raise_if_any();
+  }
+
+  std::string command() const {
+    std::string text = rl_.pool_gpus > 0
+                           ? "python3 -m verl.experimental.one_step_off_policy.main_ppo"
+                           : "python3 -m verl.trainer.main_ppo";
+    if (is_megatron())
+      text += rl_.pool_gpus > 0 ? " --config-name=one_step_off_ppo_megatron_trainer"
+                                : " --config-name=ppo_megatron_trainer";
+    for (const std::string& line : lines_) text += " \\\n  " + line;
+    return text + " \\\n  \"$@\"\n";
+  }
+
+ private:
+  bool is_megatron() const { return scenario_.trainer.software.framework == Framework::kMegatron; }
+  void add(const std::string& key, const std::string& value) {
+    lines_.push_back(key + "=" + value);
+  }
+  void worker(const std::string& key, const std::string& value) {
+    add("actor_rollout_ref." + key, value);
+  }
+  void worker(const std::string& key, std::int64_t value) { worker(key, std::to_string(value)); }
+  void worker_switch(const std::string& key, bool is_on) { worker(key, is_on ? "True" : "False"); }
+  void require(bool holds, const char* path, const std::string& rule) {
+    if (!holds)
+      problems_.add({.file = scenario_.trainer.file,
+                     .path = path,
+                     .message = ": export verl " + rule,
+                     .unsupported = true});
+  }
+
+  void add_batch() {
+    // The default of verl's rollout.agent.num_workers. It must divide the number of responses, so
+    // it is lowered below if necessary.
+    constexpr std::int64_t kAgentWorkers = 8;
+    if (const std::string why = why_not_verl_batch(scenario_); !why.empty())
+      problems_.add({.file = scenario_.trainer.file,
+                     .path = "rl.prompts",
+                     .message = ": " + why,
+                     .unsupported = true});
+    require(rl_.pool_gpus == 0 || rl_.staleness == 1, "rl.staleness",
+            "has a separate pool only with staleness 1");
+    add("algorithm.adv_estimator", rl_.algorithm == "reinforce++"         ? "reinforce_plus_plus"
+                                   : is_listed(rl_.algorithm, "rloo gpg") ? rl_.algorithm
+                                                                          : "grpo");
+    if (is_listed(rl_.algorithm, "gspo gpg")) worker("actor.policy_loss.loss_mode", rl_.algorithm);
+    if (rl_.algorithm == "dr_grpo") add("algorithm.norm_adv_by_std_in_grpo", "False");
+    // With a separate rollout pool, verl skips recomputing the old log-probabilities by default, so
+    // set this explicitly.
+    if (!rl_.old_log_probs || rl_.pool_gpus > 0)
+      add("algorithm.rollout_correction.bypass_mode", rl_.old_log_probs ? "False" : "True");
+    if (!rl_.old_log_probs) worker_switch("rollout.calculate_log_probs", true);
+    if (rl_.sequences() % kAgentWorkers != 0)
+      worker("rollout.agent.num_workers", std::gcd(rl_.sequences(), kAgentWorkers));
+    add("data.train_batch_size", std::to_string(rl_.prompts));
+    add("data.max_prompt_length", std::to_string(rl_.prompt_max));
+    add("data.max_response_length", std::to_string(rl_.responses.max));
+    worker("rollout.n", rl_.samples_per_prompt);
+    worker("actor.ppo_mini_batch_size", rl_.prompts / rl_.minibatches);
+    worker("actor.ppo_epochs", rl_.epochs);
+    worker_switch("actor.use_kl_loss", rl_.reference);
+  }
+
+  void add_model() {
+    const Training& training = scenario_.trainer.training;
+    require(training.precision == Dtype::kBf16, "training.precision", "writes only bf16");
+    require(training.optimizer == "adam" || training.optimizer == "adamw", "training.optimizer",
+            "writes only AdamW");
+    require(plan_.recompute == Recompute::kNone || plan_.recompute == Recompute::kFull,
+            "plan.recompute", "writes only none and full");
+    require(!rl_.padded || plan_.cp == 1, "rl.padded",
+            "has context parallelism only without padding; set rl.padded=false or plan.cp=1");
+    worker_switch(is_megatron() ? "actor.megatron.use_remove_padding" : "model.use_remove_padding",
+                  !rl_.padded);
+    worker_switch("model.use_fused_kernels", is_chunked(training.loss));
+    if (!training.adapters) return;
+    require(training.adapters->targets == std::vector<std::string>{"all_linear"} &&
+                training.adapters->base_weights == BaseWeights::kUnquantized,
+            "training.adapters", "writes only LoRA of all linear modules");
+    worker(is_megatron() ? "model.lora.rank" : "model.lora_rank", training.adapters->rank);
+    worker("rollout.load_format", "safetensors");
+  }
+
+  void add_offload(const std::string& prefix) {
+    for (const char* const key : {"param_offload", "optimizer_offload"})
+      worker_switch(prefix + key, rl_.offload);
+  }
+
+  void add_fsdp() {
+    require(plan_.zero_stage == 3 && plan_.tp * plan_.pp * plan_.experts.ranks == 1, "plan",
+            "writes FSDP with zero_stage 3 and without tp, pp and ep, or the stack megatron-core");
+    require(plan_.cp == 1 || plan_.cp_exchange == ContextExchange::kUlysses, "plan.cp_exchange",
+            "has only ulysses with FSDP");
+    worker("actor.strategy", "fsdp2");
+    worker("actor.ulysses_sequence_parallel_size", plan_.cp);
+    worker_switch("model.enable_gradient_checkpointing", plan_.recompute == Recompute::kFull);
+    if (plan_.replicas.offload_activations) worker_switch("model.enable_activation_offload", true);
+    if (plan_.replicas.offload != Offload::kNone)
+      worker_switch("actor.fsdp_config.offload_policy", true);
+    if (!plan_.replicas.reshard_after_forward)
+      worker_switch("actor.fsdp_config.reshard_after_forward", false);
+    if (plan_.replicas.shard_group > 0)
+      worker("actor.fsdp_config.fsdp_size", plan_.replicas.shard_group);
+    if (!scenario_.trainer.training.formats.master_weights)
+      worker("actor.fsdp_config.model_dtype", "bf16");
+    add_offload("actor.fsdp_config.");
+  }
+
+  void add_megatron() {
+    require(plan_.zero_stage == 1 && plan_.replicas.offload == Offload::kNone, "plan",
+            "writes Megatron-Core with zero_stage 1 and without plan.offload");
+    const std::string prefix = "actor.megatron.";
+    worker(prefix + "tensor_model_parallel_size", plan_.tp);
+    if (plan_.tp > 1) worker_switch(prefix + "sequence_parallel", plan_.sequence_parallel);
+    worker(prefix + "pipeline_model_parallel_size", plan_.pp);
+    worker(prefix + "context_parallel_size", plan_.cp);
+    if (plan_.virtual_stages > 1)
+      worker(prefix + "virtual_pipeline_model_parallel_size", plan_.virtual_stages);
+    if (plan_.experts.ranks > 1) {
+      worker(prefix + "expert_model_parallel_size", plan_.experts.ranks);
+      worker(prefix + "expert_tensor_parallel_size",
+             plan_.experts.tensor_ranks > 0 ? plan_.experts.tensor_ranks : plan_.tp);
+    }
+    add_offload(prefix);
+    worker_switch(prefix + "grad_offload", rl_.offload);
+    if (plan_.recompute == Recompute::kFull)
+      for (const char* const setting : {"granularity=full", "method=uniform", "num_layers=1"})
+        transformer("recompute_" + std::string(setting));
+    if (plan_.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
+      for (const char* const setting : {"moe_token_dispatcher_type=flex", "moe_enable_deepep=True"})
+        transformer(setting);
+    add_stages();
+  }
+
+  void transformer(const std::string& setting) {
+    lines_.push_back("++actor_rollout_ref.actor.megatron.override_transformer_config." + setting);
+  }
+
+  void add_stages() {
+    const StagePlan stages = plan_.stages ? *plan_.stages : StagePlan{};
+    require(stages.parts.empty() &&
+                (stages.places_layers() ||
+                 scenario_.trainer.model.num_layers % (plan_.pp * plan_.virtual_stages) == 0),
+            "plan", "needs equal stages, or first_stage_layers and last_stage_layers");
+    if (stages.first_stage_layers)
+      transformer("num_layers_in_first_pipeline_stage=" +
+                  std::to_string(*stages.first_stage_layers));
+    if (stages.last_stage_layers)
+      transformer("num_layers_in_last_pipeline_stage=" + std::to_string(*stages.last_stage_layers));
+    if (stages.embedding_as_layer) transformer("account_for_embedding_in_pipeline_split=True");
+    if (stages.loss_as_layer) transformer("account_for_loss_in_pipeline_split=True");
+  }
+
+  void add_microbatches() {
+    worker_switch("actor.use_dynamic_bsz", rl_.token_budget > 0);
+    if (rl_.token_budget > 0)
+      worker("actor.ppo_max_token_len_per_gpu", rl_.token_budget / plan_.cp);
+    else
+      worker("actor.ppo_micro_batch_size_per_gpu", plan_.micro_batch_size);
+    const std::int64_t sequences = rl_.log_prob_micro_batch_size;
+    const std::int64_t budget = rl_.log_prob_token_budget > 0 ? rl_.log_prob_token_budget
+                                : sequences > 0               ? 0
+                                                              : rl_.token_budget;
+    for (const std::string prefix : {"rollout.log_prob_", "ref.log_prob_"}) {
+      worker_switch(prefix + "use_dynamic_bsz", budget > 0);
+      if (budget > 0)
+        worker(prefix + "max_token_len_per_gpu", budget / plan_.cp);
+      else
+        worker(prefix + "micro_batch_size_per_gpu",
+               sequences > 0 ? sequences : plan_.micro_batch_size);
+    }
+  }
+
+  void add_engine() {
+    worker("rollout.name", "vllm");
+    worker("rollout.tensor_model_parallel_size", rl_.engine.tp);
+    worker("rollout.gpu_memory_utilization", number_text(rl_.engine.memory_utilization));
+    worker_switch("rollout.enforce_eager", !rl_.engine.cuda_graphs);
+    worker("rollout.max_num_seqs", rl_.engine.max_num_seqs);
+    // Limit the sequence length, or vLLM would need a KV cache large enough for the model's maximum
+    // context length.
+    worker("rollout.max_model_len", rl_.longest_sequence());
+    if (rl_.engine.fp8) add("++actor_rollout_ref.rollout.quantization", "fp8");
+    if (rl_.pool_gpus > 0) worker_switch("hybrid_engine", false);
+  }
+
+  void add_gpus(const std::string& prefix, std::int64_t gpus) {
+    const std::int64_t host = gpus_of_hosts(billed_scenario(scenario_)).front();
+    const std::int64_t per_node = gpus <= host ? gpus : std::gcd(gpus, host);
+    add(prefix + "nnodes", std::to_string(gpus / per_node));
+    add(prefix + "n_gpus_per_node", std::to_string(per_node));
+  }
+
+  const RlScenario& scenario_;
+  const RlSettings& rl_;
+  const Plan& plan_;
+  std::vector<std::string> lines_;
+  Problems problems_;
+};
+
+/// Finds the plan fields that the export loses, by importing `command` again and comparing the
+/// plans. Returns a shell comment that lists the differences, or "" if there are none.
+std::string unexpressed_fields(const RlScenario& scenario, const std::string& command) {
+  VerlSettings settings = read_verl_script(command, "the exported script", {});
+  const ImportedRun run = read_verl_rl(settings, {}, {.topology = "any", .model = "any"});
+  JsonWriter json;
+  write_plan(json, scenario.trainer.plan);
+  const JsonValue wanted = parse_json(json.text(), "plan").root();
+  const JsonValue written = *parse_json(run.scenario, "plan").root().member("plan");
+  std::set<std::string> keys;
+  for (const JsonValue& plan : {wanted, written})
+    for (const std::string& key : plan.keys()) keys.insert(key);
+  if (scenario.rl.token_budget > 0) keys.erase("micro_batch_size");
+  if (!wanted.member("cp_exchange")) keys.erase("cp_exchange");
+  const auto value = [](const JsonValue& plan, const std::string& key) {
+    return plan.member(key) ? plan.member(key)->excerpt() : "the default";
+  };
+  std::string lines;
+  for (const std::string& key : keys)
+    if (value(wanted, key) != value(written, key))
+      lines +=
+          "#   plan." + key + " is " + value(written, key) + ", not " + value(wanted, key) + "\n";
+  return lines.empty() ? "" : "# verl has no setting for all that was predicted:\n" + lines;
+}
+
+}  // namespace
+
+std::string verl_script(const RlScenario& scenario, const LaunchOptions& options) {
+  require_runnable(scenario);
+  if (options.launcher == Launcher::kSlurm)
+    throw Error(ErrorKind::kUsage,
+                "--slurm does not apply to verl, which runs on a Ray cluster; remove it");
+  const std::string command = VerlOverrides(scenario, options).command();
+  return "#!/bin/bash\n"
+         "# Runs an RL job in verl 0.7.1, on the head node of a Ray cluster. It resumes from its "
+         "last checkpoint.\n"
+         "# Container: verlai/verl, with vLLM.\n"
+         "# You still have to set:\n" +
+         std::string(options.checkpoint.empty() ? "#   MODEL_PATH   the checkpoint, as a folder or "
+                                                  "a name on the Hugging Face Hub\n"
+                                                : "") +
+         (options.dataset.empty() ? "#   TRAIN_FILES  the prompts, as a Parquet file of verl\n"
+                                  : "") +
+         "#   VAL_FILES    the prompts for validation\n"
+         "#   the reward function, the learning rate and the KL term's form, as further "
+         "arguments\n" +
+         unexpressed_fields(scenario, command) + "set -euo pipefail\n" + command;
+}
+
+}  // namespace stepcast

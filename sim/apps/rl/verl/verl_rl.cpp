@@ -1,0 +1,307 @@
+// Imports the settings of verl's RL trainer. The default values in this file are those of verl 0.7.
+#include <algorithm>
+
+#include "sim/apps/rl/verl/verl_reader.h"
+#include "sim/apps/rl/verl/verl_trainers.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+/// Switches that enable features which stepcast does not model.
+constexpr std::pair<const char*, const char*> kUnmodeledSwitches[] = {
+    {"rollout.multi_turn.enable", "a multi-turn rollout"},
+    {"algorithm.filter_groups.enable", "dynamic sampling"},
+    {"reward_model.enable", "a reward model"},
+    {"reward.reward_model.enable", "a reward model"},
+    {"critic.enable", "a critic"},
+    {"model.mtp.enable_rollout", "speculative decoding"},
+    {"rollout.disaggregation.enabled", "separate prefill"},
+    {"async_training.partial_rollout", "a partial rollout"},
+    {"distillation.enabled", "on-policy distillation"}};
+constexpr std::string_view kCriticFreeEstimators =
+    "grpo grpo_* rloo rloo_* reinforce_plus_plus* gpg opo gdpo";
+
+class VerlRlReader : VerlReader {
+ public:
+  using VerlReader::VerlReader;
+
+  ImportedRun read(const std::optional<VerlLog>& log) && {
+    refuse_other_features();
+    read_model("model.path");
+    read_batch();
+    const std::int64_t gpus = read_placement();
+    read_trainer(gpus - rl_.pool_gpus);
+    if (rl_.reference) report_reference_batches();
+    read_engine();
+    read_lengths(log);
+    check_settings();
+    JsonWriter json;
+    begin_scenario(json, gpus);
+    json.key("training");
+    json.begin_object();
+    write_training(json);
+    json.end_object();
+    json.key("rl");
+    json.begin_object();
+    write_fields(rl_fields(), json, rl_);
+    json.end_object();
+    write_run(json);
+    json.end_object();
+    ImportedRun run{.scenario = json.text(), .notes = notes()};
+    if (rl_.measured.step_time > Seconds(0))
+      run.notes.push_back(source_note("measured_step_time",
+                                      "measured: " + to_text(rl_.measured.step_time) +
+                                          " per step, the median of " + rl_.measured.source,
+                                      {{"step_time", to_text(rl_.measured.step_time)}}));
+    return run;
+  }
+
+ private:
+  bool has_word(std::string_view word) const {
+    return (settings_.program + " " + settings_.config_name).find(word) != std::string::npos;
+  }
+
+  /// Rejects the verl features that stepcast does not model. Skips settings whose values could not
+  /// be determined, so that unsupported features are reported before the errors about those
+  /// settings.
+  void refuse_other_features() {
+    const auto is_known = [&](const char* key) { return !settings_.unknown.contains(key); };
+    for (const auto& [key, feature] : kUnmodeledSwitches)
+      refuse_if(config_.has(key) && is_known(key) && config_.on(key), key, feature);
+    const auto require = [&](const char* key, std::string_view usual, std::string_view known,
+                             const char* feature) {
+      refuse_if(!is_listed(config_.word(key, usual), known) && is_known(key), key, feature);
+    };
+    const bool has_own_defaults =
+        !settings_.config_name.empty() &&
+        !is_listed(settings_.config_name,
+                   "ppo_trainer ppo_megatron_trainer _generated_* dapo_*trainer one_step_off_*");
+    require("algorithm.adv_estimator", has_own_defaults ? "grpo" : "gae", kCriticFreeEstimators,
+            config_.word("algorithm.adv_estimator", "gae") == "gae" ? "PPO with a critic"
+                                                                    : "this estimator");
+    require("rollout.agent.default_agent_loop", "single_turn_agent", "single_turn_agent",
+            "an agent with tools");
+    require("max_turns", "1", "0 1", "a multi-turn rollout");
+    require("trainer.v1.trainer_mode", "sync", "sync", "fully asynchronous training");
+    require("trainer.device", "cuda", "cuda", "an NPU");
+    require("rollout.over_sample_rate", "0", "0 0.0", "a partial rollout");
+    require("rollout.data_parallel_size", "1", "1", "data-parallel attention in an engine");
+    require("rollout.pipeline_model_parallel_size", "1", "1", "a pipeline in an engine");
+    require("rollout.name", "vllm", "vllm sglang trtllm", "this engine");
+    require("actor.strategy", "fsdp", "fsdp fsdp2 megatron", "this trainer");
+    require("model_engine", "dp", "dp megatron", "this trainer");
+    refuse_if(!settings_.is_log() && config_.has("data.image_key"), "data.image_key",
+              "training with images");
+    if (const Flag* const flag = config_.peek(
+            "rollout.engine_kwargs.vllm.speculative* rollout.engine_kwargs.sglang.speculative*"))
+      refuse_if(true, std::string(flag->name), "speculative decoding");
+    refuse_if(config_.on("trainer.val_only"), "trainer.val_only", "a run that only validates");
+    refuse_if(has_word("fully_async"), settings_.program, "fully asynchronous training");
+    config_.raise_problems();
+    refuse_unread_code(has_own_defaults);
+  }
+
+  void refuse_unread_code(bool has_own_defaults) {
+    const bool is_stock = is_listed(settings_.program,
+                                    "verl.trainer.main_ppo* *verl/trainer/main_ppo.py *main_dapo "
+                                    "*one_step_off_policy.main_ppo");
+    if (has_own_defaults)
+      config_.refuse("--config-name",
+                     "= " + settings_.config_name +
+                         " is a configuration file that is not read; import the run's log instead");
+    if (!is_stock && !settings_.is_log() &&
+        std::ranges::count(options_.accepted, "program") +
+                std::ranges::count(options_.accepted, "all") ==
+            0)
+      config_.refuse(settings_.program,
+                     ": a custom trainer is not supported; if its step is that of "
+                     "verl.trainer.main_ppo, add --accept program");
+    config_.raise_problems();
+  }
+
+  void read_batch() {
+    rl_.prompts = config_.count("data.train_batch_size", 1024);
+    rl_.samples_per_prompt = config_.count("rollout.n", 1);
+    const std::int64_t minibatch = config_.count("actor.ppo_mini_batch_size", 256);
+    rl_.minibatches = std::max<std::int64_t>(rl_.prompts / minibatch, 1);
+    if (rl_.prompts > minibatch && rl_.prompts % minibatch != 0)
+      settings_.assumed.push_back(assumption_note(
+          "equal_minibatches",
+          "the step has " + std::to_string(rl_.minibatches) +
+              " equal minibatches, although ppo_mini_batch_size=" + std::to_string(minibatch) +
+              " does not divide its " + std::to_string(rl_.prompts) + " prompts",
+          {{"minibatches", std::to_string(rl_.minibatches)}}));
+    rl_.epochs = config_.count("actor.ppo_epochs", 1);
+    rl_.steps = config_.whole("trainer.total_training_steps", 0);
+    rl_.prompt_max = config_.count("data.max_prompt_length", 512);
+    rl_.responses.max = config_.count("data.max_response_length", 512);
+    rl_.reference = config_.on("actor.use_kl_loss") || config_.on("algorithm.use_kl_in_reward");
+    // The one-step-off trainer's own configuration turns bypass_mode on since verl 0.7.0. A log
+    // lists the key if its release has it.
+    rl_.old_log_probs = !config_.on("algorithm.rollout_correction.bypass_mode",
+                                    has_word("one_step_off") && !settings_.is_log());
+    rl_.padded = !config_.on("model.use_remove_padding", true);
+  }
+
+  /// Reads whether the rollout engines share the trainer's GPUs or have a separate pool. Returns
+  /// the total number of GPUs.
+  std::int64_t read_placement() {
+    const std::int64_t gpus = gpus_of("trainer.nnodes", "trainer.n_gpus_per_node", 8);
+    if (!has_word("one_step_off") && config_.on("hybrid_engine", true)) return gpus;
+    rl_.pool_gpus = config_.gpus_of(
+        {config_.count("rollout.nnodes", 1), config_.count("rollout.n_gpus_per_node", 8)});
+    rl_.staleness = 1;
+    return options_.num_gpus > 0 ? gpus : gpus + rl_.pool_gpus;
+  }
+
+  void read_trainer(std::int64_t gpus) {
+    const VerlTrainerKeys keys{"actor.fsdp_config.", "actor.megatron.", "actor.optim."};
+    const bool is_megatron = has_word("megatron") || config_.word("actor.strategy") == "megatron" ||
+                             config_.word("model_engine") == "megatron";
+    if (is_megatron) {
+      read_megatron(keys, gpus);
+      rl_.padded = !config_.on("actor.megatron.use_remove_padding", true);
+    } else {
+      read_fsdp(
+          keys,
+          "actor.ulysses_sequence_parallel_size actor.fsdp_config.ulysses_sequence_parallel_size",
+          gpus);
+    }
+    const std::string& own = is_megatron ? keys.megatron : keys.fsdp;
+    const bool weights = config_.on(own + "param_offload"),
+               optimizer = config_.on(own + "optimizer_offload");
+    rl_.offload = weights || optimizer;
+    if (weights != optimizer)
+      settings_.assumed.push_back(assumption_note(
+          "optimizer_offload",
+          "both the weights and the optimizer are offloaded, although the run offloads one of "
+          "them"));
+    const bool is_dynamic = config_.on("actor.use_dynamic_bsz");
+    const std::int64_t budget = config_.count("actor.ppo_max_token_len_per_gpu", 16384);
+    if (is_dynamic)
+      rl_.token_budget = budget * plan_.cp;
+    else
+      plan_.micro_batch_size = microbatch_of("actor.ppo_micro_batch_size", 0);
+    if (config_.on("rollout.log_prob_use_dynamic_bsz", is_dynamic))
+      rl_.log_prob_token_budget =
+          config_.count("rollout.log_prob_max_token_len_per_gpu", budget) * plan_.cp;
+    else
+      rl_.log_prob_micro_batch_size =
+          microbatch_of("rollout.log_prob_micro_batch_size", plan_.micro_batch_size);
+  }
+
+  /// Reports batch settings of the reference that differ from those of the policy's forward pass,
+  /// which the prediction uses for both.
+  void report_reference_batches() {
+    const bool is_dynamic = rl_.log_prob_token_budget > 0;
+    const std::string key =
+        is_dynamic ? "ref.log_prob_max_token_len_per_gpu" : "ref.log_prob_micro_batch_size_per_gpu";
+    const std::string used = std::to_string(is_dynamic ? rl_.log_prob_token_budget / plan_.cp
+                                                       : rl_.log_prob_micro_batch_size);
+    if (const Flag* const flag = config_.peek(key); flag != nullptr &&
+                                                    number_of<std::int64_t>(flag->values.front()) &&
+                                                    flag->values.front() != used)
+      settings_.left_out.push_back(key + ": the reference's pass has the " + used +
+                                   " of the policy's");
+  }
+
+  /// Returns the per-GPU microbatch size from the setting `key` + "_per_gpu". Older releases
+  /// instead set `key` itself, to the total over all data-parallel replicas. If neither is set,
+  /// returns `otherwise`, or records an error if `otherwise` is 0.
+  std::int64_t microbatch_of(const std::string& key, std::int64_t otherwise) {
+    if (config_.has(key + "_per_gpu")) return config_.count(key + "_per_gpu", 1);
+    if (config_.has(key)) return std::max<std::int64_t>(config_.count(key, 1) / plan_.dp, 1);
+    if (otherwise == 0)
+      config_.refuse(key + "_per_gpu", ": missing; verl needs it, or use_dynamic_bsz", false);
+    return std::max<std::int64_t>(otherwise, 1);
+  }
+
+  void read_engine() {
+    if (!config_.has("rollout.enforce_eager"))
+      settings_.assumed.push_back(
+          assumption_note("cuda_graphs",
+                          "CUDA graphs, verl's default since August 2025; --set "
+                          "actor_rollout_ref.rollout.enforce_eager=True changes that",
+                          {}, "--set"));
+    rl_.engine = {.tp = config_.count("rollout.tensor_model_parallel_size", 2),
+                  .memory_utilization = config_.number("rollout.gpu_memory_utilization", 0.5),
+                  .cuda_graphs = !config_.on("rollout.enforce_eager"),
+                  .max_num_seqs = config_.count("rollout.max_num_seqs", 1024),
+                  .fp8 = config_.word("rollout.quantization") == "fp8"};
+    config_.require_one_of("rollout.quantization", "fp8");
+    if (rl_.pool_gpus == 0 && !config_.on("rollout.free_cache_engine", true))
+      settings_.left_out.emplace_back(
+          "free_cache_engine=False, with which verl 0.5 and later keep the engine's memory during "
+          "the update");
+    const std::int64_t longest = rl_.prompt_max + rl_.responses.max;
+    if (const std::int64_t limit = config_.whole("rollout.max_model_len", 0);
+        limit > 0 && limit < longest)
+      settings_.left_out.push_back("max_model_len=" + std::to_string(limit) +
+                                   ", which is below the " + std::to_string(longest) +
+                                   " tokens of the longest prompt and response");
+  }
+
+  void read_lengths(const std::optional<VerlLog>& log) {
+    // The mean prompt length to assume without a log. Published runs on math data sets have 80 to
+    // 200 tokens.
+    constexpr double kUsualPrompt = 150;
+    const auto limit = static_cast<double>(rl_.responses.max);
+    const bool is_logged = log && log->has_lengths();
+    rl_.prompt_mean =
+        is_logged ? log->prompt_mean : std::min(kUsualPrompt, static_cast<double>(rl_.prompt_max));
+    if (options_.mean_length > 0) {
+      rl_.responses.mean = static_cast<double>(options_.mean_length);
+    } else if (is_logged) {
+      rl_.responses = log->responses;
+      rl_.responses.max = static_cast<std::int64_t>(limit);
+    } else {
+      rl_.responses.mean = std::max(limit / 4, 1.0);
+      settings_.assumed.push_back(
+          assumption_note("response_length",
+                          "responses have a mean of " + number_text(rl_.responses.mean) +
+                              " tokens, a quarter of their limit; the time depends on it, so "
+                              "add --mean-length or --log",
+                          {{"tokens", number_text(rl_.responses.mean)}}, "--mean-length"));
+    }
+    if (!is_logged)
+      settings_.assumed.push_back(assumption_note("prompt_length",
+                                                  "prompts have a mean of " +
+                                                      number_text(rl_.prompt_mean) +
+                                                      " tokens, and rewards take no time",
+                                                  {{"tokens", number_text(rl_.prompt_mean)}}));
+    if (!log || log->steps == 0) return;
+    if (!is_logged && options_.mean_length == 0)
+      return settings_.left_out.push_back(
+          "the measured " + to_text(log->measured.step_time) +
+          " per step, since the log has no lengths; add the responses' mean with --mean-length");
+    rl_.reward_time = log->reward_time;
+    if (!replaced_model_.empty())
+      return settings_.left_out.push_back("the measured times, which are those of " +
+                                          replaced_model_ + " and not of --model " +
+                                          options_.model);
+    rl_.measured = log->measured;
+  }
+
+  void write_run(JsonWriter& json) {
+    if (options_.samples == 0 || rl_.steps > 0) return;
+    json.key("run");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("samples", options_.samples);
+    json.member("epochs", config_.number("trainer.total_epochs", 30));
+    json.end_object();
+  }
+
+  RlSettings rl_;
+};
+
+}  // namespace
+
+ImportedRun read_verl_rl(VerlSettings& settings, const std::optional<VerlLog>& log,
+                         const FrameworkOptions& options) {
+  return VerlRlReader(settings, options).read(log);
+}
+
+}  // namespace stepcast

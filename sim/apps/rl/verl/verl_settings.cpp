@@ -1,0 +1,201 @@
+#include "sim/apps/rl/verl/verl_settings.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "sim/apps/interop/importers/foreign_programs.h"
+#include "sim/apps/interop/shell/script.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kWorkersPrefix = "actor_rollout_ref.";
+
+bool is_verl_program(const std::string& word) {
+  return word.find('=') == std::string::npos &&
+         is_listed(
+             word,
+             "verl.* recipe.* *main_ppo *main_ppo.py *main_dapo *main_dapo.py *sft_trainer.py");
+}
+
+/// Returns the index of the Python program or module in `words`, or 0 if the command does not start
+/// verl.
+std::size_t program_index(const shell::Fields& words) {
+  const bool is_verl = std::ranges::any_of(words, [](const shell::Field& word) {
+    return word.text.find(kWorkersPrefix) != std::string::npos || is_verl_program(word.text);
+  });
+  if (!is_verl) return 0;
+  for (std::size_t i = 1; i < words.size(); ++i)
+    if (words[i - 1].text == "-m" ||
+        (words[i].text.ends_with(".py") && words[i].text.find('=') == std::string::npos))
+      return i;
+  return 0;
+}
+
+/// Returns the distinct commands that start verl.
+std::vector<const shell::Invocation*> runs_of(const shell::EvaluatedScript& script) {
+  std::vector<const shell::Invocation*> runs;
+  std::set<std::string> commands;
+  for (const shell::Invocation& call : script.invocations)
+    if (const std::string command = shell::joined(call.words);
+        program_index(call.words) > 0 && command.find("data.") != std::string::npos &&
+        commands.insert(command).second)
+      runs.push_back(&call);
+  return runs;
+}
+
+/// Formats the first few verl commands of a shell script for a message. Each is shown with its line
+/// number and a few Hydra overrides that distinguish it from the others.
+std::string listed_runs(const std::vector<const shell::Invocation*>& runs,
+                        const shell::Unknowns& unknowns) {
+  constexpr std::size_t kMaxRuns = 8, kMaxOverrides = 3;
+  std::map<std::string, std::size_t> counts;
+  for (const shell::Invocation* run : runs)
+    for (const shell::Field& word : run->words) ++counts[word.text];
+  std::string text;
+  for (std::size_t i = 0; i < std::min(runs.size(), kMaxRuns); ++i) {
+    text += "\n  --run " + std::to_string(i + 1) + "  line " +
+            std::to_string(runs[i]->caller_line > 0 ? runs[i]->caller_line : runs[i]->line) + ":";
+    std::size_t shown = 0;
+    for (const shell::Field& word : runs[i]->words)
+      if (counts[word.text] < runs.size() &&
+          !is_listed(word.text.substr(0, word.text.find('=')), "*_name *_dir") &&
+          ++shown <= kMaxOverrides)
+        text += " " + unknowns.shown(word.text);
+  }
+  return text;
+}
+
+const shell::Invocation& chosen_run(const shell::EvaluatedScript& script, const std::string& file,
+                                    std::int64_t number) {
+  const std::vector<const shell::Invocation*> runs = runs_of(script);
+  const std::int64_t count = std::ssize(runs);
+  if (number == 0 && count == 1) return *runs.front();
+  if (number > 0 && number <= count) return *runs[static_cast<std::size_t>(number - 1)];
+  if (count > 0)
+    throw Error(ErrorKind::kInput, file + ": starts " + counted(count, "run") +
+                                       " of verl; import the log of one, or choose it:" +
+                                       listed_runs(runs, script.unknowns));
+  throw Error(
+      ErrorKind::kInput,
+      {{.file = file,
+        .line = script.exit_line,
+        .message = "reaches no command that starts verl" +
+                   (script.exit_message.empty() ? "" : " (" + script.exit_message + ")") +
+                   "; give its variables and arguments with --set NAME=VALUE or --set 1=VALUE"}});
+}
+
+/// Returns a message for each command that begins with a Hydra override. Such a line was detached
+/// from the verl command, for example by a missing backslash, and so has no effect.
+std::vector<std::string> stray_overrides(const shell::EvaluatedScript& script) {
+  std::vector<std::string> sentences;
+  for (const shell::Invocation& call : script.invocations) {
+    const shell::Field& first = call.words.front();
+    const std::string key = first.text.substr(0, first.text.find('='));
+    if (key.size() < first.text.size() && key.find('.') != std::string::npos &&
+        shell::is_known(key))
+      sentences.push_back(key + " in line " + std::to_string(first.line) +
+                          " and the overrides after it, which reach no program: a comment, an "
+                          "empty line or a missing backslash ends the command before them");
+  }
+  return sentences;
+}
+
+std::string reason_of(const shell::Unknowns& unknowns, const std::string& text) {
+  const shell::Unknown& unknown = *unknowns.in(text).front();
+  return unknown.reason +
+         (unknown.setting.empty() ? "" : "; add --set " + unknown.setting + "=VALUE");
+}
+
+/// Returns the command's words with "--name value" joined to "--name=value".
+shell::Fields with_joined_options(const shell::Fields& words) {
+  shell::Fields joined;
+  for (const shell::Field& word : words)
+    if (!joined.empty() && is_listed(joined.back().text,
+                                     "--config-name --config-path --config-dir -cn -cp --nnodes "
+                                     "--nproc_per_node --nproc-per-node"))
+      joined.back().text += "=" + word.text;
+    else
+      joined.push_back(word);
+  return joined;
+}
+
+}  // namespace
+
+void VerlSettings::set(std::string key, std::string value, int line) {
+  key.erase(0, key.find_first_not_of('+'));
+  const std::string written = key;
+  if (key.starts_with(kWorkersPrefix)) key.erase(0, kWorkersPrefix.size());
+  unknown.erase(key);
+  if (value.size() > 1 && value.front() == value.back() &&
+      (value.front() == '"' || value.front() == '\''))
+    value = value.substr(1, value.size() - 2);
+  if (is_one_of(value, {"True", "False"})) value = value == "True" ? "true" : "false";
+  if (!is_one_of(value, {"null", "None", ""}))
+    return config.add({key, {std::move(value)}, line, written});
+  if (config.peek(key) == nullptr) return;
+  std::vector<Flag> others = config.all();
+  std::erase_if(others, [&](const Flag& flag) { return flag.name == key; });
+  config = Config(FlagList(config.file(), std::move(others)));
+}
+
+bool is_verl_script(const std::string& text) {
+  return has_code(text, "verl.trainer.") ||
+         (has_code(text, "actor_rollout_ref.") &&
+          (has_code(text, "python") || has_code(text, "PYTHON")));
+}
+
+VerlSettings read_verl_script(const std::string& text, const std::string& file,
+                              std::map<std::string, std::string> given, std::int64_t run) {
+  VerlSettings settings{.config = Config(FlagList(file, {}))};
+  // verl's example scripts detect the hardware by importing torch_npu. That test cannot be
+  // evaluated here, so assume DEVICE=gpu.
+  if (has_code(text, "torch_npu") && has_code(text, "DEVICE=") &&
+      given.emplace("DEVICE", "gpu").second)
+    settings.assumed.push_back(assumption_note("default_device", "DEVICE=gpu", {}, "--set"));
+  const shell::EvaluatedScript script =
+      shell::evaluate_script(text, file, given, "data.train_files");
+  settings.assumed.insert(settings.assumed.end(), script.assumed.begin(), script.assumed.end());
+  for (const std::string& name : script.unread_names)
+    throw Error(
+        ErrorKind::kUsage,
+        "--set " + name +
+            ": the script does not read this variable; an override of verl has a dot in its name");
+  const shell::Fields words = with_joined_options(chosen_run(script, file, run).words);
+  settings.left_out = stray_overrides(script);
+  const std::size_t program = program_index(words);
+  settings.program = script.unknowns.shown(words[program].text);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const auto& [word, line, is_spread] = words[i];
+    std::string key = word.substr(0, word.find('='));
+    const std::string value = word.substr(std::min(key.size() + 1, word.size()));
+    const bool is_size = is_listed(key, "--nnodes --nproc_per_node --nproc-per-node");
+    if (is_size) key = key == "--nnodes" ? "nnodes" : "nproc_per_node";
+    if (i <= program && !is_size) continue;
+    const shell::Unknown* const unknown = script.unknowns.whole(word);
+    if (is_spread && unknown != nullptr && !unknown->variable.empty()) {
+      settings.assumed.push_back(assumption_note(
+          "empty_array",
+          "the array " + unknown->variable + " is empty (--set " + unknown->variable + "=VALUE)",
+          {{"variable", unknown->variable}}, "--set"));
+    } else if (!shell::is_known(key)) {
+      settings.hidden.push_back(
+          {.file = file,
+           .line = line,
+           .message = script.unknowns.shown(word) +
+                      " may hold further overrides: " + reason_of(script.unknowns, key)});
+    } else if (is_one_of(key, {"--config-name", "-cn"})) {
+      settings.config_name = script.unknowns.shown(value.substr(0, value.find(".yaml")));
+    } else if (!key.starts_with('-') && key.size() < word.size()) {
+      settings.set(key, shell::is_known(value) ? value : script.unknowns.shown(value), line);
+      if (!shell::is_known(value))
+        settings.unknown[settings.config.all().back().name] = reason_of(script.unknowns, value);
+    }
+  }
+  return settings;
+}
+
+}  // namespace stepcast

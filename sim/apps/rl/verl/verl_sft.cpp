@@ -1,0 +1,102 @@
+// Imports verl's two supervised trainers: fsdp_sft_trainer, and the newer sft_trainer, whose
+// `engine` setting selects FSDP or Megatron.
+#include <algorithm>
+
+#include "sim/apps/rl/verl/verl_reader.h"
+#include "sim/apps/rl/verl/verl_trainers.h"
+#include "sim/base/plain_text.h"
+
+namespace stepcast {
+namespace {
+
+class VerlSftReader : VerlReader {
+ public:
+  using VerlReader::VerlReader;
+
+  ImportedRun read() && {
+    const bool has_engine = settings_.program.find("fsdp_sft_trainer") == std::string::npos;
+    const std::string engine = config_.word("engine", "fsdp");
+    refuse_if(!is_listed(engine, "fsdp fsdp2 megatron"), "engine", "this trainer");
+    refuse_if(config_.word("trainer.device") == "npu", "trainer.device", "an NPU");
+    config_.raise_problems();
+    read_model("model.path model.partial_pretrain");
+    const std::int64_t gpus = config_.has("nproc_per_node")
+                                  ? gpus_of("nnodes", "nproc_per_node", 1)
+                                  : gpus_of("trainer.nnodes", "trainer.n_gpus_per_node", 1);
+    const VerlTrainerKeys keys{has_engine ? "engine." : "model.fsdp_config.", "engine.", "optim."};
+    if (engine == "megatron")
+      read_megatron(keys, gpus);
+    else
+      read_fsdp(keys, "ulysses_sequence_parallel_size engine.ulysses_sequence_parallel_size", gpus);
+    const bool is_padded = has_engine ? config_.word("data.pad_mode", "no_padding") != "no_padding"
+                                      : !config_.on("use_remove_padding");
+    read_batch(has_engine && config_.on("data.use_dynamic_bsz", true), is_padded);
+    const double epochs = options_.samples > 0 ? config_.number("trainer.total_epochs", 4) : 0;
+    check_settings();
+    JsonWriter json;
+    begin_scenario(json, gpus);
+    write_batch(json, is_padded);
+    if (options_.samples > 0) {
+      json.key("run");
+      json.begin_object(JsonWriter::Layout::kOneLine);
+      json.member("samples", options_.samples);
+      json.member("epochs", epochs);
+      json.end_object();
+    }
+    json.end_object();
+    return {.scenario = json.text(), .notes = notes()};
+  }
+
+ private:
+  void read_batch(bool is_dynamic, bool is_padded) {
+    batch_ = config_.count("data.train_batch_size", 256);
+    seq_len_ = options_.seq_len > 0 ? options_.seq_len : config_.count("data.max_length", 1024);
+    if (options_.mean_length == 0 && !is_padded)
+      settings_.assumed.push_back(
+          assumption_note("samples_at_limit",
+                          "every sample has the limit of " + std::to_string(seq_len_) +
+                              " tokens; --mean-length changes that",
+                          {{"tokens", std::to_string(seq_len_)}}, "--mean-length"));
+    const std::int64_t of_replica = std::max<std::int64_t>(batch_ / plan_.dp, 1);
+    const std::int64_t mean =
+        options_.mean_length > 0 && !is_padded ? options_.mean_length : seq_len_;
+    std::int64_t& size = plan_.micro_batch_size;
+    if (is_dynamic)
+      size = config_.count("data.max_token_len_per_gpu", 8192) * plan_.cp / mean;
+    else if (config_.has("data.micro_batch_size") && !config_.has("data.micro_batch_size_per_gpu"))
+      size = config_.count("data.micro_batch_size", 1) / plan_.dp;
+    else
+      size = config_.count("data.micro_batch_size_per_gpu", 4);
+    size = std::clamp<std::int64_t>(size, 1, of_replica);
+    // Dynamic batching yields microbatches of about equal size, so round down to a divisor of the
+    // replica's batch.
+    while (is_dynamic && of_replica % size != 0) --size;
+  }
+
+  void write_batch(JsonWriter& json, bool is_padded) const {
+    json.key("training");
+    json.begin_object();
+    json.member("global_batch_size", batch_);
+    json.member("seq_len", seq_len_);
+    write_training(json);
+    if (options_.mean_length > 0) {
+      json.key("lengths");
+      json.begin_object(JsonWriter::Layout::kOneLine);
+      json.member("mean", options_.mean_length);
+      json.member("sd", options_.length_sd >= 0 ? options_.length_sd : options_.mean_length / 2);
+      json.end_object();
+      json.member("batching", is_padded ? "padded_to_max" : "padding_free");
+    }
+    json.end_object();
+  }
+
+  std::int64_t batch_ = 0, seq_len_ = 0;
+};
+
+}  // namespace
+
+ImportedRun read_verl_sft(VerlSettings& settings, const FrameworkOptions& options) {
+  return VerlSftReader(settings, options).read();
+}
+
+}  // namespace stepcast
