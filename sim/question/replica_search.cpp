@@ -206,7 +206,7 @@ ReplicaRanking rank_replicas(const OfferQuestion& question, const RunSettings& r
   ReplicaRanking ranking{empty_comparison(question, run), {}};
   OfferComparison& comparison = ranking.comparison;
   comparison.workload = {.trial_nodes = 1,
-                         .how_to_time = " with stepcast capture --measure.",
+                         .how_to_time = {" with stepcast capture --measure.", " with your script."},
                          .has_fixed_batch = false};
   std::size_t last_best = 0;
   add_choices(question, comparison, [&](const OfferQuestion& asked, OfferComparison& part) {

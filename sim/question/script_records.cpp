@@ -105,7 +105,10 @@ ScriptPrediction ScriptRecords::predicted(const ScriptChoice& choice) {
     if (is_own(source) && from_record(choice, *source).basis == ScriptBasis::kRecord)
       return from_record(choice, *source);
   const auto rejection = [&](ScriptBasis basis) {
-    return rejected_choice(choice, from_record(choice, *sources.front()).answer.refused, basis);
+    const ClusterAnswer nearest = from_record(choice, *sources.front()).answer;
+    ScriptPrediction rejected = rejected_choice(choice, nearest.refused, basis);
+    rejected.answer.refused_for_buyer = nearest.refused_for_buyer;
+    return rejected;
   };
   if (!options_.capture || is_captured || choice.gpus > topology.num_gpus() ||
       !topology.has_one_device() || topology.ranks_per_gpu > 1)
@@ -161,11 +164,14 @@ ScriptPrediction ScriptRecords::simulated(const ScriptChoice& choice, Scenario s
   const bool fits = report.fit != Fit::kDoesNotFit;
   const double limit =
       options_.headroom > 0 ? 1 - options_.headroom : kDoesNotFitFrom + kUncertainExcess;
-  if (!fits || (options_.headroom > 0 && fullest.share() > limit))
-    answer.refused = std::string("the script needs ") + (is_estimate ? "an estimated " : "") +
-                     to_text(fullest.reserved) + " of " + to_text(report.memory_capacity) +
-                     (fits ? ", which leaves less than --headroom" : "") +
+  if (!fits || (options_.headroom > 0 && fullest.share() > limit)) {
+    const std::string needs = std::string("the script needs ") +
+                              (is_estimate ? "an estimated " : "") + to_text(fullest.reserved) +
+                              " of " + to_text(report.memory_capacity);
+    answer.refused = needs + (fits ? ", which leaves less than --headroom" : "") +
                      "; `stepcast tune --vary` tries its arguments";
+    answer.refused_for_buyer = needs + (fits ? ", which leaves too little free memory" : "");
+  }
   answer.best = FoundPlan{.plan = {},
                           .figure = report.expected_step_time.value(),
                           .step_time = report.step_time,

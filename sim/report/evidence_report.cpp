@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -187,8 +188,11 @@ std::string least_certain_text(const Report& report) {
       report.facts->stack_sigma == 0)
     return "";
   const UnknownPart& widest = evidence.unknowns.front();
-  return printed("%s, +-%.0f %%; time %s, and add --measured", words_of(widest.unknown).subject,
-                 100 * kSigmasOf90Percent * widest.sigma, next_run_text(widest.unknown, evidence));
+  return printed("%s, %s%.0f %%; time %s, and ", words_of(widest.unknown).subject,
+                 or_for_buyer("+-", "±").c_str(), 100 * kSigmasOf90Percent * widest.sigma,
+                 next_run_text(widest.unknown, evidence)) +
+         or_for_buyer(or_for_form("add --measured", "upload the log under --measured"),
+                      "add it as a measured run");
 }
 
 LabeledLines own_run_lines(const Scenario& scenario) {

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <filesystem>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/text/english_list.h"
 #include "sim/model/vision_tower.h"
 #include "sim/plan/microbatches.h"
@@ -117,8 +118,9 @@ std::string beyond_fitted_domain(const Scenario& scenario) {
          tokens(" to sequences of up to ", stack.fitted_seq_len) + ", but this is " +
          std::string(name_of(precision)) + " on " + joined_with_and(generations_of(scenario)) +
          tokens(" with ", attended_length(scenario)) +
-         ": its software (attention kernel, fusions, overlap) may differ; use a stack fitted to "
-         "such runs, or fit one (stepcast fit)";
+         ": its software (attention kernel, fusions, overlap) may differ; " +
+         or_for_form("use a stack fitted to such runs, or fit one (stepcast fit)",
+                     "a measured run corrects this");
 }
 
 Grade stack_grade(const Scenario& scenario) {

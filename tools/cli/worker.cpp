@@ -2,6 +2,7 @@
 // each line of standard output is its response.
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <exception>
 #include <filesystem>
 #include <iostream>
@@ -11,6 +12,7 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/output.h"
@@ -113,6 +115,7 @@ std::string assumptions_text(const std::vector<Note>& notes) {
 }
 
 int worker_command() {
+  audience.has_form = std::getenv("STEPCAST_SERVES_PAGE") != nullptr;
   std::error_code gone;
   const std::filesystem::path folder = std::filesystem::current_path(gone);
   for (std::string line; std::getline(std::cin, line);) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/messages/audience.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
@@ -19,6 +20,11 @@ struct AssumedSetting {
   std::string remark = {};
 };
 
+/// Names an alternative, and for the command line the `setting` that selects it.
+std::string other_training(const std::string& what, const std::string& setting) {
+  return what + or_for_buyer(or_for_form(": " + setting));
+}
+
 AssumedSetting assumed_weights(const Scenario& scenario) {
   const Training& training = scenario.training;
   // Report no assumption for fp32 training or for DeepSpeed, which casts the model itself. In both
@@ -28,30 +34,34 @@ AssumedSetting assumed_weights(const Scenario& scenario) {
     const bool is_quantized = training.adapters->base_weights != BaseWeights::kUnquantized;
     const std::string weights = is_quantized ? "embedding and norm weights" : "frozen weights";
     if (training.adapters->upcast_frozen)
-      return {weights + " loaded in fp32", "bf16: training.adapters.upcast_frozen=false"};
-    return {weights + " loaded in 16 bits",
-            "fp32, as TRL loads them without dtype: training.adapters.upcast_frozen=true"};
+      return {weights + " loaded in fp32",
+              other_training("bf16", "training.adapters.upcast_frozen=false")};
+    return {weights + " loaded in 16 bits", other_training("fp32, as TRL loads them without dtype",
+                                                           "training.adapters.upcast_frozen=true")};
   }
   if (training.formats.master_weights)
-    return {"weights loaded in fp32", "bf16: training.master_weights=false"};
+    return {"weights loaded in fp32", other_training("bf16", "training.master_weights=false")};
   return {"weights loaded and trained in bf16",
-          "fp32, as TRL loads them without dtype: training.master_weights=true"};
+          other_training("fp32, as TRL loads them without dtype", "training.master_weights=true")};
 }
 
 AssumedSetting assumed_loss(const Scenario& scenario) {
   const Training& training = scenario.training;
   if (!head_of(scenario.model) || training.teacher) return {};
   if (training.loss == Loss::kChunkedNll)
-    return {"the chunked loss of TRL's SFTTrainer", "the Trainer's own: training.loss=plain"};
+    return {"the chunked loss of TRL's SFTTrainer",
+            other_training("the Trainer's own", "training.loss=plain")};
   if (training.loss == Loss::kChunked && scenario.traits.in_place_loss)
-    return {"a loss that overwrites the logits", "one that copies them: training.loss=plain"};
+    return {"a loss that overwrites the logits",
+            other_training("one that copies them", "training.loss=plain")};
   if (training.loss == Loss::kChunked)
-    return {"a chunked loss kernel, such as Liger's", "none: training.loss=plain"};
+    return {"a chunked loss kernel, such as Liger's",
+            other_training("none", "training.loss=plain")};
   if (traits_for(training, scenario.traits).fused_loss)
-    return {"a fused loss kernel", "none: training.loss=plain"};
-  return {"a loss that holds all logits", is_dpo(training)
-                                              ? "Liger's: training.loss=chunked"
-                                              : "SFTTrainer's: training.loss=chunked_nll"};
+    return {"a fused loss kernel", other_training("none", "training.loss=plain")};
+  return {"a loss that holds all logits",
+          is_dpo(training) ? other_training("Liger's", "training.loss=chunked")
+                           : other_training("SFTTrainer's", "training.loss=chunked_nll")};
 }
 
 /// Returns the assumption about the attention kernel. SDPA does not support attention sinks, so a
@@ -87,10 +97,10 @@ AssumedSetting assumed_experts(const Scenario& scenario) {
   if (!adapters || !scenario.model.experts.are_used()) return {};
   if (adapters->on_experts)
     return {"routed experts are linear modules to PEFT and bitsandbytes",
-            "not in Transformers 5: training.adapters.on_experts=false"};
+            other_training("not in Transformers 5", "training.adapters.on_experts=false")};
   if (adapters->quantized_experts) return {};
   return {"routed experts are no linear modules to PEFT and bitsandbytes, as in Transformers 5",
-          "4: training.adapters.on_experts=true"};
+          other_training("4", "training.adapters.on_experts=true")};
 }
 
 AssumedSetting assumed_accumulation(const Scenario& scenario) {

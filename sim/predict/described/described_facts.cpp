@@ -3,6 +3,7 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/model/composition.h"
@@ -56,8 +57,9 @@ void add_plan(const Scenario& scenario, StepFacts& facts) {
   facts.plan = to_text(plan);
   facts.plan_summary = plan_summary(plan, scenario.traits.deepspeed_engine);
   facts.description = model_size_text(scenario.model, facts) +
-                      adapters_text(scenario.training.adapters.get(), facts) + ", " + facts.plan +
-                      ", global batch " + facts.batch + ", " + facts.precision_name;
+                      adapters_text(scenario.training.adapters.get(), facts) + ", " +
+                      shown_fields(facts.plan) + ", global batch " + facts.batch + ", " +
+                      facts.precision_name;
   facts.configuration = {{"plan", facts.plan}, {"tp", plan.tp}, {"pp", plan.pp}, {"dp", plan.dp}};
   if (plan.cp > 1) facts.configuration.push_back({"cp", plan.cp});
   facts.configuration.push_back({"micro_batch_size", plan.micro_batch_size});

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/fields/length_fields.h"
@@ -41,8 +42,10 @@ std::string_view batching_of(const Scenario& scenario) {
 /// Returns a summary of the lengths: "padded; mean 596 tokens; 0.4 % are cut at 4096".
 std::string samples_text(const Scenario& scenario, const LengthFigures& figures) {
   constexpr const char* kFates[] = {"cut at", "dropped, being longer than", "split at"};
-  std::string text = std::string(batching_of(scenario)) + "; mean " +
-                     with_thousands(figures.mean_length) + " tokens";
+  const bool is_spelled_out =
+      audience.has_form && scenario.training.lengths->batching == Batching::kPaddingFree;
+  std::string text = std::string(is_spelled_out ? "padding-free" : batching_of(scenario)) +
+                     "; mean " + with_thousands(figures.mean_length) + " tokens";
   if (figures.too_long_share >= 0.0005)
     text += printed("; %.1f %% are %s ", 100 * figures.too_long_share,
                     kFates[static_cast<std::size_t>(scenario.training.lengths->too_long)]) +

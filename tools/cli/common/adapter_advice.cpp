@@ -1,5 +1,6 @@
 #include "tools/cli/common/adapter_advice.h"
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/plan/adapters.h"
@@ -29,9 +30,13 @@ std::string adapter_advice(
   const auto add = [&](const std::string& name, const std::string& flag) {
     try {
       const std::optional<FittingRun> run = fit(arguments.with_switch(flag));
-      text += "\n" + asked.file + ": " + name +
-              (run ? " fits (" + figures_of(run->report) + "): " + flag + run->settings
-                   : " does not fit either");
+      text +=
+          "\n" + asked.file + ": " + name +
+          (run ? " fits (" + figures_of(run->report) + "): " +
+                     or_for_form(flag + run->settings,
+                                 "choose it under “Job”" +
+                                     (run->settings.empty() ? "" : ", with" + run->settings) + ".")
+               : " does not fit either");
     } catch (const Error&) {
       return;  // The scenario is invalid with this kind of adapter, so add no advice for it.
     }

@@ -5,6 +5,7 @@
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/memory_remedies.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
@@ -166,9 +167,10 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
         .message = "does not fit in memory" + old_software_text(scenario) + ": " +
                    stage_label(report, fullest) + " needs " + to_text(fullest.reserved) + " of " +
                    to_text(report.memory_capacity) + peak_remarks(scenario, report) +
-                   "; `stepcast memory` shows the breakdown, " +
-                   (scenario.recorded ? "" : "`stepcast search` looks for a plan, ") +
-                   "--ignore-memory predicts anyway. " +
+                   or_for_form(std::string("; `stepcast memory` shows the breakdown, ") +
+                               (scenario.recorded ? "" : "`stepcast search` looks for a plan, ") +
+                               "--ignore-memory predicts anyway") +
+                   ". " +
                    (fullest.peaks_without_activations() ? "" : assumed_lengths_text(scenario)) +
                    remedies_text(scenario, remedies, activity, arguments),
         .code = problem_code::kOutOfMemory,

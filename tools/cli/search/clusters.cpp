@@ -14,6 +14,7 @@
 #include "sim/apps/choose/offers/repricing.h"
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/apps/html/pages/offers_page.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/named_by.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -317,7 +318,8 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   if (!question.offers.empty() && std::ranges::none_of(question.offers, &Offer::has_price))
     throw Error(ErrorKind::kInput,
                 "topology \"" + question.offers.front().topology +
-                    "\" has no price_per_gpu_hour; give one with --price or --offers");
+                    "\" has no price_per_gpu_hour; give one " +
+                    or_for_form("with --price or --offers", "in the table of prices"));
   return workloads;
 }
 

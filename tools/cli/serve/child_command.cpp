@@ -102,6 +102,7 @@ void ChildCommand::start(const std::vector<std::string>& arguments) {
   const rlimit limit{.rlim_cur = kMaxCpuSeconds, .rlim_max = kMaxCpuSeconds + 1};
   ::setrlimit(RLIMIT_CPU, &limit);
   ::setenv("STEPCAST_REDRAW_PROGRESS", "1", 1);
+  ::setenv("STEPCAST_SERVES_PAGE", "1", 1);
   // Give the child an empty cache directory. The user's cache stores the command lines of captured
   // scripts, and a search must not rerun them from the web page.
   ::setenv("XDG_CACHE_HOME", path("cache").c_str(), 1);

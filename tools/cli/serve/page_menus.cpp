@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/apps/html/pages/plain_words.h"
+#include "sim/apps/choose/search/setting_words.h"
 #include "sim/base/plain_text.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/fields/fields.h"
@@ -85,7 +85,8 @@ void write_page_menus(JsonWriter& json, const Library& library) {
   write_plan_defaults(json);
   json.key("settings");
   json.begin_object();
-  for (const Wording& setting : named_settings()) json.member(setting.technical, setting.plain);
+  for (const NamedSetting& setting : named_settings())
+    json.member(setting.technical, setting.plain);
   json.end_object();
 }
 

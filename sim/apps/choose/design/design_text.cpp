@@ -7,6 +7,7 @@
 #include "sim/apps/choose/offers/fabric_text.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_list.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -180,7 +181,8 @@ std::string planes_caveat(const DesignResult& result) {
   });
   if (!first) return "";
   return paragraph_of(
-      {"Planes need NICs that split their port; --max-planes 1 forbids them.",
+      {"Planes need NICs that split their port" + or_for_form("; --max-planes 1 forbids them") +
+           ".",
        *first != result.shown.chosen
            ? ""
            : row_that(

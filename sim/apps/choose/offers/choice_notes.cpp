@@ -5,6 +5,7 @@
 #include "sim/apps/choose/offers/decision_text.h"
 #include "sim/apps/choose/offers/estimated_rows.h"
 #include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
@@ -227,7 +228,8 @@ std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan
     add(!age_text(offer, today).empty(), "old price");
     add(offer.term == Term::kSpot, "spot");
     add(offer.ownership.has_value(),
-        plan.lacks_utilization ? "owned; needs share_in_use" : "owned");
+        plan.lacks_utilization ? "owned; needs " + or_for_buyer("share_in_use", "utilization")
+                               : "owned");
   }
   add(is_estimated(comparison.answers[plan.answer]), "estimated");
   add(plan.bill.pays_idle_hours(),

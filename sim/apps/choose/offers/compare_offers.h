@@ -14,6 +14,7 @@
 #include "sim/apps/choose/offers/catalog.h"
 #include "sim/apps/choose/offers/fabric_choice.h"
 #include "sim/apps/choose/search/search.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/note.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/scenario_reader.h"
@@ -47,6 +48,7 @@ struct ClusterAnswer {
   std::optional<Scenario> scenario{};  ///< the workload on this cluster, without a plan
   std::optional<FoundPlan> best{};     ///< the fastest plan, with its report
   std::string refused{};               ///< the reason why no plan was found
+  std::string refused_for_buyer{};     ///< the same without flags, if `refused` has any
   /// The memory-saving settings that `best` needs in addition to `scenario`.
   std::vector<std::string> economies = {};
   std::vector<std::string> settings = {};  ///< further scenario overrides that the plan requires
@@ -73,8 +75,7 @@ struct Saving {
   std::string flags;      ///< the command-line flags that apply the change
   std::string condition;  ///< what the user must verify before applying the change; may be empty
   Bill bill;
-  /// The cluster, such as "4 x RTX 4090", if the change is to use a different one.
-  std::string choice = {};
+  std::string words = {};  ///< `flags` for a buyer, such as "fp8 precision" or "4 x RTX 4090"
   /// Whether the user must edit a captured training script. If so, `flags` describes that edit.
   bool edits_script = false;
 };
@@ -100,9 +101,10 @@ struct PricedPlan {
   /// An alternative run with a larger global batch. It is set only if the larger batch makes the
   /// run clearly shorter.
   std::optional<LargerBatch> larger_batch{};
-  std::string refused{};  ///< why the offer can't serve this run
-  bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
-  bool tied = false;      ///< whether this plan is statistically tied with the best-ranked plan
+  std::string refused{};            ///< why the offer can't serve this run
+  std::string refused_for_buyer{};  ///< the same without flags, if `refused` has any
+  bool on_front = false;            ///< Pareto-optimal: no other plan is faster and cheaper
+  bool tied = false;  ///< whether this plan is statistically tied with the best-ranked plan
   /// Whether this plan's expected cost is lower than that of the best-ranked plan, and it ranks
   /// lower only because of the margin for uncertainty.
   bool may_be_cheaper = false;
@@ -145,10 +147,11 @@ struct WorkloadNotes {
   /// `evidence` is a sentence that states what the prediction intervals are based on, and `trial`
   /// explains how to do a trial run. Both are empty if the intervals come from measured training
   /// steps, as usual.
-  std::string evidence = {}, trial = {};
+  std::string evidence = {};
+  Phrase trial = {};
   /// The number of nodes that the report suggests renting for a trial with `stepcast probe`.
   std::int64_t trial_nodes = 2;
-  std::string how_to_time = "; --launch prints its script.";
+  Phrase how_to_time = {"; --launch prints its script.", " with its launch script."};
   bool has_fixed_batch = true;  ///< false if the global batch grows with the GPU count
 };
 

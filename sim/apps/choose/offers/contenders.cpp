@@ -370,7 +370,7 @@ void add_saving_of_machine(const OfferQuestion& question, const ChoiceFinder& fi
        .flags = "--topologies " + answer.topology + " --gpus " + std::to_string(answer.num_gpus),
        .condition = needs_fp16 ? "the model trains in fp16" : "",
        .bill = best.bill,
-       .choice = gpus_label(answer.scenario->topology, answer.num_gpus)});
+       .words = gpus_label(answer.scenario->topology, answer.num_gpus)});
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -97,8 +98,8 @@ Lines uncertain_offer_lines(const OfferComparison& comparison) {
   for (const PricedPlan& plan : comparison.plans) {
     if (!plan.may_be_cheaper || !offers.insert(plan.offer).second) continue;
     std::string line = choice_name(comparison, plan) + ": " + bill_text(plan.bill) +
-                       ", but its speed is less certain. Time a trial on it, and add the log with "
-                       "--measured.";
+                       ", but its speed is less certain. Time a trial on it, and add the log " +
+                       or_for_buyer("with --measured.", "as a measured run.");
     if (plan.even_at)
       line += " A quote below " + price_text(*plan.even_at) + " USD per GPU hour wins.";
     lines.push_back(std::move(line));
@@ -114,7 +115,8 @@ std::string batch_caution(const OfferComparison& comparison, const PricedPlan& f
                           : ", which is still not enough; a search with it may find a better plan.";
   return std::string("The batch size, not the hardware, limits the ") +
          (larger.num_gpus > answer.num_gpus ? "GPU count" : "speed") +
-         ". If the model converges as well with --global-batch-size " +
+         ". If the model converges as well with " +
+         or_for_buyer("--global-batch-size ", "a global batch of ") +
          std::to_string(larger.global_batch_size) + ", the run can take " + bill_text(larger.bill) +
          " on " + counted(larger.num_gpus, "GPU") + (first.meets_limits() ? "." : outcome);
 }
@@ -150,7 +152,9 @@ Lines purchase_lines(const OfferComparison& comparison, const PricedPlan& first)
                               comparison.offers[plan.offer].ownership->years)};
   const std::optional<Purchase> purchase = purchase_instead_of(comparison, first);
   if (!purchase)
-    return {"To compare both, give --offers a rental and an offer with the term \"owned\"."};
+    return {"To compare both, " +
+            or_for_buyer("give --offers a rental and an offer with the term \"owned\".",
+                         "add a rental offer and a purchase offer.")};
   // Omit the comparison with buying if the run costs less than 0.2 % of the nodes' purchase price.
   if (constexpr double kLeastShare = 0.002; first.bill.money < purchase->capital * kLeastShare)
     return {};
@@ -175,8 +179,11 @@ Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Da
   const Offer& offer = comparison.offers[first.offer];
   const Report& report = report_of(comparison, first);
   const WholeRun& run = first.bill.run;
-  std::string price = "Price: " + price_text(first.bill.price) + " USD per GPU hour (" +
-                      std::string(name_of(offer.term)) + ", " + date_text(offer, today) + ").";
+  std::string price =
+      "Price: " + price_text(first.bill.price) + " USD per GPU hour (" +
+      std::string(audience.is_buyer && offer.term == Term::kOnDemand ? "on demand"
+                                                                     : name_of(offer.term)) +
+      ", " + date_text(offer, today) + ").";
   if (offer.market_high > offer.market_low)
     price += " Providers ask " + price_text(offer.market_low) + " to " +
              price_text(offer.market_high) + ", which makes " +
@@ -223,14 +230,15 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
   Lines lines;
   const std::int64_t trial = comparison.workload.trial_nodes *
                              std::min<std::int64_t>(answer.scenario->topology.node.gpus, 8);
-  if (!comparison.workload.trial.empty())
-    lines.push_back(comparison.workload.trial);
+  if (!comparison.workload.trial.text().empty())
+    lines.push_back(comparison.workload.trial.text());
   else if (answer.num_gpus > trial)
-    lines.push_back("Rent " + counted(trial, "GPU") +
-                    " for a trial. Save this choice with -o FILE; stepcast probe FILE --gpus " +
-                    std::to_string(trial) + " -o probes writes the runs to time.");
+    lines.push_back("Rent " + counted(trial, "GPU") + " for a trial" +
+                    or_for_buyer(". Save this choice with -o FILE; stepcast probe FILE --gpus " +
+                                     std::to_string(trial) + " -o probes writes the runs to time.",
+                                 ", and time this plan on them."));
   else
-    lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);
+    lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time.text());
   if (const std::string text = least_certain_text(report); !text.empty())
     lines.push_back("Least certain: " + text + ".");
   const Seconds setup = first.bill.run.setup;
@@ -243,7 +251,8 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
     lines.push_back("At the other prices, another offer wins above " + price_text(*first.even_at) +
                     " USD per GPU hour." +
                     (comparison.offers[first.offer].file.empty()
-                         ? " Get quotes, and compare them with --offers."
+                         ? " Get quotes, and compare " +
+                               or_for_buyer("them with --offers.", "again at those prices.")
                          : ""));
   return lines;
 }
@@ -279,8 +288,8 @@ std::string summary_text(const OfferComparison& comparison) {
   }
   if (first->lacks_utilization)
     return "The run needs " + choice +
-           ". Its cost assumes constant use; to judge the purchase, state the offer's "
-           "share_in_use.";
+           ". Its cost assumes constant use; to judge the purchase, state the offer's " +
+           or_for_buyer("share_in_use.", "utilization.");
   const Dollars budget = budget_for(*first);
   const bool states_budget = !limits.budget && money_text(budget) != money_text(first->bill.money);
   return (first->bill.owned ? "Buy " : "Rent ") + choice + "." +
@@ -312,7 +321,8 @@ std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Da
                     ", which misses the deadline.");
   if (const Report& report = report_of(comparison, *first); report.fit != Fit::kFits)
     lines.push_back("Memory is tight in row 1 (" + chance_text(report) +
-                    "); run a few steps before you commit, or raise --headroom.");
+                    "); run a few steps before you commit" + or_for_buyer(", or raise --headroom") +
+                    ".");
   if (comparison.answers[first->answer].best->plan.replicas.offload != Offload::kNone)
     lines.emplace_back("Row 1 offloads to host memory; check how much the provider's machine has.");
   if (const double used = first->bill.run.time.value() / (3600 * first->bill.paid_hours);
@@ -326,7 +336,8 @@ std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Da
       !comparison.workload.has_fixed_batch) {
     lines.push_back("The global batch of row 1 is " + facts.batch +
                     "; check that the model converges with it.");
-    for (const std::string& warning : facts.warnings) lines.push_back("Warning: " + warning + ".");
+    for (const Note& warning : facts.coded_warnings)
+      lines.push_back("Warning: " + warning.text + ".");
   }
   if (!comparison.workload.evidence.empty())
     lines.push_back(comparison.workload.evidence);
@@ -365,7 +376,8 @@ std::string reason_text(const OfferComparison& comparison, const PricedPlan& pla
                                 as_shown(cautious_objective(comparison, first));
   const double time = plan.bill.run.time / first.bill.run.time;
   if (plan.lacks_utilization && cost < 1)
-    return "cheaper in constant use, but the offer states no share_in_use";
+    return "cheaper in constant use, but the offer states no " +
+           or_for_buyer("share_in_use", "utilization");
   if (plan.may_be_cheaper) return "may be cheaper, but is less certain";
   if (by_time && time >= 1) return "takes " + ratio_text(time, "longer", "long");
   if (cost < 1) return "about as cheap, but less certain";
@@ -403,7 +415,10 @@ std::vector<std::string> price_sources(const OfferComparison& comparison, Date t
   Lines lines;
   for (const Offer& offer : comparison.offers)
     if (offer.has_price())
-      lines.push_back(offer.name + ": " + date_text(offer, today) + ", " + offer.source);
+      lines.push_back(offer.name + ": " +
+                      (audience.has_form && !offer.file.empty()
+                           ? "the price in the table"
+                           : date_text(offer, today) + ", " + offer.source));
   return lines;
 }
 

@@ -8,6 +8,7 @@
 #include "sim/apps/choose/offers/run_pricing.h"
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_list.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -103,7 +104,7 @@ std::string paragraph_of(const Document& document, const std::vector<std::string
   for (std::size_t i = 0; i < std::min(most, sentences.size()); ++i)
     text += (i == 0 ? "" : " ") + sentences[i];
   if (sentences.size() <= most) return text;
-  return text + " --verbose has " + std::to_string(sentences.size() - most) + " more.";
+  return text + or_for_form(" --verbose has " + std::to_string(sentences.size() - most) + " more.");
 }
 
 void add_row_notes(Document& document, const FabricComparison& comparison) {
@@ -214,7 +215,7 @@ Table fabric_parts_table(const FabricComparison& comparison) {
               printed("%+.1f %%", 100 * (fabric.relative_time - 1)),
               with_thousands(static_cast<double>(fabric.gear.switches)),
               with_thousands(static_cast<double>(fabric.gear.transceivers))})
-        .notes = {to_text(fabric.candidate.plan)};
+        .notes = {shown_fields(to_text(fabric.candidate.plan))};
   }
   return table;
 }
@@ -280,9 +281,9 @@ std::vector<std::string> fabric_notes(const FabricComparison& comparison) {
                             100 * kUsualOwnership.resale, 100 * kUsualOwnership.operation) +
                     " NICs and NVLink count as part of the servers.");
   if (const std::string origins = price_origins_text(comparison); !origins.empty())
-    notes.push_back(origins +
-                    " stepcast list parts shows their sources. Put your quotes in the topology's "
-                    "network_hardware.");
+    notes.push_back(origins + " stepcast list parts shows their sources. Put your quotes " +
+                    or_for_form("in the topology's network_hardware.",
+                                "under “Other designs and part prices”."));
   if (any([](const PricedFabric& fabric) {
         return assumes_lossless_ethernet(fabric.candidate.topology);
       }))

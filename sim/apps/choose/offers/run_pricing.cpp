@@ -233,8 +233,10 @@ PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std
   if (!terms.has_price()) {
     plan.refused =
         "its topology has no price_per_gpu_hour; to compare it, give a price with --offers";
+    plan.refused_for_buyer = "it has no list price; to compare it, give its price";
   } else if (!cluster.best) {
     plan.refused = cluster.refused;
+    plan.refused_for_buyer = cluster.refused_for_buyer;
   } else {
     const BillOdds odds(comparison, terms, cluster, cluster.num_gpus,
                         cluster.best->expected_step_time);

@@ -46,7 +46,8 @@ class SavingSearch {
     if (first.larger_batch) changes.pop_back();
     for (const TrainingChange& change : changes)
       if (const auto changed = priced(first, answer.num_gpus, change.setting))
-        comparison_.savings.push_back({change.what, change.flags, change.condition, changed->bill});
+        comparison_.savings.push_back(
+            {change.what, change.flags, change.condition, changed->bill, change.words});
   }
 
  private:
@@ -94,7 +95,8 @@ void add_saving_of_edits(OfferComparison& comparison) {
        counted(std::ssize(advice->edits), "edit") + " (see `stepcast explain`)", condition,
        priced_like(comparison, offer_as_billed(comparison, first->offer, answer), answer,
                    answer.num_gpus, advice->edited().step_time)
-           .bill});
+           .bill,
+       counted(std::ssize(advice->edits), "edit")});
   comparison.savings.front().edits_script = true;
 }
 

@@ -5,6 +5,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "sim/apps/choose/search/setting_words.h"
+#include "sim/base/messages/audience.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/plan/fields/adapter_fields.h"
@@ -128,7 +130,9 @@ Scenario with_economies(Scenario scenario, const std::vector<std::string>& setti
 
 std::string set_options(const std::vector<std::string>& settings) {
   std::string text;
-  for (const std::string& setting : settings) text += " --set " + setting;
+  for (const std::string& setting : settings)
+    text += audience.is_buyer ? (text.empty() ? " " : " and ") + setting_words(setting)
+                              : " --set " + setting;
   return text;
 }
 

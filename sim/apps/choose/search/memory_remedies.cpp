@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/apps/choose/search/economies.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
@@ -317,7 +318,12 @@ std::vector<ProblemRemedy> remedy_lines(const MemoryRemedies& remedies) {
     const std::string figures =
         printed("  %+4d %% step time (%s), %s:", percent, to_text(remedy.step_time).c_str(),
                 to_text(remedy.reserved).c_str());
-    lines.push_back({figures + set_options(remedy.settings), remedy.settings});
+    const std::string options = set_options(remedy.settings);
+    // The form omits the percentage, whose baseline is a plan that cannot run.
+    lines.push_back(
+        {or_for_form(figures + options, "With" + options + ": " + to_text(remedy.step_time) +
+                                            " per step, in " + to_text(remedy.reserved) + "."),
+         remedy.settings});
   }
   return lines;
 }

@@ -6,6 +6,7 @@
 #include "sim/apps/choose/search/ranking.h"
 #include "sim/apps/choose/search/support.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -129,12 +130,12 @@ void add_plans(Document& document, const SearchResult& result, const std::vector
 void add_best(Document& document, const SearchResult& result) {
   const FoundPlan& best = result.plans.front();
   document.paragraph(job_text(result));
-  document.paragraph("Best: " + to_text(best.plan));
+  document.paragraph("Best: " + shown_fields(to_text(best.plan)));
   document.paragraph(own_runs_paragraph(result.questions.front()));
   if (best.report->evidence.has_near_run() || is_supported(*best.report))
     document.paragraph("Nearest measured run: " + nearest_run_text(*best.report) + ".");
   if (const std::optional<FoundPlan>& safer = result.supported)
-    document.paragraph("Safer: " + to_text(safer->plan) + ". It takes " +
+    document.paragraph("Safer: " + shown_fields(to_text(safer->plan)) + ". It takes " +
                        to_text(safer->expected_step_time) +
                        ". Nearest measured run: " + nearest_run_text(*safer->report) + ".");
   if (std::ranges::count_if(result.plans, &FoundPlan::tied) > 1)
@@ -144,11 +145,11 @@ void add_best(Document& document, const SearchResult& result) {
   if (const std::int64_t more =
           std::ranges::count_if(result.plans, [](const FoundPlan& plan) { return !plan.report; }))
     document.paragraph(count(more) + " more within " + percent(result.within) +
-                       "; --top shows them.");
+                       or_for_form("; --top shows them") + ".");
   if (!result.alternatives.empty())
     document.paragraph("Rows beyond " + percent(result.within) +
-                       " are the best simulated plans of other strategies; --why searches one "
-                       "thoroughly.");
+                       " are the best simulated plans of other strategies" +
+                       or_for_form("; --why searches one thoroughly") + ".");
   document.paragraph(memory_assumptions_text(workload_facts(result.questions[best.question])));
 }
 
@@ -190,7 +191,9 @@ std::string left_out(const OptionalSearchAxes& axes) {
   add(axes.context_parallel, "context parallelism (cp)");
   add(axes.shared_gradients, "zero_stage 2 and 3");
   add(axes.split_backward, "zero-bubble schedules");
-  return text.empty() ? "" : "Not tried: " + text + ". --free includes them.";
+  return text.empty()
+             ? ""
+             : "Not tried: " + shown_fields(text) + "." + or_for_form(" --free includes them.");
 }
 
 /// Lists the plan fields that the search does not vary.
@@ -198,7 +201,7 @@ std::string not_searched_text(const SearchResult& result) {
   std::string text = "Not tried, unless the scenario's plan sets them: ";
   for (const std::string_view field :
        fields_not_searched(result.questions.front(), result.techniques))
-    text += std::string(field) + ", ";
+    text += shown_fields(std::string(field)) + ", ";
   return text + (result.techniques.refinements ? "and recompute of other modules."
                                                : "and recompute of single modules or layers.");
 }
@@ -215,8 +218,10 @@ std::string certificate(const SearchResult& result) {
   if (!result.is_exact)
     return "Only the plans with the best estimates were simulated. A " + noun(result.goal) +
            " plan is possible, but unlikely to gain more than " + percent(kSearchMargin) +
-           "; --effort 10 looks further.";
-  return std::string(result.variants > 0 ? "Apart from slower --variants, no" : "No") +
+           or_for_form("; --effort 10 looks further") + ".";
+  return (result.variants > 0
+              ? "Apart from slower " + or_for_form("--variants", "variants") + ", no"
+              : "No") +
          " other plan is within " + percent(result.within) + " of the best.";
 }
 
@@ -237,8 +242,8 @@ std::string economies_text(const std::vector<std::string>& settings) {
 std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
   std::vector<std::string> paragraphs = {counts_text(result)};
   if (result.variants > 0)
-    paragraphs.push_back(counted(result.variants, "slower variant") +
-                         " of these plans hidden; --variants shows them.");
+    paragraphs.push_back(counted(result.variants, "slower variant") + " of these plans hidden" +
+                         or_for_form("; --variants shows them") + ".");
   paragraphs.push_back(certificate(result));
   if (result.uses_one_route_draw)
     paragraphs.emplace_back(
@@ -289,12 +294,14 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   document.page_heading("The recommended plan");
   add_best(document, result);
   document.gap();
-  document.paragraph("For the scenario" +
-                     (result.questions.size() > 1
-                          ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
-                          : "") +
-                     " (-o saves it, --launch prints its command):");
-  document.paragraph(snippet(best.plan));
+  if (!audience.has_form) {
+    document.paragraph("For the scenario" +
+                       (result.questions.size() > 1
+                            ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
+                            : "") +
+                       " (-o saves it, --launch prints its command):");
+    document.paragraph(snippet(best.plan));
+  }
   document.gap();
   document.figure("more plans");
   document.page_heading("Method");

@@ -1,6 +1,7 @@
 #include "sim/apps/choose/search/training_changes.h"
 
 #include "sim/apps/choose/search/search.h"
+#include "sim/apps/choose/search/setting_words.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
 
@@ -15,18 +16,21 @@ std::vector<TrainingChange> cheaper_trainings(const Scenario& scenario) {
   harmless.economies.assign(economies().begin(), economies().end());
   for (const std::string& setting :
        settings_between(scenario, with_harmless_economies(scenario, harmless)))
-    changes.push_back({"Padding-free batching", setting, "--set " + setting, ""});
+    changes.push_back(
+        {"Padding-free batching", setting, "--set " + setting, "", setting_words(setting)});
   if (training.precision == Dtype::kBf16 &&
       scenario.topology.device.peak(Dtype::kFp8) > FlopsPerSec{})
-    changes.push_back({"FP8", "training.precision=fp8", "--precision fp8", converges});
+    changes.push_back(
+        {"FP8", "training.precision=fp8", "--precision fp8", converges, "fp8 precision"});
   if (has_lengths(training) && training.lengths->batching != Batching::kPacked)
     changes.push_back(
         {"Packing", "training.batching=packed",
          "--packing --global-batch-size " + std::to_string(training.global_batch_size),
-         converges + " with more samples per step"});
+         converges + " with more samples per step",
+         std::to_string(training.global_batch_size) + " packed sequences per step"});
   const std::string larger = std::to_string(4 * training.global_batch_size);
   changes.push_back({"A larger batch", "training.global_batch_size=" + larger,
-                     "--global-batch-size " + larger, converges});
+                     "--global-batch-size " + larger, converges, "a global batch of " + larger});
   return changes;
 }
 

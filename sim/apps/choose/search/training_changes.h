@@ -16,6 +16,7 @@ struct TrainingChange {
   /// What the user must verify, such as that the model still converges. Empty if the change cannot
   /// affect the training result.
   std::string condition;
+  std::string words;  ///< `flags` in plain English
 };
 
 /// Returns the changes that may make `scenario` cheaper: padding-free batches, FP8, packing and,

@@ -12,6 +12,7 @@
 #include "sim/apps/choose/study/resizing/resizing.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/words.h"
@@ -86,8 +87,9 @@ NamedNetwork read_named_network(const std::string& value, std::size_t num_fields
     throw refuse("expected the price of the whole network in USD, as in ethernet=2.6M");
   if (num_fields > 1)
     throw refuse(
-        "a quote is for one network, so it cannot be combined with --vary or --topologies; "
-        "put the prices of its parts in the topology's network_hardware");
+        "a quote is for one network, so it cannot be combined with " +
+        or_for_form("--vary or --topologies", "other designs") + "; put the prices of its parts " +
+        or_for_form("in the topology's network_hardware", "under “Other designs and part prices”"));
   return {kind, Dollars(price)};
 }
 

@@ -11,11 +11,12 @@
 #include "sim/apps/choose/offers/offers_answer.h"
 #include "sim/apps/choose/offers/offers_text.h"
 #include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/apps/choose/search/setting_words.h"
 #include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/fabrics_page.h"
-#include "sim/apps/html/pages/plain_words.h"
 #include "sim/apps/html/pages/tradeoff_chart.h"
 #include "sim/base/embedded_file.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/predict/facts.h"
 #include "sim/report/answer_parts.h"
@@ -40,24 +41,19 @@ std::string page_headline(const OfferComparison& comparison) {
   return verb + choice_name(comparison, *first);
 }
 
-std::vector<std::string> all_in_plain_words(std::vector<std::string> sentences) {
-  for (std::string& sentence : sentences) sentence = in_plain_words(sentence);
-  return sentences;
-}
-
 /// Adds the nonempty `sentences` as paragraphs in a group with the CSS class `name`.
 void add_sentences(Page& page, const std::string& name, const std::vector<std::string>& sentences) {
   page.begin_group(name);
   for (const std::string& sentence : sentences)
-    if (!sentence.empty()) page.paragraph(in_plain_words(sentence));
+    if (!sentence.empty()) page.paragraph(sentence);
   page.end_group();
 }
 
-/// Returns a copy of `comparison` for display. Each suggested saving that switches to another
-/// cluster is described by that cluster's GPUs instead of by command-line flags.
-OfferComparison with_named_savings(OfferComparison comparison) {
-  for (Saving& saving : comparison.savings)
-    if (!saving.choice.empty()) saving.flags = saving.choice;
+/// Returns `comparison` with the savings and the refusals worded for a buyer.
+OfferComparison as_buyer_reads(OfferComparison comparison) {
+  for (Saving& saving : comparison.savings) saving.flags = saving.words;
+  for (PricedPlan& plan : comparison.plans)
+    if (!plan.refused_for_buyer.empty()) plan.refused = plan.refused_for_buyer;
   return comparison;
 }
 
@@ -225,7 +221,7 @@ class DecisionWriter {
                    price_text(plan->bill.price), duration_text(plan->bill.run.time),
                    money_text(plan->bill.money), money_text(budget_for(*plan)), score_cell(*plan)});
       if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
-      cells.push_back(in_plain_words(remarks_on(comparison_, *plan, today_)));
+      cells.push_back(remarks_on(comparison_, *plan, today_));
       colours.push_back(choice_colour(comparison_, *plan));
     }
     std::vector<bool> is_text(header.size(), false);
@@ -269,7 +265,7 @@ class DecisionWriter {
            count_text(wide.low.money.value()) + " to " + money_text(wide.high.money),
            plan->even_at ? price_text(*plan->even_at) : "-"});
       const std::string nearest = nearest_run_note(comparison_, *plan);
-      plans.push_back({row, name, in_plain_words(reason_text(comparison_, *plan)),
+      plans.push_back({row, name, reason_text(comparison_, *plan),
                        plan_text(*plan) + (nearest.empty() ? "" : "; " + nearest)});
     }
     page_.heading("Ranges and plans of all choices");
@@ -277,7 +273,7 @@ class DecisionWriter {
                  "Wins below, USD per GPU hour"},
                 ranges, {false, true, false, false, false}, {});
     page_.table({"Row", "Choice", "Verdict", "Plan"}, plans, 1);
-    page_.list(all_in_plain_words(offer_notes(comparison_)));
+    page_.list(offer_notes(comparison_));
   }
 
   void add_details() {
@@ -286,7 +282,7 @@ class DecisionWriter {
     add_all_choices();
     for (const DecisionSection& section : decision_sections(comparison_, today_)) {
       page_.heading(section.title);
-      page_.list(all_in_plain_words(section.lines));
+      page_.list(section.lines);
     }
     page_.heading("Prices");
     page_.list(price_sources(comparison_, today_));
@@ -311,16 +307,18 @@ class DecisionWriter {
 
 }  // namespace
 
-std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today) {
+std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today) {
+  const BuyerScope buyer;
+  const OfferComparison comparison = as_buyer_reads(compared);
   Page page(page_headline(comparison));
   page.add_style("\n" + std::string(kDecisionStyle->text));
   if (comparison.first()) {
-    DecisionWriter(page, with_named_savings(comparison), today).write();
+    DecisionWriter(page, comparison, today).write();
   } else {
     std::vector<std::string> reasons = note_texts(comparison.warnings);
     for (const PricedPlan& plan : comparison.plans)
       reasons.push_back(choice_name(comparison, plan) + ": " + plan.refused + ".");
-    page.list(all_in_plain_words(reasons));
+    page.list(reasons);
   }
   return finished_page(page);
 }

@@ -11,6 +11,6 @@ namespace stepcast {
 
 /// Returns an HTML page that compares the cost of a training run under several GPU price offers.
 /// The age of each price is counted up to `today`.
-std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today);
+std::string offers_page(const OfferComparison& compared, std::chrono::year_month_day today);
 
 }  // namespace stepcast

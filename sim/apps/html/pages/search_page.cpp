@@ -6,6 +6,7 @@
 #include "sim/apps/choose/search/search_text.h"
 #include "sim/apps/html/pages/document_page.h"
 #include "sim/apps/html/pages/plot.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -40,7 +41,7 @@ void add_scatter(Page& page, const std::vector<PlanRow>& rows, const std::string
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const Plan& plan = rows[i].plan->plan;
     plot.dot(times[i], figures[i], rows[i].colour,
-             counted(plan.world_size(), "GPU") + ", " + to_text(plan) + ": " +
+             counted(plan.world_size(), "GPU") + ", " + shown_fields(to_text(plan)) + ": " +
                  to_text(Seconds(times[i])),
              std::to_string(rows[i].number));
   }
@@ -79,7 +80,7 @@ void add_all_plans(Page& page, const SearchResult& result) {
     rows.push_back({counted(result.questions[found.question].num_gpus, "GPU"),
                     to_text(found.expected_step_time),
                     printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1)),
-                    to_text(found.plan)});
+                    shown_fields(to_text(found.plan))});
   page.long_table("Filter (such as tp 4, interleaved)", {"on", "step", "vs. best", "plan"}, rows,
                   3);
 }

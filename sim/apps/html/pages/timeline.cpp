@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/xml_text.h"
@@ -74,9 +75,8 @@ class Window {
  public:
   Window(Seconds from, Seconds until) : from_(from), until_(until) {}
 
-  void add(const Program& program, const std::vector<DrawnPass>& passes) {
-    shapes_ +=
-        printed("<text x=\"0\" y=\"%d\">", y_ + 15) + xml_escaped(program.name) + "</text>\n";
+  void add(const std::string& label, const Program& program, const std::vector<DrawnPass>& passes) {
+    shapes_ += printed("<text x=\"0\" y=\"%d\">", y_ + 15) + xml_escaped(label) + "</text>\n";
     for (const DrawnPass& pass : passes)
       if (pass.end > from_ && pass.begin < until_) add(pass, program.calls[pass.call].microbatch);
     y_ += kStageHeight;
@@ -131,7 +131,8 @@ void add_timeline(Page& page, const Job& job, const Simulation& simulation) {
     windows.emplace_back(std::max(last_begin, first_end), simulation.step_time);
   for (Window& window : windows) {
     for (std::size_t program = 0; program < stages.size(); ++program)
-      window.add(job.programs[program], stages[program]);
+      window.add(audience.has_form && stages.size() == 1 ? "each GPU" : job.programs[program].name,
+                 job.programs[program], stages[program]);
     window.draw(page);
   }
   std::vector<std::pair<std::string, std::size_t>> colours;
@@ -142,7 +143,7 @@ void add_timeline(Page& page, const Job& job, const Simulation& simulation) {
         }))
       colours.emplace_back(kPhases[phase].first, kPhases[phase].second);
   page.legend(colours);
-  page.paragraph("Gaps are idle time. predict --trace shows every kernel.");
+  page.paragraph("Gaps are idle time." + or_for_form(" predict --trace shows every kernel."));
 }
 
 }  // namespace stepcast

@@ -5,6 +5,7 @@
 
 #include "sim/apps/judge/verdict/causes/ranking_report.h"
 #include "sim/apps/judge/verdict/history/history_report.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
@@ -146,7 +147,7 @@ LabeledLines listed_verdicts(std::span<const Assessment> runs, const char* label
   if (!rest.empty())
     lines.emplace_back("", counted(std::ssize(rest), "more run") + ", of which " +
                                (outside == 0 ? "none" : std::to_string(outside)) +
-                               " outside the interval; --verbose lists them");
+                               " outside the interval" + or_for_form("; --verbose lists them"));
   return lines;
 }
 

@@ -50,6 +50,7 @@ class RlSizeSearch {
     if (answer.num_gpus > topology.num_gpus()) return;
     answer.refused =
         options_.headroom > 0 ? "no settings leave --headroom free" : "no settings fit in memory";
+    if (options_.headroom > 0) answer.refused_for_buyer = "no settings leave enough memory free";
     if (scenario.trainer.num_gpus < 1) return;
     const std::vector<RlChoice> choices = search_rl(scenario, options_);
     if (choices.empty()) return;
@@ -67,7 +68,7 @@ class RlSizeSearch {
       answer(loaded(offer, gpus), found);
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kUnsupported) throw;
-      found.refused = error.problems().front().text();
+      found.refused = found.refused_for_buyer = error.problems().front().text();
     }
     comparison_.answers.push_back(std::move(found));
     return priced_plan(comparison_, offer, comparison_.answers.size() - 1);
@@ -134,10 +135,14 @@ OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchO
       "The intervals come from published RL runs alone, and RL memory is not validated.";
   if (asked.rl.pool_gpus > 0)
     comparison.workload.evidence += " No measured run tests the size of a separate pool.";
-  comparison.workload.trial =
+  const std::string lengths =
+      " The log also shows the real length of the responses, on which the time depends most.";
+  comparison.workload.trial = {
       "Run three steps of this choice, whose script --launch prints, and add its log with "
-      "--measured. "
-      "The log also shows the real length of the responses, on which the time depends most.";
+      "--measured." +
+          lengths,
+      "Run three steps of this choice with its launch script, and add its log as a measured run." +
+          lengths};
   add_choices(question, comparison, [&](const OfferQuestion& offers, OfferComparison& part) {
     RlSizeSearch search(offers, options, library, part);
     for (std::size_t offer = 0; offer < offers.offers.size(); ++offer) search.add_choices(offer);

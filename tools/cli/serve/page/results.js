@@ -56,7 +56,7 @@ function fillReport(host, result) {
   if (result.action === "predict") page.querySelector("h1").remove();
   host.shadowRoot.replaceChildren(
     element("style", {}, style.replaceAll(":root", ":host"), COMPACT_REPORT), ...page.querySelector("main").childNodes);
-  rewordTexts(host.shadowRoot);
+  labelFlags(host.shadowRoot);
   if (result.action === "search") addChoices(host, result);
 }
 
@@ -79,10 +79,11 @@ function failureTitle({ exit_code: code, problems }) {
 // button, and the form controls that they name are marked as invalid.
 function showProblem(title, text, problems = []) {
   const remedies = new Map(problems.flatMap((problem) => problem.remedies ?? []).map((remedy) => [remedy.text, remedy]));
+  const article = problems[0]?.code === "out_of_memory" && problems[0].path === "plan" ? "The " : "";
   byId("problem").hidden = false;
   byId("problem").firstChild.textContent = title;
   byId("problem").lastChild.replaceChildren(...text.trim().split("\n").map(
-    (line) => element("p", {}, inPageWords(line), " ", remedies.has(line) ? remedyButton(remedies.get(line)) : "")));
+    (line, i) => element("p", {}, (i === 0 ? article : "") + withLabels(line), " ", remedies.has(line) ? remedyButton(remedies.get(line)) : "")));
   const names = problems.flatMap(({ file, path, related }) => [file, path, ...related]).map((name) => name.replace(/^--/, ""));
   for (const control of document.querySelectorAll("form [name]"))
     control.ariaInvalid = names.includes(control.name) ? "true" : null;
@@ -98,7 +99,7 @@ function showResults(results) {
   const isError = !last.ok && !last.report;
   const warnings = [...new Set(results.flatMap(({ notes }) => notes).filter(({ kind }) => kind === "warning").map(({ text }) => text))];
   if (warnings.length > 0)
-    blocks.push(element("div", { id: "warnings", className: "notice" }, ...warnings.map((text) => element("p", {}, inPageWords(text)))));
+    blocks.push(element("div", { id: "warnings", className: "notice" }, ...warnings.map((text) => element("p", {}, withLabels(text)))));
   if (isError) showProblem(failureTitle(last), last.message, last.problems);
   else blocks.push(last.report ? reportBlock(last) : codeBlock("script", "Script that starts this plan", last.output), downloadBar(results));
   const commands = codeBlock("command", "Commands", results.map((result) => result.command).join("\n"));

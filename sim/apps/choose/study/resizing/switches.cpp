@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "sim/apps/choose/study/resizing/steps.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/topology/faults.h"
 #include "sim/topology/parts/catalog.h"
@@ -190,7 +191,8 @@ void note_kept_quote(NetworkEdit& edit) {
   if ((hardware.switch_price || hardware.price_per_switch_hour > DollarsPerHour{}) &&
       !edit.is_varied(hardware_path(key)))
     edit.note("setting_of_other_switch",
-              "your " + key + " is applied to another switch than the topology's",
+              "your " + (hardware.switch_price ? or_for_form(key, "price per switch") : key) +
+                  " is applied to another switch than the topology's",
               {{"setting", key}});
 }
 
