@@ -1,5 +1,6 @@
 // "400 Gb/s" -> BytesPerSec. One table of units, written out so that a unit can be searched for.
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cmath>
 #include <cstdint>
@@ -7,6 +8,7 @@
 #include <vector>
 
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/time_units.h"
 
 namespace stepcast {
 namespace {
@@ -34,7 +36,7 @@ struct Unit {
 };
 
 using enum Dimension;
-constexpr Unit kUnits[] = {
+constexpr Unit kOtherUnits[] = {
     {"B", kSize},
     {"kB", kSize, 1e3},
     {"MB", kSize, 1e6},
@@ -44,13 +46,6 @@ constexpr Unit kUnits[] = {
     {"MiB", kSize, 0x1p20},
     {"GiB", kSize, 0x1p30},
     {"TiB", kSize, 0x1p40},
-    {"ns", kTime, 1, 1e9},
-    {"us", kTime, 1, 1e6},
-    {"ms", kTime, 1, 1e3},
-    {"s", kTime},
-    {"min", kTime, 60},
-    {"h", kTime, 3600},
-    {"d", kTime, 86400},
     {"b/s", kByteRate, 1, 8},
     {"kb/s", kByteRate, 1e3, 8},
     {"Mb/s", kByteRate, 1e6, 8},
@@ -99,6 +94,16 @@ constexpr Unit kUnits[] = {
     {"USD/kWh", kEnergyPrice, 1, 3.6e6},
     {"USD/MWh", kEnergyPrice, 1, 3.6e9},
 };
+
+constexpr auto kTimesOfFiles = time_words("ns", "d");
+constexpr auto kUnits = [] {
+  std::array<Unit, kTimesOfFiles.size() + std::size(kOtherUnits)> units{};
+  std::size_t count = 0;
+  for (const TimeWord& time : kTimesOfFiles)
+    units[count++] = {time.symbol, kTime, time.times, time.over};
+  for (const Unit& unit : kOtherUnits) units[count++] = unit;
+  return units;
+}();
 
 template <typename Q>
 struct Traits;

@@ -20,6 +20,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
 #include "sim/base/text/text_wrap.h"
+#include "sim/base/text/time_units.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/changes/overrides.h"
 #include "sim/scenario/gpus/gpu_catalog.h"
@@ -55,22 +56,16 @@ std::chrono::year_month_day date_of(const SearchArguments& arguments) {
 
 /// Reads a duration of at most 100 years, such as "60d" or "2 weeks".
 std::optional<Seconds> duration_of(const std::string& text) {
-  constexpr double kSecondsPerDay = 86400, kMaxDays = 36500;
-  constexpr std::pair<std::string_view, double> kDaysPerUnit[] = {
-      {"s sec second seconds", 1 / kSecondsPerDay},
-      {"min minute minutes", 1.0 / 1440},
-      {"h hr hrs hour hours", 1.0 / 24},
-      {"d day days", 1},
-      {"w week weeks", 7},
-      {"mo month months", 30},
-      {"y year years", 365}};
+  constexpr double kSecondsPerDay = 86400, kDaysPerMonth = 30, kMaxDays = 36500;
   double number = -1;
   std::string_view unit = std::from_chars(text.data(), text.data() + text.size(), number).ptr;
   if (unit.starts_with(' ')) unit.remove_prefix(1);
   if (number == 0 && unit.empty()) return Seconds(0);
-  for (const auto& [names, days] : kDaysPerUnit)
-    if (is_listed(unit, names) && number >= 0 && number * days <= kMaxDays)
-      return Seconds(number * days * kSecondsPerDay);
+  const TimeWord* const time = find_time_word(unit, time_words("s", "y"));
+  // A quarter would be ambiguous, since three of these months are less than a quarter of a year.
+  if (time == nullptr || time->name == "quarter") return std::nullopt;
+  const double days = time->name == "month" ? kDaysPerMonth : time->seconds() / kSecondsPerDay;
+  if (number >= 0 && number * days <= kMaxDays) return Seconds(number * days * kSecondsPerDay);
   return std::nullopt;
 }
 

@@ -6,25 +6,16 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text/number_suffix.h"
+#include "sim/base/text/time_units.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
 
-struct QuotedTime {
-  std::string_view units, adverbs;
-  double hours;
-};
-constexpr QuotedTime kQuotedTimes[] = {
-    {"second seconds s sec secs", "", 1.0 / 3600},
-    {"minute minutes min mins", "", 1.0 / 60},
-    {"hour hours h hr hrs", "hourly", 1},
-    {"day days d", "daily", 24},
-    {"week weeks w wk wks", "weekly", 168},
-    {"month months m mo mos mth mths", "monthly", kHoursPerQuotedMonth},
-    {"quarter quarters", "quarterly", 3 * kHoursPerQuotedMonth},
-    {"year years y yr yrs annum", "yearly annual annually", 12 * kHoursPerQuotedMonth}};
+constexpr auto kQuotedTimes = time_words("s", "y");
+
+double hours_of_word(const TimeWord& time) { return time.seconds() / 3600; }
 
 constexpr std::string_view kNodeWords = "node nodes instance instances server servers machine vm";
 constexpr std::string_view kTermFillers =
@@ -37,15 +28,15 @@ bool begins_with_digit(std::string_view word) { return word.find_first_of("01234
 /// Returns the length in hours of the period that `word` names, either as a unit ("week") or as an
 /// adverb ("weekly"). Returns 0 for any other word.
 double hours_in_period(std::string_view word) {
-  for (const QuotedTime& time : kQuotedTimes)
-    if (is_listed(word, time.adverbs)) return time.hours;
+  for (const TimeWord& time : kQuotedTimes)
+    if (is_listed(word, time.adverbs)) return hours_of_word(time);
   return hours_in_unit(word);
 }
 
 /// Returns the name of the time unit that is `hours` long, such as "day" for 24. `hours` must be a
 /// nonzero result of hours_in_period().
 std::string unit_of_hours(double hours) {
-  return split_at(std::ranges::find(kQuotedTimes, hours, &QuotedTime::hours)->units, " ").front();
+  return std::string(std::ranges::find(kQuotedTimes, hours, hours_of_word)->name);
 }
 
 std::optional<double> number_in_term(const std::string& word) {
@@ -152,9 +143,8 @@ bool is_blank_cell(const std::string& text) {
 }
 
 double hours_in_unit(std::string_view word) {
-  for (const QuotedTime& time : kQuotedTimes)
-    if (is_listed(word, time.units)) return time.hours;
-  return 0;
+  const TimeWord* const time = find_time_word(word, kQuotedTimes, "mo");
+  return time != nullptr ? hours_of_word(*time) : 0;
 }
 
 std::string foreign_currency(const QuoteWords& words) {

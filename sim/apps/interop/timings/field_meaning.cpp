@@ -12,7 +12,7 @@ namespace {
 using Measure = MeasuredUnit::Measure;
 using NameWords = std::vector<std::string>;
 
-constexpr std::string_view kTimeWords =
+constexpr std::string_view kTimingWords =
     "time times timer timing dt duration took elapsed elapse runtime wall walltime wallclock "
     "latency t "
     "steptime itertime batchtime bt";
@@ -94,8 +94,9 @@ FieldRole role_of_speed(const NameWords& words, FieldMeaning& meaning) {
                            (is_time && (unit.span == MeasuredUnit::Span::kStep ||
                                         unit.span == MeasuredUnit::Span::kMicrobatch));
   const bool is_plain = std::ranges::all_of(words, [](const std::string& word) {
-    return number_of<int>(word) || is_listed(word, kTimeWords) || is_listed(word, kNeutralWords) ||
-           is_listed(word, kAverageWords) || !unit_named(word).has_other_words;
+    return number_of<int>(word) || is_listed(word, kTimingWords) ||
+           is_listed(word, kNeutralWords) || is_listed(word, kAverageWords) ||
+           !unit_named(word).has_other_words;
   });
   meaning.has_plain_name = is_plain;
   meaning.clarity = is_per_step ? Clarity::kPerStep
@@ -130,7 +131,7 @@ FieldRole role_of_field(const NameWords& words, FieldMeaning& meaning) {
   if (has("eta remain* left etc estimated")) return FieldRole::kRemainingTime;
   if (has("timestamp stamp datetime date ts")) return FieldRole::kTimeStamp;
   if ((unit.measure == Measure::kNone || unit.measure == Measure::kAnyRate) &&
-      (has(kTimeWords) || meaning.key == "data" || (has("cost") && has("batch step reader")))) {
+      (has(kTimingWords) || meaning.key == "data" || (has("cost") && has("batch step reader")))) {
     unit.measure = Measure::kTime;
     unit.scale = 0;
   }

@@ -8,6 +8,7 @@
 
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/log_text.h"
+#include "sim/base/text/time_units.h"
 
 namespace stepcast {
 namespace {
@@ -215,10 +216,22 @@ void LogRecord::add(const LogField& field) {
     fields.push_back(field);
 }
 
+namespace {
+
+/// Takes the unit of one part of a duration such as "1h 2m" or Python's "3 days, 0:01:02". Returns
+/// its seconds, or 0.
+double take_unit_of_part(std::string_view& text) {
+  static constexpr auto kParts = time_words("s", "d");
+  if (take_prefix(text, " days,") || take_prefix(text, " day,")) return kParts.back().seconds();
+  for (const TimeWord& unit : kParts)
+    if (take_prefix(text, unit.symbol) || take_prefix(text, unit.symbol.substr(0, 1)))
+      return unit.seconds();
+  return 0;
+}
+
+}  // namespace
+
 std::optional<LogField> take_duration(std::string_view& text) {
-  static constexpr std::pair<std::string_view, double> kParts[] = {
-      {" days,", 86400}, {" day,", 86400}, {"d", 86400}, {"h", 3600},
-      {"min", 60},       {"m", 60},        {"s", 1}};
   // Most numbers are followed by neither a colon nor a unit of time.
   static constexpr CharacterSet kAfterFirstPart(":dhm");
   if (const std::string_view rest = text.substr(digits_at(text));
@@ -235,12 +248,10 @@ std::optional<LogField> take_duration(std::string_view& text) {
       return time;
     }
     const double count = take_decimal(rest).value;
-    const auto* const part =
-        std::ranges::find_if(kParts, [&](const auto& row) { return take_prefix(rest, row.first); });
-    if (part == std::end(kParts) || is_ascii_letter(char_at(rest, 0)) ||
-        (parts > 0 && part->second >= sum.resolution))
+    const double unit = take_unit_of_part(rest);
+    if (unit == 0 || is_ascii_letter(char_at(rest, 0)) || (parts > 0 && unit >= sum.resolution))
       break;
-    sum = {.value = sum.value + count * part->second, .resolution = part->second};
+    sum = {.value = sum.value + count * unit, .resolution = unit};
     end = rest;
     if (!take_prefix(rest, ":")) skip_blanks(rest);
   }

@@ -6,6 +6,7 @@
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/time_units.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
@@ -16,18 +17,12 @@ using UnitScope = MeasuredUnit::Scope;
 using UnitSpan = MeasuredUnit::Span;
 
 struct UnitWord {
-  std::string_view spellings;  ///< The first is for options, and a time's second for sentences.
+  std::string_view spellings;
   MeasuredUnit unit;
   bool is_amount = false;  ///< whether the word is a rate only together with a time
 };
 
 constexpr UnitWord kUnitWords[] = {
-    {"s second seconds sec secs", {Measure::kTime, 1}},
-    {"ms millisecond milliseconds msec msecs millis", {Measure::kTime, 1e-3}},
-    {"us microsecond microseconds usec", {Measure::kTime, 1e-6}},
-    {"min minute minutes mins m", {Measure::kTime, 60}},
-    {"h hour hours hr hrs", {Measure::kTime, 3600}},
-    {"day day days d", {Measure::kTime, 86400}},
     {"steps its iters iterations batches updates", {Measure::kStepRate}, true},
     {"step it iter itr iteration batch update",
      {.measure = Measure::kStepRate, .span = UnitSpan::kStep},
@@ -64,8 +59,11 @@ constexpr UnitWord kUnitWords[] = {
     {"per in nvidia percent fraction", {}},
 };
 
-/// Returns the row of kUnitWords with `spelling`, or null.
-const UnitWord* find_unit_word(const std::string& spelling) {
+constexpr auto kLoggedTimes = time_words("us", "d");
+
+std::optional<UnitWord> find_unit_word(const std::string& spelling) {
+  if (const TimeWord* const time = find_time_word(spelling, kLoggedTimes, "min"))
+    return UnitWord{time->name, {Measure::kTime, time->seconds()}};
   static const auto rows = [] {
     std::map<std::string, const UnitWord*> by_spelling;
     for (const UnitWord& row : kUnitWords)
@@ -73,13 +71,15 @@ const UnitWord* find_unit_word(const std::string& spelling) {
     return by_spelling;
   }();
   const auto found = rows.find(spelling);
-  return found == rows.end() ? nullptr : found->second;
+  return found == rows.end() ? std::nullopt : std::optional(*found->second);
 }
 
-std::string time_spelling(double seconds, std::size_t index) {
-  for (const UnitWord& word : kUnitWords)
-    if (word.unit.measure == Measure::kTime && std::abs(word.unit.scale / seconds - 1) < 1e-9)
-      return split_at(word.spellings, " ")[index];
+/// Returns a unit of time for an option, or its name and `ending` for a sentence.
+std::string time_spelling(double seconds, bool in_words, const char* ending = "") {
+  for (const TimeWord& time : kLoggedTimes)
+    if (std::abs(time.seconds() / seconds - 1) < 1e-9)
+      return in_words ? std::string(time.name) + ending
+                      : std::string(time.symbol == "d" ? time.name : time.symbol);
   return number_text(seconds) + " s";
 }
 
@@ -97,7 +97,7 @@ std::string spelled_unit(const MeasuredUnit& unit, bool in_words) {
                                 : per + (unit.scope == UnitScope::kGpu ? "GPU" : "node");
   if (unit.measure == Measure::kMfu) return unit.scale == 1 ? "MFU-fraction" : "%MFU";
   if (unit.measure == Measure::kTime) {
-    const std::string time = time_spelling(unit.scale, in_words ? 2 : 0);
+    const std::string time = time_spelling(unit.scale, in_words, "s");
     if (unit.span == UnitSpan::kRun) return time + (in_words ? " since the start" : "-cumulative");
     if (unit.span == UnitSpan::kRemaining)
       return time + (in_words ? " until the end" : "-remaining");
@@ -108,7 +108,7 @@ std::string spelled_unit(const MeasuredUnit& unit, bool in_words) {
                                                  : "step");
   }
   const bool is_flops = unit.measure == Measure::kFlopRate;
-  const std::string time = per + time_spelling(is_flops ? 1 : 1 / unit.scale, in_words ? 1 : 0);
+  const std::string time = per + time_spelling(is_flops ? 1 : 1 / unit.scale, in_words);
   if (unit.measure == Measure::kStepRate)
     return (unit.span == UnitSpan::kMicrobatch ? "microbatches" : "steps") + time;
   const std::string rate =
@@ -155,8 +155,8 @@ MeasuredUnit unit_named(std::string_view text) {
   double seconds = 0;
   bool divides = false;
   for (std::size_t i = 0; i < words.size(); ++i) {
-    const UnitWord* const word = find_unit_word(words[i]);
-    if (word == nullptr) {
+    const std::optional<UnitWord> word = find_unit_word(words[i]);
+    if (!word) {
       unit.has_other_words = true;
       continue;
     }
