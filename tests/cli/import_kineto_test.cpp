@@ -36,6 +36,19 @@ class ImportKineto : public testing::Test {
                         path("trace.json"), "-o", path("points.json")});
   }
 
+  /// Imports `trace`, and returns the profile `from` transferred to the device `to` with the
+  /// imported points as anchors.
+  JsonValue anchored_profile(const std::string& trace, const std::string& from,
+                             const std::string& to) const {
+    EXPECT_EQ(import(trace).exit_code, 0);
+    fs::remove(path("profile.json"));
+    const ProgramRun ran =
+        run_program({STEPCAST_BINARY, "profile", "--transfer-from", from, "--to", to, "--anchors",
+                     path("points.json"), "-o", path("profile.json")});
+    EXPECT_EQ(ran.exit_code, 0) << ran.err;
+    return read_json_file(path("profile.json")).root();
+  }
+
  private:
   fs::path folder_;
 };
@@ -98,14 +111,15 @@ TEST_F(ImportKineto, ProductsBecomePointsByShape) {
   EXPECT_EQ(points[1].member("dims")->elements()[1].as_integer(), 128);
 }
 
+// An anchor that takes twice as long halves the efficiency of its kernel family and dtype.
 TEST_F(ImportKineto, WhatItWritesIsTakenAsAnchors) {
-  ASSERT_EQ(import(trace_of({op(1, "aten::mm", 10, "[[4096, 4096], [4096, 4096]]"), gpu(1, 190)}))
-                .exit_code,
-            0);
-  const ProgramRun ran =
-      run_program({STEPCAST_BINARY, "profile", "--transfer-from", "h200", "--to", "B200-SXM-180GB",
-                   "--anchors", path("points.json"), "-o", path("b200.json")});
-  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  const auto efficiency = [&](double us) {
+    const JsonValue profile = anchored_profile(
+        trace_of({op(1, "aten::mm", 10, "[[4096, 4096], [4096, 4096]]"), gpu(1, us)}), "h200",
+        "B200-SXM-180GB");
+    return profile.member("gemm")->member("bf16")->member("efficiency")->as_number().value();
+  };
+  EXPECT_NEAR(efficiency(190) / efficiency(380), 2, 1e-9);
 }
 
 TEST_F(ImportKineto, TheFirstOfSeveralStepsWarmsUp) {
@@ -126,7 +140,10 @@ TEST_F(ImportKineto, ASingleStepIsKeptThoughItIsAnnotatedTwice) {
   const ProgramRun ran =
       import(trace_of({step + R"(user_annotation"})", step + R"(gpu_user_annotation"})",
                        op(1, "aten::mm", 10, "[[64, 32], [32, 128]]"), gpu(1, 9)}));
-  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  const auto points = read_json_file(path("points.json")).root().elements();
+  ASSERT_EQ(points.size(), 1u);
+  EXPECT_EQ(points[0].member("time")->as_string(), "9 us");
 }
 
 TEST_F(ImportKineto, OperatorsBecomeTheKernelsThatTheyAre) {
@@ -234,11 +251,13 @@ TEST_F(ImportKineto, ConvolutionsThatAreNoneOfTheCataloguesAreCountedAndLeftOut)
 TEST_F(ImportKineto, ConvolutionsAreTakenAsAnchors) {
   std::string fp32 = convolution(1, "[2, 2]", "1");
   fp32.replace(fp32.find("c10::BFloat16"), 13, "float");
-  ASSERT_EQ(import(trace_of({fp32, gpu(1, 100)})).exit_code, 0);
-  const ProgramRun ran =
-      run_program({STEPCAST_BINARY, "profile", "--transfer-from", "a100-80g", "--to",
-                   "H100-SXM-80GB", "--anchors", path("points.json"), "-o", path("h100.json")});
-  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  const auto efficiency = [&](double us) {
+    const JsonValue profile =
+        anchored_profile(trace_of({fp32, gpu(1, us)}), "a100-80g", "H100-SXM-80GB");
+    const JsonValue model = profile.member("convolution")->member("fp32").value();
+    return model.member("forward_efficiency")->as_number().value();
+  };
+  EXPECT_NEAR(efficiency(100) / efficiency(200), 2, 1e-9);
 }
 
 TEST_F(ImportKineto, ProductsOfFp32OnTensorCoresAreTf32) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
@@ -246,6 +247,39 @@ TEST_F(LiveDevice, TheTraceShowsWhenStreamsRanWhat) {
   const ScratchFolder folder;
   const ProgramRun run = live({"--device", "cuda", "--trace", folder.path("t.json")});
   ASSERT_EQ(run.exit_code, 0) << run.err;
+  const JsonValue trace = read_json_file(folder.path("t.json")).root();
+  for (const int rank : {0, 1}) {
+    SCOPED_TRACE(rank);
+    std::map<std::int64_t, std::string> streams;
+    std::map<std::string, double> busy_until_us;
+    std::map<std::string, int> launches;
+    for (const JsonValue& event : trace.member("traceEvents")->elements()) {
+      if (event.member("pid")->as_integer() != rank || !event.member("tid") ||
+          !event.member("name"))
+        continue;
+      const std::string name = *event.member("name")->as_string();
+      std::string& stream = streams[*event.member("tid")->as_integer()];
+      if (name == "thread_name") stream = *event.member("args")->member("name")->as_string();
+      if (event.member("ph")->as_string() != "X") continue;
+      ++launches[name];
+      EXPECT_EQ(stream, name == "all_reduce" ? "tensor-parallel" : "compute") << name;
+      // A stream runs one op at a time. CUDA events give times as floats, hence the 1 us.
+      const double begin = *event.member("ts")->as_number();
+      EXPECT_GE(begin, busy_until_us[stream] - 1) << name;
+      busy_until_us[stream] = begin + *event.member("dur")->as_number();
+      EXPECT_GT(busy_until_us[stream], begin) << name;
+    }
+    // A step has 2 microbatches, each with 4 GEMMs in the layer and 1 in the head.
+    for (const char* gemm : {"gemm_forward", "gemm_dgrad", "gemm_wgrad"})
+      EXPECT_EQ(launches[gemm], 2 * (4 + 1)) << gemm;
+    // A microbatch has 4 all-reduces in the layer, 1 each for the embedding and the head, and 3 in
+    // the loss. The gradient norm adds 1.
+    EXPECT_EQ(launches["all_reduce"], 2 * (4 + 2 + 3) + 1);
+    EXPECT_EQ(launches["adam"], 1);
+    // The optimizer ends the step, after the last all-reduce.
+    EXPECT_GT(busy_until_us["compute"], busy_until_us["tensor-parallel"]);
+  }
+  // `compare` can read the trace.
   const ProgramRun compared =
       run_program({STEPCAST_BINARY, "compare", folder.path("t.json"), folder.path("t.json")});
   EXPECT_EQ(compared.exit_code, 0) << compared.err;

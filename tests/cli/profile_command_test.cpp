@@ -74,9 +74,16 @@ TEST(ProfileCommand, AProfileForAFrameworksScenarioPredictsIt) {
       ran.err.find("other processes are using the CPU cores") != std::string::npos)
     GTEST_SKIP() << ran.err;
   ASSERT_EQ(ran.exit_code, 0) << ran.err;
-  const ProgramRun predicted = run_program(
-      {STEPCAST_BINARY, "predict", scenario.path(), "--set", "device_profile=" + file.path()});
-  EXPECT_EQ(predicted.exit_code, 0) << predicted.err;
+  const ProgramRun predicted = run_program({STEPCAST_BINARY, "predict", scenario.path(), "--set",
+                                            "device_profile=" + file.path(), "--json"});
+  ASSERT_EQ(predicted.exit_code, 0) << predicted.err;
+  const JsonValue result = document(predicted.out);
+  EXPECT_EQ(result.member("device_profile")->as_string(), fs::path(file.path()).stem().string());
+  double attention_seconds = 0;
+  for (const JsonValue& kernels : result.member("compute")->elements())
+    if (kernels.member("name")->as_string() == "attention")
+      attention_seconds = *kernels.member("time_s")->as_number();
+  EXPECT_GT(attention_seconds, 0);
 }
 
 /// The README's first command on the shipped profile: other scenarios are still predicted.

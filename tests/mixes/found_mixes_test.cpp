@@ -158,7 +158,24 @@ TEST(FoundMixes, GradientsThatAreShardedByTensorReachTheHostAfterTheirCast) {
       scenario_of({"", "", R"("dp": 4, "zero_stage": 1, "post_validation": true,
                               "offload": "optimizer")",
                    "", R"("zero_by_tensor": true, "fp32_gradients": false)"});
-  EXPECT_NO_THROW(build_programs(scenario));
+  // build_programs() rejects a copy that races with a kernel, so the order of issue decides.
+  const Program program = build_programs(scenario).programs.front();
+  const auto is_gradient = [&](const View& view) {
+    return view.buffer != kNone &&
+           program.buffers[view.buffer].category == BufferCategory::kGradients;
+  };
+  Bytes copied{};
+  for (const Call& call : program.calls)
+    for (const Op& op : program.blocks[call.block].ops) {
+      if (const auto* copy = std::get_if<HostCopy>(&op.what); copy && is_gradient(copy->from))
+        copied += copy->size;
+      if (const auto* compute = std::get_if<Compute>(&op.what); compute && copied > Bytes(0)) {
+        for (const Operand& operand : compute->operands)
+          EXPECT_FALSE(is_gradient(operand.view) && operand.access != Access::kRead);
+      }
+    }
+  // Each of the 4 ranks copies its shard of the 2-byte gradients.
+  EXPECT_EQ(copied, Bytes(2 * count_parameters(scenario.model).total / 4));
 }
 
 // A layer's gradients are copied to the host after the next layer's kernels. With a frozen

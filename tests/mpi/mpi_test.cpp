@@ -28,16 +28,21 @@ void expect_all_kept(const std::string& out) {
       << out;
 }
 
+/// Returns the fingerprint of each rank's result after the exchange over shared memory.
+std::string shared_memory_fingerprints(int ranks) {
+  ThreadGroup threads({.ranks = ranks, .mailbox_bytes = 1 << 20});
+  threads.run(exchange);
+  std::string lines;
+  for (int rank = 0; rank < ranks; ++rank) lines += fingerprint(threads.kept(rank)) + "\n";
+  return lines;
+}
+
 TEST(Mpi, GivesTheSameBitsAsSharedMemory) {
   const ScratchFolder folder;
   for (const int ranks : {2, 3, 4}) {
-    ThreadGroup threads({.ranks = ranks, .mailbox_bytes = 1 << 20});
-    threads.run(exchange);
-    std::string expected;
-    for (int rank = 0; rank < ranks; ++rank) expected += fingerprint(threads.kept(rank)) + "\n";
     const ProgramRun ran = run_ranks(ranks, "none", folder.root());
     EXPECT_EQ(ran.exit_code, 0) << ran.err;
-    EXPECT_EQ(ran.out, expected);
+    EXPECT_EQ(ran.out, shared_memory_fingerprints(ranks));
   }
 }
 
@@ -45,6 +50,7 @@ TEST(Mpi, ARankThatStartsSlowlyIsWaitedFor) {
   const ScratchFolder folder;
   const ProgramRun ran = run_ranks(2, "slow", folder.root());
   EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_EQ(ran.out, shared_memory_fingerprints(2));
 }
 
 TEST(Mpi, AFailingRankEndsAllAndIsNamed) {

@@ -36,7 +36,8 @@ class Fp32(Predicting):
             for job in self.JOBS:
                 for precision in ("fp32", "tf32") if "peak_tf32" in sheet else ("fp32",):
                     with self.subTest(profile=file.stem, job=job, precision=precision):
-                        self.predicted(f"{job} {gpu} --precision {precision}")
+                        result = self.predicted(f"{job} {gpu} --precision {precision}")
+                        self.assertEqual((result["device_profile"], result["precision"]), (file.stem, precision))
 
     def test_an_assumed_gpu_is_as_fast_as_a_measured_one_with_its_chip(self) -> None:
         job = "--model gpt2-small --gpus 1 --stack transformers --precision fp32 --mbs 4"

@@ -216,6 +216,7 @@ class OneOutput(FolderCase):
     def test_an_import_into_another_folder_finds_its_topology(self) -> None:
         self.shell("mkdir far && echo '{}' > far/cluster.json")
         self.changes("import auto run.sh --topology cluster.json -o far/job.json && $S predict far/job.json", 0)
+        self.assertEqual(json.loads(self.shell("$S predict far/job.json --json").stdout)["topology"], "lab")
 
     def test_a_failed_write_leaves_the_old_file_and_no_other(self) -> None:
         def limit() -> None:

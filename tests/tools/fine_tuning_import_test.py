@@ -351,8 +351,12 @@ class Models(Importing):
         self.assertNotEqual(memories[0], memories[2])
 
     def test_fp8_and_mxfp4_checkpoints_are_trained_in_16_bits(self) -> None:
+        unquantized = json.loads(self.check({}, precision="bf16").stdout)
         for method in ("fp8", "mxfp4"):
-            self.assertEqual(self.check({"quant_method": method}).returncode, 0)
+            run = self.check({"quant_method": method})
+            self.assertEqual(run.returncode, 0, run.stderr)
+            for key in ("precision", "trainable_parameters", "peak_memory_bytes", "step_time_s"):
+                self.assertEqual(json.loads(run.stdout)[key], unquantized[key], (method, key))
 
 
 class DataSets(Importing):

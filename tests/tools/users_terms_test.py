@@ -58,9 +58,9 @@ class Cards(Case):
         self.assertEqual(self.frozen("job.json --topology 5090")["topology"]["name"], "rtx5090-8")
 
     def test_a_search_for_the_number_of_cards_takes_a_bare_number(self) -> None:
-        for where in ("--topology 4090", "--topologies 3060,4090"):
+        for where, cards in (("--topology 4090", "4090"), ("--topologies 3060,4090", "3060|4090")):
             self.stepcast(f"search {SMALL_JOB} --samples 10k {where} --deadline 1d -o best.json")
-            self.stepcast("predict best.json")
+            self.assertRegex(self.answer("predict best.json")["device"], cards)
 
     def test_within_a_generation_a_larger_card_is_faster(self) -> None:
         job = "predict --model llama3.2-1b --lora --seq-len 1k --topology"
