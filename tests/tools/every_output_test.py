@@ -191,8 +191,8 @@ class OneOutput(FolderCase):
         self.assertEqual(self.changes("predict job.json -o /dev/stdout >> job.json", 2), set())
 
     def test_the_files_that_an_imported_run_names_are_inputs(self) -> None:
-        self.shell("sed -i 's|$| --vocab-file $HOME/vocab.json --data-path text # import -o job.json|' run.sh"
-                   " && echo {} | tee vocab.json text.bin text.json && ln -s train.py latest && rm job.json")
+        self.shell("sed -i 's|.*|T=te; & --vocab-file $HOME/vocab.json --data-path ${T}xt # job.json my-text.json|'"
+                   " run.sh && echo {} | tee vocab.json text.bin text.json && ln -s train.py latest && rm job.json")
         for name, code in (("train.py", 2), ("latest", 2), ("vocab.json", 2), ("text.bin", 2), ("text.json", 0),
                            ("job.json", 0), ("job.json --name again", 0)):
             self.assertEqual(self.changes(f"import auto run.sh --topology h100 -o {name}", code),

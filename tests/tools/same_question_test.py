@@ -225,9 +225,10 @@ class SavedScenarios(QuestionCase):
         pathlib.Path("d/config.json").write_text(json.dumps(
             {"model_type": "llama", "hidden_size": 512, "intermediate_size": 2048, "num_hidden_layers": 2,
              "num_attention_heads": 8, "vocab_size": 32000}))
-        for expected in ([], [str(self.folder / "d")]):
+        for flags, expected in (("d --lora", []), ("d --lora", [str(self.folder / "d")]), ("d --mbs 1", []),
+                                ("Qwen/Qwen2.5-0.5B --lora", ["Qwen/Qwen2.5-0.5B"])):
             notes = self.worker._response(
-                {"arguments": "predict --model d --topology h100 --lora -o saved.json".split()}, None).notes
+                {"arguments": f"predict --model {flags} --topology h100 -o saved.json".split()}, None).notes
             self.assertEqual([note.text.split()[-1] for note in notes if note.code == "option_not_saved"], expected)
             pathlib.Path("d/model.safetensors").touch()
 

@@ -1,6 +1,5 @@
 // stepcast import: files of ours from what other programs write.
 #include <algorithm>
-#include <cctype>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -10,8 +9,6 @@
 #include "sim/apps/interop/importers/versions/unused_versions.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/file_io.h"
-#include "sim/base/input/input_file.h"
-#include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
@@ -21,6 +18,7 @@
 #include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
+#include "tools/cli/files_of_run.h"
 #include "tools/cli/import_cluster.h"
 
 namespace stepcast::cli {
@@ -250,41 +248,6 @@ std::string name_for_output(const std::string& name, const std::string& output) 
   return fs::absolute(name);
 }
 
-/// Returns whether `text` has `name` as a word, or as the last component of a path.
-bool names_file(std::string_view text, const std::string& name) {
-  const auto continues = [&](std::size_t at) {
-    return at < text.size() &&
-           (std::isalnum(static_cast<unsigned char>(text[at])) != 0 || text[at] == '_');
-  };
-  for (std::size_t at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1))
-    if (!continues(at - 1) && !continues(at + name.size())) return true;
-  return false;
-}
-
-/// Protects the files that the run uses and the import does not read, such as its program and its
-/// vocabulary. Their folders may be unknown, so the name decides. A script may also name the
-/// scenario of an earlier import, which can be replaced.
-void note_files_of_run(const RunInput& input, const std::string& output) {
-  const auto start_of = [](const std::string& file) {
-    const InputGuard not_an_input;
-    return is_existing_file(file) ? std::string(InputFile(file).contents().peek(kPieceOfStream))
-                                  : "";
-  };
-  if (const std::string old = start_of(output);
-      old.empty() || (old.starts_with('{') && names_file(old, "\"topology\":") &&
-                      names_file(old, "\"training\": {")))
-    return;
-  std::string text = start_of(input.file);
-  for (const std::string& file : input.further_files) text += "\n" + start_of(file);
-  for (const std::string& word : input.command) text += "\n" + word;
-  for (const auto& [name, value] : input.settings) text += "\n" + value;
-  for (const std::filesystem::path file : {output, output_target(output).file}) {
-    // Megatron-LM names a data set by the prefix of these two files.
-    const bool has_prefix = is_one_of(file.extension().string(), {".bin", ".idx"});
-    if (names_file(text, has_prefix ? file.stem() : file.filename())) note_input(output);
-  }
-}
-
 int import_files(ImportArguments arguments, const Options& options) {
   for (std::string* name : {&arguments.input.options.model, &arguments.input.options.topology})
     *name = name_for_output(*name, arguments.output);
@@ -293,7 +256,7 @@ int import_files(ImportArguments arguments, const Options& options) {
   refuse_useless_options(format, options);
   arguments.input.settings = variables_of(arguments.variables);
   if (format.about == Subject::kRun || format.about == Subject::kFineTuning)
-    note_files_of_run(arguments.input, arguments.output);
+    protect_files_of_run(arguments.input, arguments.log_file, arguments.output);
   if (arguments.options.name.empty() && arguments.output != "-" &&
       (format.about == Subject::kNode || format.about == Subject::kFabric))
     arguments.options.name = std::filesystem::path(arguments.output).stem();

@@ -6,6 +6,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/model/huggingface/huggingface.h"
 #include "sim/scenario/written_out.h"
@@ -117,10 +118,14 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   return options;
 }
 
-void warn_if_weights_are_not_saved(const ScenarioSource& source, const Library& library) {
+void LaunchArguments::warn_if_weights_are_not_saved(const Workload& job) const {
   LaunchOptions options;
-  use_model_file(source, library, options);
-  if (options.checkpoint.empty()) return;
+  options.checkpoint = job.source().checkpoint;
+  if (options.checkpoint.empty()) use_model_file(job.source(), job.library(), options);
+  // The page has no control for a checkpoint, and its scripts say which weights they train.
+  if (options.checkpoint.empty() || !given_.checkpoint.empty() || audience.has_form) return;
+  const std::optional<Scenario> trainer = job.exported_trainer(1);
+  if (!trainer || trainer->software.framework != Framework::kAccelerate) return;
   print_note(warning_note("option_not_saved",
                           "a scenario holds the model's sizes, but not its weights; for a launch "
                           "script of the saved one, add --checkpoint " +

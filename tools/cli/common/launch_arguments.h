@@ -3,6 +3,7 @@
 #pragma once
 
 #include "sim/apps/interop/exporters/job_script.h"
+#include "sim/question/workload.h"
 #include "tools/cli/common/options.h"
 #include "tools/cli/common/scenario_arguments.h"
 
@@ -24,12 +25,12 @@ class LaunchArguments {
   LaunchOptions options(const ScenarioSource& source, const Library& library,
                         Framework framework) const;
 
+  /// Warns if a launch script of `job` would find its weights through the model's name, which a
+  /// saved scenario does not keep.
+  void warn_if_weights_are_not_saved(const Workload& job) const;
+
  private:
   LaunchOptions given_;
 };
-
-/// Warns if a launch script of `source` would start from the weights beside its model's
-/// config.json, which a saved scenario no longer names.
-void warn_if_weights_are_not_saved(const ScenarioSource& source, const Library& library);
 
 }  // namespace stepcast::cli

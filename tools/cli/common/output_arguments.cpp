@@ -89,7 +89,7 @@ std::string saved_scenario(const ScenarioSource& source, const Library& library)
 }
 
 void OutputArguments::save(const Workload& job, const LaunchOptions& launch_options) const {
-  if (!output.empty() || !quote.empty()) warn_if_weights_are_not_saved(job.source(), job.library());
+  if (!output.empty() || !quote.empty()) script.warn_if_weights_are_not_saved(job);
   if (!output.empty()) write_output(output, saved_scenario(job.source(), job.library()));
   if (launch) write_output("-", job.launch_script(launch_options));
 }

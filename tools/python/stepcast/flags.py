@@ -93,5 +93,5 @@ def scenario_keys(keywords: Mapping[str, Any], flags: Mapping[str, str]) -> dict
     others = set(keywords) - {*keys, *SHORTHANDS, "set", "measured", "measured_as", "fail_if", "tolerance"}
     has_job_flag = any(keywords[key] is not False and flags[flag_of(key)] not in ("FILE", "FOLDER") for key in others)
     objects = {"plan", "training", "rl", "capture"} & set(keys)
-    is_scenario = "stack" in keys and len(objects) >= (2 if has_job_flag else 1)
+    is_scenario = "stack" in keys and ("capture" in objects or len(objects) >= (2 if has_job_flag else 1))
     return keys if is_scenario else {}
