@@ -86,9 +86,9 @@ void warn_of_doubts(const RankHeader& header, StatedBatch stated, StepFacts& fac
   const auto warn = [&](const char* code, const std::string& subject, const std::string& doubt,
                         const std::string& remedy) {
     if (!doubt.empty())
-      facts.add_warning(warning_note(code, subject + ", " + header.batch_source +
-                                               ", may be miscounted: " + doubt + "; set " +
-                                               remedy));
+      facts.coded_warnings.push_back(warning_note(code, subject + ", " + header.batch_source +
+                                                            ", may be miscounted: " + doubt +
+                                                            "; set " + remedy));
   };
   const BatchDoubts doubts = batch_doubts(header, stated);
   if (doubts.samples == doubts.tokens && header.samples_doubt.empty()) {
@@ -131,7 +131,7 @@ void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch sta
     facts.batch = with_thousands(facts.tokens) + " tokens";
   }
   if (facts.tokens == 0)
-    facts.add_warning(warning_note(
+    facts.coded_warnings.push_back(warning_note(
         "unknown_batch",
         "the inputs of the model do not show the batch size; set capture.samples_per_step or "
         "capture.tokens_per_step for throughput and the cost of a run"));
@@ -247,7 +247,7 @@ void warn_of_unknown_kernels(const Record& record, StepFacts& facts) {
   for (std::size_t count = 0; const std::string& name : names)
     if (count++ < kMaxNames) list += (list.empty() ? "" : ", ") + name;
   if (!names.empty())
-    facts.add_warning(
+    facts.coded_warnings.push_back(
         warning_note("unknown_operators",
                      "the arithmetic of " + list + (names.size() > kMaxNames ? " and others" : "") +
                          " is not known, so the step may take longer than their bytes do",
@@ -262,7 +262,8 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
   facts.is_captured = true;
   for (const RankRecord& rank : record.ranks)
     for (const Note& warning : rank.header.warnings)
-      if (std::ranges::count(facts.coded_warnings, warning) == 0) facts.add_warning(warning);
+      if (std::ranges::count(facts.coded_warnings, warning) == 0)
+        facts.coded_warnings.push_back(warning);
   warn_of_unknown_kernels(record, facts);
   add_model(record, degrees, facts);
   add_parallelism(degrees, facts);

@@ -140,13 +140,13 @@ void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
   if (!text.empty()) document.optional(Need::kMedium).line("assumes", text);
 }
 
-void add_warnings(Document& document, const std::vector<std::string>& warnings) {
+void add_warnings(Document& document, const std::vector<Note>& warnings) {
   constexpr std::size_t kMaxLines = 6;
   std::size_t shown = 0, lines = 0;
   for (; shown < warnings.size(); ++shown) {
-    lines += screen_lines_of(wrap_text(warnings[shown], document.margin()));
+    lines += screen_lines_of(wrap_text(warnings[shown].text, document.margin()));
     if (shown > 0 && lines > kMaxLines && !document.shows(Detail::kVerbose)) break;
-    document.line("warning", warnings[shown]);
+    document.line("warning", warnings[shown].text);
   }
   if (shown < warnings.size())
     document.line("warning",

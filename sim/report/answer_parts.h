@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "sim/base/document/document.h"
+#include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -46,7 +47,7 @@ void add_assumed_memory(Document& document, const WorkloadFacts& facts);
 
 /// Adds a line for each warning. A non-verbose document gets only the first few warnings, followed
 /// by the number that were omitted.
-void add_warnings(Document& document, const std::vector<std::string>& warnings);
+void add_warnings(Document& document, const std::vector<Note>& warnings);
 
 /// Adds a bar chart of the step's time breakdown, with one bar for each of the largest `shares` and
 /// an "other" bar for the rest. The percentages add up to 100.

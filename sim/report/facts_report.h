@@ -36,7 +36,7 @@ std::string memory_assumptions_text(const WorkloadFacts& facts);
 /// per topic.
 void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts);
 
-/// Writes the JSON members "warnings" and "coded_notes" for a Report or a Scenario. `warnings` is
+/// Writes the JSON members "warnings" and "coded_notes" for a Report. `warnings` is
 /// passed separately from `notes`, because a user of the C++ API may have added warning texts that
 /// have no Note.
 void write_warnings(JsonWriter& json, std::span<const std::string> warnings,

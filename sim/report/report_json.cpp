@@ -124,7 +124,9 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
   const std::vector<WeakGround> grounds = further_weak_grounds(scenario, report);
   std::vector<Note> notes = with_notes(report.coded_warnings, grounds);
   notes.insert(notes.end(), report.coded_network_notes.begin(), report.coded_network_notes.end());
-  write_warnings(json, with_texts(report.warnings, grounds), notes);
+  std::vector<std::string> warnings = report.warnings;
+  for (const WeakGround& ground : grounds) warnings.push_back(ground.text);
+  write_warnings(json, warnings, notes);
   write_weak_grounds(json, weak_grounds(scenario, report));
   write_published(json, scenario.published, report);
   write_measured(json, scenario, report);

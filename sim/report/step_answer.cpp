@@ -26,7 +26,7 @@ void add_optional_lines(Document& document, Need need, const LabeledLines& lines
 }
 
 void add_job_lines(Document& document, const Scenario& scenario, const Report& report) {
-  document.input_warnings(scenario.input_warnings);
+  document.input_warnings(scenario.coded_input_warnings);
   document.gap();
   document.line("job", job_summary(scenario, *report.facts) + ", on " + scenario.topology.name,
                 ", ");
@@ -85,13 +85,14 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
   add_optional_lines(document, Need::kHigh, published_lines(scenario, report));
   add_optional_lines(document, Need::kHigh, decisive_evidence_lines(report));
   add_optional_lines(document, Need::kMedium, exchange_lines(report));
-  for (const std::string& note : report.network_notes)
-    document.optional(note == kLosslessNote ? Need::kLow : Need::kHigh).line("network", note);
+  for (const Note& note : report.coded_network_notes)
+    document.optional(note.code == kLosslessCode ? Need::kLow : Need::kHigh)
+        .line("network", note.text);
   document.lines(more);
-  std::vector<std::string> warnings;
-  for (const Problem& caveat : facts.doubts) warnings.push_back(caveat.text());
-  warnings.insert(warnings.end(), report.limits.begin(), report.limits.end());
-  add_warnings(document, with_texts(std::move(warnings), further_weak_grounds(scenario, report)));
+  std::vector<Note> warnings;
+  for (const Problem& caveat : facts.doubts) warnings.push_back(warning_note(caveat));
+  warnings.insert(warnings.end(), report.coded_limits.begin(), report.coded_limits.end());
+  add_warnings(document, with_notes(std::move(warnings), further_weak_grounds(scenario, report)));
   document.gap();
   if (document.shows(Detail::kPage)) return document.figure("answer");
   std::vector<Share> shares = report.compute;

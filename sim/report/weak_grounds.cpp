@@ -92,12 +92,6 @@ std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& rep
   return grounds;
 }
 
-std::vector<std::string> with_texts(std::vector<std::string> warnings,
-                                    std::span<const WeakGround> grounds) {
-  for (const WeakGround& ground : grounds) warnings.push_back(ground.text);
-  return warnings;
-}
-
 std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds) {
   for (const WeakGround& ground : grounds)
     notes.push_back(warning_note(name_of(ground.code), ground.text));

@@ -36,10 +36,6 @@ constexpr std::string_view name_of(WeakGround::Code code) {
 /// of `scenario`. The scenario's plan is not read, so a search may pass a scenario without a plan.
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report);
 
-/// Returns `warnings`, followed by the text of each caveat in `grounds`.
-std::vector<std::string> with_texts(std::vector<std::string> warnings,
-                                    std::span<const WeakGround> grounds);
-
 /// Returns `notes`, followed by one warning for each caveat in `grounds`. Each warning has its
 /// caveat's machine-readable code.
 std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds);

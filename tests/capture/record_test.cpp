@@ -93,9 +93,10 @@ TEST(Record, AStepWithoutGemmsHasThePrecisionOfItsActivations) {
 
 TEST(Record, AnUnknownKernelIsAWarning) {
   const std::string line = "op 1 0 forward 0 1:float32:8:32 > 2:float32:8:32\n";
-  EXPECT_TRUE(step_of(record_of(line, "aten.erf")).facts.warnings.empty());
-  EXPECT_NE(step_of(record_of(line, "mamba.scan")).facts.warnings.at(0).find("mamba.scan"),
-            std::string::npos);
+  EXPECT_TRUE(step_of(record_of(line, "aten.erf")).facts.coded_warnings.empty());
+  EXPECT_NE(
+      step_of(record_of(line, "mamba.scan")).facts.coded_warnings.at(0).text.find("mamba.scan"),
+      std::string::npos);
 }
 
 TEST(Record, AWarningsWordsCountOnlyWithoutStoredCodes) {

@@ -178,7 +178,7 @@ int validate_command(ValidateArguments& arguments) {
   warn_of_mistakes(validation, arguments.ledger);
   if (!arguments.scenarios.empty()) write_scenarios(arguments, validation);
   if (!arguments.page.empty())
-    write_output(arguments.page, verdict_page(runs, note_texts(source.notes.warnings())));
+    write_output(arguments.page, verdict_page(runs, source.notes.warnings()));
   if (arguments.json)
     print(to_json(validation, [&](JsonWriter& json) { write_assessments(json, runs); }));
   else if (runs.empty() || arguments.rows)

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "sim/base/document/table.h"
+#include "sim/base/messages/note.h"
 #include "sim/base/text/text_wrap.h"
 
 namespace stepcast {
@@ -120,9 +121,9 @@ class Document {
   void table(Table table) { add(std::move(table)); }
   /// Adds the warnings about a command's inputs, but only to an HTML page. In a terminal, they are
   /// printed to stderr instead.
-  void input_warnings(const std::vector<std::string>& warnings) {
-    for (const std::string& warning : warnings)
-      if (shows(Detail::kPage)) paragraph("Warning: " + warning);
+  void input_warnings(const std::vector<Note>& warnings) {
+    for (const Note& warning : warnings)
+      if (shows(Detail::kPage)) paragraph("Warning: " + warning.text);
   }
   /// Adds a placeholder for the chart called `name`, which only an HTML page draws.
   void figure(std::string name) { add(Figure{std::move(name)}); }

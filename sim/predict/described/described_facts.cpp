@@ -145,7 +145,7 @@ StepFacts described_step(const Scenario& scenario) {
   if (is_natural_routing(scenario.training.expert_load.get()) && scenario.plan.experts.ranks > 1)
     facts.stack_sigma =
         std::sqrt(facts.stack_sigma * facts.stack_sigma + kSigmaOfRouting * kSigmaOfRouting);
-  for (const Note& warning : plan_warnings(scenario)) facts.add_warning(warning);
+  for (const Note& warning : plan_warnings(scenario)) facts.coded_warnings.push_back(warning);
   facts.doubts = input_warnings(scenario);
   facts.is_fine_tuning = scenario.training.adapters || scenario.run.counts_epochs();
   facts.microbatches_differ = microbatches_differ(scenario.training);

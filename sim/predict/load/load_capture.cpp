@@ -119,12 +119,12 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
   step.facts.is_fine_tuning = scenario.run.counts_epochs();
   add_kernel_mix(scenario, step);
   if (lacks_cpu_time)
-    step.facts.add_warning(
+    step.facts.coded_warnings.push_back(
         warning_note("cpu_update_not_predicted",
                      "the script updates the weights on the CPU, and that time is not predicted; "
                      "set topology.node.host_memory_bandwidth"));
   if (!timed.empty() && step.facts.profiled_share == 0)
-    step.facts.add_warning(
+    step.facts.coded_warnings.push_back(
         warning_note("profile_of_other_capture",
                      "the device profile " + scenario.device_profile.name +
                          " has timed the operators of another capture, and none of this one; "
@@ -132,7 +132,7 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
                      {{"device_profile", scenario.device_profile.name}}));
   if (!timed.empty())
     step.facts.stack_sigma = profiled.step_sigma(unprofiled_sigma, step.facts.profiled_share);
-  for (const Note& warning : profiled.warnings) step.facts.add_warning(warning);
+  for (const Note& warning : profiled.warnings) step.facts.coded_warnings.push_back(warning);
   return step;
 }
 
@@ -167,7 +167,7 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
   RecordOrigin origin{record.file, captured, is_sharded};
   RecordedStep step = step_in_scenario(std::move(record), std::move(origin), scenario);
   if (captured != scenario.num_gpus)
-    step.facts.add_warning(warning_note(
+    step.facts.coded_warnings.push_back(warning_note(
         "rescaled_capture",
         "the script was captured on " + counted(captured, "GPU") +
             ", and each replica is taken to keep its batch" +

@@ -17,6 +17,7 @@
 #include "sim/predict/result/open_switches.h"
 #include "sim/predict/result/period.h"
 #include "sim/predict/result/rank_mean.h"
+#include "sim/predict/result/released_lists.h"
 #include "sim/predict/result/run_step.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/predict/step_limits.h"
@@ -206,15 +207,11 @@ void add_compute_by_device(const Scenario& scenario, const Job& job, const Simul
 }
 
 void collect_warnings(const Scenario& scenario, Report& report) {
-  report.warning.clear();
-  report.warnings = scenario.input_warnings;
-  report.coded_warnings = scenario.coded_input_warnings;
-  report.limits = note_texts(report.coded_limits);
-  for (const Note& limit : report.coded_limits) {
-    report.warning += (report.warning.empty() ? "" : "; ") + limit.text;
-    report.add_warning(limit);
-  }
-  for (const Problem& caveat : report.facts->doubts) report.add_warning(warning_note(caveat));
+  std::vector<Note>& warnings = report.coded_warnings;
+  warnings = scenario.coded_input_warnings;
+  warnings.insert(warnings.end(), report.coded_limits.begin(), report.coded_limits.end());
+  for (const Problem& caveat : report.facts->doubts) warnings.push_back(warning_note(caveat));
+  fill_released_lists(scenario, report);
 }
 
 }  // namespace
@@ -298,12 +295,11 @@ Report with_times(const Scenario& scenario, const Job& job, const Simulation& si
 /// runs, throughput, uncertainty intervals and cost.
 Report finished(const Scenario& scenario, const Job& job, Flops executed, Report report) {
   if (!report.facts->overlaps_expert_dispatch) warn_of_waits_for_experts(job, report);
-  collect_warnings(scenario, report);
   report.num_nodes = 0;
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))
     report.num_nodes += group.num_nodes;
   report.coded_network_notes = network_notes(scenario, report);
-  report.network_notes = note_texts(report.coded_network_notes);
+  collect_warnings(scenario, report);
   if (scenario.num_gpus > 1) report.network_profile_note = scenario.network_profile.note;
   report.busy_time = report.step_time;
   add_evidence(scenario, report);

@@ -48,7 +48,7 @@ std::vector<Note> network_notes(const Scenario& scenario, const Report& report) 
   std::vector<Note> notes;
   if (report.num_nodes == 1) return notes;
   if (assumes_lossless_ethernet(scenario.topology))
-    notes.push_back(assumption_note("lossless_fabric", kLosslessNote));
+    notes.push_back(assumption_note(kLosslessCode, kLosslessNote));
   if (warns_of_slow_fabric(scenario, report))
     notes.push_back(warning_note("slow_fabric", scenario.network_profile.note,
                                  {{"network_profile", scenario.network_profile.name}}));

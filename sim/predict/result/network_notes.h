@@ -10,6 +10,7 @@
 
 namespace stepcast {
 
+inline constexpr const char* kLosslessCode = "lossless_fabric";
 inline constexpr const char* kLosslessNote =
     "assumes a tuned, lossless fabric: congestion control, PFC and switch buffers are not "
     "simulated";

@@ -41,7 +41,7 @@ class OffersAnswer {
       document.subtitle(savings.front());
       savings.erase(savings.begin());
     }
-    document.input_warnings(note_texts(comparison_.warnings));
+    document.input_warnings(comparison_.warnings);
     document.gap();
     document.table(choice_table());
     document.gap();
@@ -188,7 +188,7 @@ void add_offers_answer(Document& document, const OfferComparison& comparison,
                        std::chrono::year_month_day today) {
   document.title(summary_text(comparison));
   if (comparison.first()) return OffersAnswer(comparison, today).add_to(document);
-  document.input_warnings(note_texts(comparison.warnings));
+  document.input_warnings(comparison.warnings);
   for (const PricedPlan& plan : comparison.plans)
     document.optional(Need::kHigh)
         .paragraph(choice_name(comparison, plan) + ": " + plan.refused + ".");

@@ -7,6 +7,7 @@
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/apps/choose/search/rates.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -222,7 +223,7 @@ Document explanation_document(const Scenario& scenario, const Explanation& expla
                                  gpus_label(scenario.topology, scenario.num_gpus) + ": " +
                                  advice_headline(*advice) + "."
                            : bound_by_text(explanation));
-  document.input_warnings(report.warnings);
+  document.input_warnings(report.coded_warnings);
   if (advice) {
     document.gap();
     if (!has_edits) document.paragraph("In the script, " + advice_headline(*advice) + ".");
@@ -287,7 +288,7 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
   write_expected_time(json, explanation.report);
   write_evidence(json, explanation.report);
   write_own_runs(json, scenario);
-  write_warnings(json, explanation.report.warnings, explanation.report.coded_warnings);
+  write_warnings(json, explanation.report.coded_warnings);
   json.key("inputs");
   json.begin_array();
   for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");

@@ -4,6 +4,7 @@
 #include "sim/apps/choose/search/support.h"
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/quantity_text.h"
 #include "sim/predict/facts.h"
 #include "sim/report/evidence_report.h"
@@ -116,8 +117,7 @@ std::string search_json(const SearchResult& result) {
       workload_facts(result.questions[result.plans.empty() ? 0 : result.plans.front().question]));
   write_own_runs(json, scenario);
   const std::vector<WeakGround> grounds = weak_grounds_of_winner(result);
-  write_warnings(json, with_texts(scenario.input_warnings, grounds),
-                 with_notes(scenario.coded_input_warnings, grounds));
+  write_warnings(json, with_notes(scenario.coded_input_warnings, grounds));
   write_weak_grounds(json, grounds);
   json.member("goal", name_of(result.goal));
   if (result.value_per_day > Dollars(0))

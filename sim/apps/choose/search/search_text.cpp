@@ -271,7 +271,7 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
                  ": " + expected_step_text(report) + ", with the plan of row " +
                  row_name(rows, best) +
                  (report.fit == Fit::kFits ? "" : ", " + fit_clause(report.fit)) + ".");
-  document.input_warnings(result.questions.front().input_warnings);
+  document.input_warnings(result.questions.front().coded_input_warnings);
   document.gap();
   document.line("job", job_summary(scenario, *report.facts) + ", on " + scenario.topology.name,
                 ", ");
@@ -281,7 +281,7 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   add_assumed_memory(document, *report.facts);
   for (const auto& [label, text] : correction_lines(report))
     document.optional(Need::kHigh).line(label, text);
-  add_warnings(document, with_texts({}, weak_grounds_of_winner(result)));
+  add_warnings(document, with_notes({}, weak_grounds_of_winner(result)));
   add_plans(document, result, rows);
   document.paragraph(why);
   if (!document.shows(Detail::kVerbose)) {

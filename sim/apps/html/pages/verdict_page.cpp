@@ -6,8 +6,7 @@
 
 namespace stepcast {
 
-std::string verdict_page(std::span<const Assessment> all,
-                         const std::vector<std::string>& warnings) {
+std::string verdict_page(std::span<const Assessment> all, const std::vector<Note>& warnings) {
   Document document = verdict_document(all, Detail::kPage);
   document.input_warnings(warnings);
   return document_page(

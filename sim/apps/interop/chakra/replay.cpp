@@ -43,7 +43,7 @@ StepFacts facts_of(const TracedJob& traced, const Scenario& scenario) {
   facts.regime = cluster_regime(scenario, facts.model);
   facts.regime.is_calibrated = true;
   facts.stack_grade = Grade::kMeasured;
-  for (const Note& warning : traced.warnings) facts.add_warning(warning);
+  for (const Note& warning : traced.warnings) facts.coded_warnings.push_back(warning);
   facts.has_memory = false;
   return facts;
 }

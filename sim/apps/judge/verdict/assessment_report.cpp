@@ -206,8 +206,8 @@ Document verdict_document(std::span<const Assessment> all, Detail detail,
   for (const auto& [label, text] : listed_verdicts(all.subspan(1), "other runs", detail))
     document.optional(Need::kHigh).line(label, text);
   for (const auto& [label, text] : more) document.optional(Need::kMedium).line(label, text);
-  std::vector<std::string> warnings = run.report.limits;
-  for (const Problem& caveat : run.report.facts->doubts) warnings.push_back(caveat.text());
+  std::vector<Note> warnings = run.report.coded_limits;
+  for (const Problem& caveat : run.report.facts->doubts) warnings.push_back(warning_note(caveat));
   add_warnings(document, warnings);
   if (!first.causes) return document;
   document.gap();
@@ -226,7 +226,7 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
     more.emplace(more.begin(), "corrected",
                  expected_step_text(report) + ", after learning from your runs");
   Document document = verdict_document(all, detail, more);
-  document.input_warnings(scenario.input_warnings);
+  document.input_warnings(scenario.coded_input_warnings);
   if (!first.causes && !first.history.projection) add_run_line(document, scenario, report);
   if (document.shows(Detail::kPage)) {
     document.heading("Where the predicted time goes");

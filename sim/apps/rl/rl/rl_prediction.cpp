@@ -8,6 +8,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/predict/result/money.h"
+#include "sim/predict/result/released_lists.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -72,7 +73,7 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
   report.grade = expected.own_runs > 0 ? Grade::kFitted : Grade::kAssumed;
   report.fit = prediction.memory.fit;
   report.coded_warnings = rl_warnings(scenario, expected);
-  report.warnings = note_texts(report.coded_warnings);
+  fill_released_lists(scenario.trainer, report);
   report.evidence = {};
   Correction& time =
       report.evidence.time = {.factor = expected.step_time / simulated, .sigma = expected.sigma};

@@ -204,7 +204,7 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   document.title("RL of " + trainer.model.name + " on " +
                  gpus_label(trainer.topology, scenario.num_gpus()) + ": " +
                  expected_step_text(report) + ", " + fit_clause(prediction.memory.fit) + ".");
-  document.input_warnings(trainer.input_warnings);
+  document.input_warnings(trainer.coded_input_warnings);
   document.gap();
   document.line("job",
                 report.facts->batch + (rl.engine.has_adapters ? ", LoRA" : "") +
@@ -226,8 +226,8 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   for (const auto& [label, text] : other_lengths_line(scenario, prediction))
     document.optional(Need::kMedium).line(label, text);
   if (prediction.expected.own_runs > 0) document.lines(rl_evidence_line(scenario, prediction));
-  add_warnings(document, {report.warnings.begin() + std::ssize(trainer.input_warnings),
-                          report.warnings.end()});
+  add_warnings(document, {report.coded_warnings.begin() + std::ssize(trainer.coded_input_warnings),
+                          report.coded_warnings.end()});
   document.gap();
 }
 
