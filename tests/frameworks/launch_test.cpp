@@ -240,7 +240,7 @@ TEST(Launch, MegatronScriptsCanBeImported) {
     const FrameworkRun run = read_megatron_run(launch_script(scenario, launcher), "run.sh");
     EXPECT_EQ(run.num_gpus, 64);
     EXPECT_EQ(run.model.vocab_size, 128256);
-    EXPECT_EQ(run.left_out, std::vector<std::string>());
+    EXPECT_EQ(note_texts(run.left_out), std::vector<std::string>());
     EXPECT_EQ(listed_names(run.unknown), "");
   }
 }

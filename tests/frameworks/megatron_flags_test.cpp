@@ -47,11 +47,11 @@ TEST(MegatronFlags, OtherModelsAndMethodsAreRejectedEvenIfAccepted) {
 }
 
 TEST(MegatronFlags, FlagsThatThePredictionLacksAreNamedWithTheirEffect) {
-  EXPECT_EQ(small_gpt("--no-rope-fusion --deterministic-mode").left_out,
+  EXPECT_EQ(note_texts(small_gpt("--no-rope-fusion --deterministic-mode").left_out),
             std::vector<std::string>{
-                "--no-rope-fusion, --deterministic-mode: the stack's kernels are used"});
-  EXPECT_EQ(small_gpt("--use-flash-attn --transformer-impl local").left_out,
-            std::vector<std::string>{"--transformer-impl: the stack's kernels are used"});
+                "left out: --no-rope-fusion, --deterministic-mode: the stack's kernels are used"});
+  EXPECT_EQ(note_texts(small_gpt("--use-flash-attn --transformer-impl local").left_out),
+            std::vector<std::string>{"left out: --transformer-impl: the stack's kernels are used"});
   EXPECT_TRUE(is_harmless_megatron_flag("--lr-warmup-iters"));
   EXPECT_FALSE(is_harmless_megatron_flag("--data-parallel-sharding-strategy"));
   EXPECT_FALSE(is_harmless_megatron_flag("--moe-router-topk"));
@@ -79,7 +79,8 @@ TEST(MegatronFlags, OrdinaryMoeFlagsGiveAPlanThatRuns) {
       "--num-experts 8 --expert-model-parallel-size 2 --tensor-model-parallel-size 2 "
       "--sequence-parallel");
   EXPECT_EQ(scenario_of_run(sharded).plan.experts.ranks, 2);
-  EXPECT_TRUE(sharded.left_out.at(0).starts_with("--moe-token-dispatcher-type allgather"));
+  EXPECT_TRUE(
+      sharded.left_out.at(0).text.starts_with("left out: --moe-token-dispatcher-type allgather"));
   EXPECT_EQ(import_error(kSmallGpt + "--num-experts 8 --moe-shared-expert-overlap "
                                      "--overlap-moe-expert-parallel-comm --moe-layer-recompute"),
             "");
@@ -139,7 +140,8 @@ TEST(MegatronFlags, MoeLayerRecomputeAddsToTheListedModules) {
 TEST(MegatronFlags, LatentAttentionHasRotaryPositionsWithoutTheFlag) {
   const FrameworkRun run = small_gpt("--multi-latent-attention");
   EXPECT_EQ(scenario_of_run(run).model.position_embedding, PositionEmbedding::kRotary);
-  EXPECT_EQ(run.left_out.at(0), "--position-embedding-type: the table of learned positions");
+  EXPECT_EQ(run.left_out.at(0).text,
+            "left out: --position-embedding-type: the table of learned positions");
 }
 
 TEST(MegatronFlags, ErrorsAboutTheScenarioNameTheFlag) {

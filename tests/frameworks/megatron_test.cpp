@@ -34,7 +34,7 @@ TEST(Megatron, ReadsALaunchScript) {
   EXPECT_EQ(run.training.global_batch_size, 256);
   EXPECT_EQ(run.training.precision, Dtype::kFp8);
   EXPECT_EQ(listed_names(run.unknown), "--new-idea");
-  EXPECT_EQ(joined(run.left_out), "");
+  EXPECT_EQ(joined(note_texts(run.left_out)), "");
   EXPECT_EQ(joined(note_texts(run.assumed)),
             "the environment does not set SLURM_NNODES (--set NAME=VALUE)\n"
             "the script gets no further arguments (--set 1=VALUE)\n");
@@ -51,7 +51,7 @@ TEST(Megatron, ReadsTheArgumentsInALog) {
   EXPECT_EQ(run.plan.schedule, "interleaved");
   EXPECT_EQ(run.plan.recompute, Recompute::kSelective);
   EXPECT_EQ(run.training.precision, Dtype::kFp16);
-  EXPECT_EQ(joined(run.left_out), "");
+  EXPECT_EQ(joined(note_texts(run.left_out)), "");
 }
 
 TEST(Megatron, ReadsExpertsAndLatentAttention) {

@@ -26,7 +26,7 @@ std::string script_result(const std::string& text, const Settings& settings = {}
       for (const std::string& value : flag.values) all += " " + value;
     }
     for (const std::string& sentence : note_texts(flags.assumed)) all += "\nassumed: " + sentence;
-    for (const std::string& sentence : flags.left_out) all += "\nleft out: " + sentence;
+    for (const Note& note : flags.left_out) all += "\n" + note.text;
     for (const Problem& problem : flags.gpu_problems) all += "\ngpus: " + problem.text();
     return all;
   } catch (const Error& error) {

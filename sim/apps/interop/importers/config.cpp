@@ -181,7 +181,7 @@ void Config::report_unread_keys(const std::vector<const KeyTables*>& tables, Fra
   };
   add_unknown_settings(*this, is_known, run.unknown);
   for (const auto& [what, keys] : keys_by_effect)
-    run.left_out.push_back(keys + ": " + std::string(what));
+    leave_out(run.left_out, keys + ": " + std::string(what));
 }
 
 void Config::name_sources(std::span<const FieldSettings> rows, FrameworkRun& run) {

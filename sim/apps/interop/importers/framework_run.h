@@ -58,7 +58,7 @@ struct FrameworkRun {
   /// sentence each.
   std::vector<Note> assumed;
   /// The settings in the framework's config files that the prediction ignores, one sentence each.
-  std::vector<std::string> left_out;
+  std::vector<Note> left_out;
   /// The settings in the framework's config files that the importer did not recognize.
   std::vector<UnknownSetting> unknown;
   /// The step time and memory measured in the run's log. measured.source is empty if there is no

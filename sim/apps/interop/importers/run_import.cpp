@@ -486,11 +486,10 @@ std::vector<Note> import_notes(const FrameworkRun& run, const RunInput& input,
 }  // namespace
 
 std::vector<Note> setting_notes(const std::vector<Note>& assumed,
-                                const std::vector<std::string>& left_out) {
+                                const std::vector<Note>& left_out) {
   std::vector<Note> notes;
   for (const Note& note : assumed) notes.push_back(prefixed_note("assumed: ", note));
-  for (const std::string& setting : left_out)
-    notes.push_back(omission_note("setting_not_modeled", setting));
+  notes.insert(notes.end(), left_out.begin(), left_out.end());
   return notes;
 }
 
@@ -550,8 +549,8 @@ ImportedRun import_run(RunInput input, const Library& library, const std::string
   run.assumed.insert(run.assumed.begin(), input.assumed.begin(), input.assumed.end());
   if (input.own_log)
     if (const auto beside = take_settings_beside_step(run.unknown); !beside.empty())
-      run.left_out.push_back(listed_names(beside) +
-                             ": unknown, but by name without effect on a step");
+      leave_out(run.left_out,
+                listed_names(beside) + ": unknown, but by name without effect on a step");
   const Scenario scenario = parsed_scenario(run, input, scenario_file);
   // The scenario keeps the dropout only where a prediction warns of it.
   if (run.has_fused_attention_dropout && scenario.stack.attention_implementation == "AITER")

@@ -51,10 +51,9 @@ struct ImportedRun {
   std::string measurement_remark = {};
 };
 
-/// Converts an importer's assumptions and unmodeled settings into notes for the user, prefixed with
-/// "assumed: " and "left out: " respectively.
+/// Returns an importer's assumptions, each prefixed with "assumed: ", followed by `left_out`.
 std::vector<Note> setting_notes(const std::vector<Note>& assumed,
-                                const std::vector<std::string>& left_out);
+                                const std::vector<Note>& left_out);
 
 /// Returns the names of the import formats that describe a training run, as opposed to a model or a
 /// node.

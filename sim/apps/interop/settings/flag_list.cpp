@@ -45,7 +45,8 @@ std::int64_t FlagList::whole(std::string_view name, std::int64_t otherwise) {
   if (flag->values.size() > 1) {
     const std::string stray = "the word \"" + flag->values[1] + "\" after " + std::string(name) +
                               " " + text + ", which is not understood";
-    if (std::ranges::count(left_out, stray) == 0) left_out.push_back(stray);
+    leave_out(left_out, stray);
+    if (std::ranges::count(left_out, left_out.back()) > 1) left_out.pop_back();
   }
   std::int64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);

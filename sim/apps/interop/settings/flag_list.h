@@ -18,6 +18,11 @@ namespace stepcast {
 /// the user gives --gpus.
 inline constexpr std::string_view kGpuCountCode = "gpu_count";
 
+/// Appends to `notes` the warning that the prediction ignores the setting that `what` describes.
+inline void leave_out(std::vector<Note>& notes, const std::string& what) {
+  notes.push_back(omission_note("setting_not_modeled", what));
+}
+
 /// Name of the pseudo-flag whose value is the Python file that the training command starts.
 inline constexpr const char* kProgramFlag = "program";
 
@@ -73,10 +78,10 @@ class FlagList {
   /// The names of config file settings whose value is null or an empty list. They do not appear in
   /// all().
   std::set<std::string, std::less<>> empty_settings;
-  bool from_log = false;              ///< read from a log, which lists all arguments, even defaults
-  bool from_settings = false;         ///< the flags come from another framework's config file
-  std::vector<Note> assumed;          ///< assumptions made while evaluating a launch script
-  std::vector<std::string> left_out;  ///< messages about --set values that had no effect
+  bool from_log = false;       ///< read from a log, which lists all arguments, even defaults
+  bool from_settings = false;  ///< the flags come from another framework's config file
+  std::vector<Note> assumed;   ///< assumptions made while evaluating a launch script
+  std::vector<Note> left_out;  ///< messages about --set values that had no effect
   std::map<std::string, std::string> environment;  ///< the variables that a script exports
   /// The variables that the script exports but never reads. They are presumably meant for a program
   /// that the script starts.

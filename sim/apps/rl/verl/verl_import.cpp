@@ -133,8 +133,8 @@ ImportedRun import_verl(VerlInput input, const Library& library) {
                           (input.options.mean_length > 0 && log && log->has_lengths());
   if (log && settings.is_log() && is_changed && log->steps > 0) {
     log->measured = {};
-    settings.left_out.emplace_back(
-        "the measured times, because the options describe another run than the logged one");
+    leave_out(settings.left_out,
+              "the measured times, because the options describe another run than the logged one");
   }
   if (log && log->steps > 0 && !log->has_lengths() && input.unlogged_length) {
     if (*input.unlogged_length == 0)

@@ -145,7 +145,7 @@ void VerlReader::read_model(std::string_view keys) {
           config_.words("model.lora.target_modules"), [](const std::string& target) {
             return is_listed(target, "linear_qkv linear_proj linear_fc1 linear_fc2");
           }) < 4)
-    settings_.left_out.emplace_back("model.lora.target_modules: all linear layers have adapters");
+    leave_out(settings_.left_out, "model.lora.target_modules: all linear layers have adapters");
   refuse_if(options_.model.empty() && names_multimodal_model(name), key, "training with images");
   // Accept a model path that could be evaluated only partly from the shell script, because its last
   // component is enough to identify the model.
@@ -296,7 +296,7 @@ void VerlReader::report_left_out_settings() {
     for (const KeyRow& row : kLeftOutSettings)
       if (const Flag& flag = *config_.peek(key);
           row.applies_to(flag) && !key.starts_with("critic."))
-        settings_.left_out.push_back(written_name(flag) + ": " + row.what);
+        leave_out(settings_.left_out, written_name(flag) + ": " + row.what);
 }
 
 void VerlReader::check_settings() {
@@ -311,7 +311,7 @@ void VerlReader::check_settings() {
   for (const std::string& key : config_.never_asked()) {
     const Flag& flag = *config_.peek(key);
     if (has_part_in(key, kLeftOutParts) && !has_part_in(key, "entropy_coeff")) {
-      if (flag.values.front() != "false") settings_.left_out.push_back(written_name(flag));
+      if (flag.values.front() != "false") leave_out(settings_.left_out, written_name(flag));
     } else if (key.starts_with("model.override_config.")) {
       if (!has_part_in(key, kHarmlessOverrides))
         unknown.push_back({written_name(flag), config_.file(), flag.line});
@@ -326,10 +326,10 @@ void VerlReader::check_settings() {
   // normally affect the step. Report them as not modeled. If a key's name suggests that it does
   // affect the step, treat it as unknown instead.
   for (const UnknownSetting& setting : take_settings_beside_step(foreign))
-    settings_.left_out.push_back(setting.name + ", which no release of verl has");
+    leave_out(settings_.left_out, setting.name + ", which no release of verl has");
   unknown.insert(unknown.end(), foreign.begin(), foreign.end());
   require_accepted(unknown, options_.accepted);
-  for (const UnknownSetting& setting : unknown) settings_.left_out.push_back(setting.name);
+  for (const UnknownSetting& setting : unknown) leave_out(settings_.left_out, setting.name);
 }
 
 void VerlReader::begin_scenario(JsonWriter& json, std::int64_t gpus) const {

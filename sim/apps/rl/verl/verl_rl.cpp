@@ -204,8 +204,8 @@ class VerlRlReader : VerlReader {
     if (const Flag* const flag = config_.peek(key); flag != nullptr &&
                                                     number_of<std::int64_t>(flag->values.front()) &&
                                                     flag->values.front() != used)
-      settings_.left_out.push_back(key + ": the reference's pass has the " + used +
-                                   " of the policy's");
+      leave_out(settings_.left_out,
+                key + ": the reference's pass has the " + used + " of the policy's");
   }
 
   /// Returns the per-GPU microbatch size from the setting `key` + "_per_gpu". Older releases
@@ -233,15 +233,16 @@ class VerlRlReader : VerlReader {
                   .fp8 = config_.word("rollout.quantization") == "fp8"};
     config_.require_one_of("rollout.quantization", "fp8");
     if (rl_.pool_gpus == 0 && !config_.on("rollout.free_cache_engine", true))
-      settings_.left_out.emplace_back(
+      leave_out(
+          settings_.left_out,
           "free_cache_engine=False, with which verl 0.5 and later keep the engine's memory during "
           "the update");
     const std::int64_t longest = rl_.prompt_max + rl_.responses.max;
     if (const std::int64_t limit = config_.whole("rollout.max_model_len", 0);
         limit > 0 && limit < longest)
-      settings_.left_out.push_back("max_model_len=" + std::to_string(limit) +
-                                   ", which is below the " + std::to_string(longest) +
-                                   " tokens of the longest prompt and response");
+      leave_out(settings_.left_out, "max_model_len=" + std::to_string(limit) +
+                                        ", which is below the " + std::to_string(longest) +
+                                        " tokens of the longest prompt and response");
   }
 
   void read_lengths(const std::optional<VerlLog>& log) {
@@ -274,14 +275,14 @@ class VerlRlReader : VerlReader {
                                                   {{"tokens", number_text(rl_.prompt_mean)}}));
     if (!log || log->steps == 0) return;
     if (!is_logged && options_.mean_length == 0)
-      return settings_.left_out.push_back(
-          "the measured " + to_text(log->measured.step_time) +
-          " per step, since the log has no lengths; add the responses' mean with --mean-length");
+      return leave_out(settings_.left_out, "the measured " + to_text(log->measured.step_time) +
+                                               " per step, since the log has no lengths; add the "
+                                               "responses' mean with --mean-length");
     rl_.reward_time = log->reward_time;
     if (!replaced_model_.empty())
-      return settings_.left_out.push_back("the measured times, which are those of " +
-                                          replaced_model_ + " and not of --model " +
-                                          options_.model);
+      return leave_out(settings_.left_out, "the measured times, which are those of " +
+                                               replaced_model_ + " and not of --model " +
+                                               options_.model);
     rl_.measured = log->measured;
   }
 

@@ -90,18 +90,18 @@ const shell::Invocation& chosen_run(const shell::EvaluatedScript& script, const 
 
 /// Returns a message for each command that begins with a Hydra override. Such a line was detached
 /// from the verl command, for example by a missing backslash, and so has no effect.
-std::vector<std::string> stray_overrides(const shell::EvaluatedScript& script) {
-  std::vector<std::string> sentences;
+std::vector<Note> stray_overrides(const shell::EvaluatedScript& script) {
+  std::vector<Note> notes;
   for (const shell::Invocation& call : script.invocations) {
     const shell::Field& first = call.words.front();
     const std::string key = first.text.substr(0, first.text.find('='));
     if (key.size() < first.text.size() && key.find('.') != std::string::npos &&
         shell::is_known(key))
-      sentences.push_back(key + " in line " + std::to_string(first.line) +
-                          " and the overrides after it, which reach no program: a comment, an "
-                          "empty line or a missing backslash ends the command before them");
+      leave_out(notes, key + " in line " + std::to_string(first.line) +
+                           " and the overrides after it, which reach no program: a comment, an "
+                           "empty line or a missing backslash ends the command before them");
   }
-  return sentences;
+  return notes;
 }
 
 std::string reason_of(const shell::Unknowns& unknowns, const std::string& text) {

@@ -26,7 +26,7 @@ struct VerlSettings {
   /// Hydra overrides that are missing from `config`.
   std::vector<Problem> hidden = {};
   std::vector<Note> assumed = {};
-  std::vector<std::string> left_out = {};
+  std::vector<Note> left_out = {};
 
   bool is_log() const { return program.empty(); }
   /// Sets `key` to `value`. If `value` is "null", "None" or empty, removes the setting instead.

@@ -48,7 +48,8 @@ void read_zero_pinning(Config& config, const Releases& releases, FrameworkRun& r
   if (!optimizer) run.traits.emplace_back("pin_optimizer", false);
   if (!weights && offload == Offload::kWeights) run.traits.emplace_back("pin_parameters", false);
   if (!config.on("zero_force_ds_cpu_optimizer", true) && !config.has("optimizer.type"))
-    run.left_out.emplace_back(
+    leave_out(
+        run.left_out,
         "zero_force_ds_cpu_optimizer: the script's own optimizer may be several times slower on "
         "the "
         "CPU than DeepSpeed's");
@@ -63,8 +64,9 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     run.traits.emplace_back("contiguous_gradients", false);
   const bool overlaps = config.on(zero_key("overlap_comm"), plan.zero_stage == 3);
   if (!overlaps && plan.zero_stage >= 2)
-    run.left_out.push_back(zero_key("overlap_comm") +
-                           ": it is off, but the prediction overlaps communication with compute");
+    leave_out(run.left_out,
+              zero_key("overlap_comm") +
+                  ": it is off, but the prediction overlaps communication with compute");
   if (!overlaps || plan.zero_stage == 0 || plan.zero_stage == 3) return;
   // Set overlap_grad_reduce only for ZeRO stage 1, because stage 2 always reduces gradients during
   // the backward pass.
@@ -105,7 +107,7 @@ void read_zero_sizes(Config& config, FrameworkRun& run) {
   const auto name_if_above = [&](const std::string& name, double usual) {
     const std::string key = config.first_of(zero_key("stage3_" + name) + " " + zero_key(name));
     if (number_of<double>(config.word(key)).value_or(0) > usual)
-      run.left_out.push_back(key + ": the memory of the further weights that stay gathered");
+      leave_out(run.left_out, key + ": the memory of the further weights that stay gathered");
   };
   name_if_above("param_persistence_threshold", 1e6);
   name_if_above(

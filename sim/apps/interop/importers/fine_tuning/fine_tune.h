@@ -94,7 +94,7 @@ struct FineTune {
     run.assumed.push_back(
         assumption_note(code, std::move(sentence), std::move(fields), std::move(option)));
   }
-  void leave_out(std::string sentence) { run.left_out.push_back(std::move(sentence)); }
+  void leave_out(const std::string& sentence) { stepcast::leave_out(run.left_out, sentence); }
   /// Sets a switch of the stack, in place of any earlier value.
   void set_switch(const std::string& key, bool is_on) {
     std::erase_if(run.switches, [&](const auto& pair) { return pair.first == key; });

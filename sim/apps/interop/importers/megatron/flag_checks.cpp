@@ -166,7 +166,7 @@ void report_unread_flags(FlagList& flags, FrameworkRun& run) {
   };
   add_unknown_settings(flags, is_known, run.unknown);
   for (const auto& [what, names] : left_out)
-    run.left_out.push_back(names + ": " + std::string(what));
+    leave_out(run.left_out, names + ": " + std::string(what));
 }
 
 }  // namespace stepcast

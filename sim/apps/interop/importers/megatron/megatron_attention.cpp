@@ -77,7 +77,7 @@ void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
     if (drops != is_unfused_stack && !flags.from_settings)
       run.traits.emplace_back("attention_dropout", drops);
     if (flags.has("--no-masked-softmax-fusion"))
-      run.left_out.emplace_back("--no-masked-softmax-fusion: scaling, mask and softmax are fused");
+      leave_out(run.left_out, "--no-masked-softmax-fusion: scaling, mask and softmax are fused");
   } else if (!flags.from_settings && size_of(run.training.precision) < 4 &&
              calls_flash_attention(flags, run)) {
     const std::string version = flags.word("--flash-attention-version");

@@ -172,9 +172,9 @@ void read_dispatch(FlagList& flags, FrameworkRun& run) {
   const bool shards_experts = (plan.tensor_ranks > 0 ? plan.tensor_ranks : run.plan.tp) > 1;
   if (!shards_experts || plan.dispatcher == ExpertPlan::Dispatcher::kAllToAll) return;
   plan.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
-  run.left_out.push_back("--moe-token-dispatcher-type " + dispatcher +
-                         (flags.has("--moe-token-dispatcher-type") ? "" : " (the default)") +
-                         ": with expert tensor parallelism, the prediction uses alltoall");
+  leave_out(run.left_out, "--moe-token-dispatcher-type " + dispatcher +
+                              (flags.has("--moe-token-dispatcher-type") ? "" : " (the default)") +
+                              ": with expert tensor parallelism, the prediction uses alltoall");
 }
 
 }  // namespace
@@ -228,7 +228,7 @@ void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run) {
   // MLA always applies RoPE to dedicated dimensions of each head, regardless of
   // --position-embedding-type.
   if (model.position_embedding == PositionEmbedding::kLearned)
-    run.left_out.emplace_back("--position-embedding-type: the table of learned positions");
+    leave_out(run.left_out, "--position-embedding-type: the table of learned positions");
   model.position_embedding = PositionEmbedding::kRotary;
   model.max_positions = 0;
 }

@@ -31,15 +31,14 @@ void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
   if (!bf16 || !aware) return;
   if (first && second) formats.moments = StateDtype::kBf16;
   if (first != second)
-    run.left_out.emplace_back("--use-precision-aware-optimizer: both moments are counted in fp32");
+    leave_out(run.left_out, "--use-precision-aware-optimizer: both moments are counted in fp32");
   // Transformer Engine's FusedAdam stores only the bits that a bf16 weight lacks
   // (store_param_remainders). Other weights and optimizers have a full master copy.
   formats.master_remainders = !formats.low_precision_gather && run.plan.zero_stage < 2 &&
                               !flags.has("--optimizer-cpu-offload") &&
                               !flags.has(kNoRemaindersFlag);
   if (!formats.master_remainders)
-    run.left_out.emplace_back(
-        "--use-precision-aware-optimizer: master weights are counted in fp32");
+    leave_out(run.left_out, "--use-precision-aware-optimizer: master weights are counted in fp32");
 }
 
 void read_offload(FlagList& flags, FrameworkRun& run) {
@@ -49,15 +48,15 @@ void read_offload(FlagList& flags, FrameworkRun& run) {
     if (fraction == "1.0" || fraction == "1")
       plan.offload = Offload::kOptimizer;
     else
-      run.left_out.push_back("--optimizer-offload-fraction " + fraction +
-                             ": the optimizer state is assumed to stay on the GPU");
+      leave_out(run.left_out, "--optimizer-offload-fraction " + fraction +
+                                  ": the optimizer state is assumed to stay on the GPU");
   }
   if (const std::int64_t layers = flags.whole("--cpu-offloading-num-layers", 0); layers > 0) {
     if (layers == run.model.num_layers - 1)
       plan.offload_activations = true;
     else
-      run.left_out.push_back("--cpu-offloading-num-layers " + std::to_string(layers) +
-                             ": activations are assumed to stay on the GPU");
+      leave_out(run.left_out, "--cpu-offloading-num-layers " + std::to_string(layers) +
+                                  ": activations are assumed to stay on the GPU");
   }
   const Flag* const modules = flags.find("--offload-modules");
   if (!flags.has("--fine-grained-activation-offloading") || !modules) return;
@@ -75,7 +74,8 @@ void report_unmodeled_tensors(FlagList& flags, FrameworkRun& run) {
   const bool has_masks = has_hidden_dropout(run.model);
   if (const auto dropout = number_of<double>(flags.word("--hidden-dropout"));
       dropout && (*dropout > 0) != has_masks)
-    run.left_out.emplace_back(
+    leave_out(
+        run.left_out,
         has_masks
             ? "--hidden-dropout 0: a model with LayerNorm saves two dropout masks per layer"
             : "--hidden-dropout: its masks, 2 bytes per layer and element of the hidden state");
@@ -88,9 +88,10 @@ void report_unmodeled_tensors(FlagList& flags, FrameworkRun& run) {
                                   "--no-create-attention-mask-in-dataloader "
                                   "--dataloader-inter-document-masking");
   if (has_mask && run.model.causal && run.training.seq_len >= kLengthOfLargeMask)
-    run.left_out.push_back("the data loader's attention mask, " +
-                           to_text(Bytes(run.training.seq_len * run.training.seq_len)) +
-                           " per sequence; --no-create-attention-mask-in-dataloader removes it");
+    leave_out(run.left_out,
+              "the data loader's attention mask, " +
+                  to_text(Bytes(run.training.seq_len * run.training.seq_len)) +
+                  " per sequence; --no-create-attention-mask-in-dataloader removes it");
 }
 
 }  // namespace

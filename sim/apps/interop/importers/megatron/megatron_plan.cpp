@@ -40,8 +40,8 @@ std::int64_t count_virtual_stages(FlagList& flags, const FrameworkRun& run,
 /// them on the last stage.
 std::string without_mtp_layers(const std::string& layout, FrameworkRun& run) {
   if (layout.find('|', layout.find('m')) != std::string::npos)
-    run.left_out.emplace_back(
-        "--pipeline-model-parallel-layout: multi-token prediction runs on the last stage");
+    leave_out(run.left_out,
+              "--pipeline-model-parallel-layout: multi-token prediction runs on the last stage");
   std::string kept;
   for (std::size_t at = 0; at < layout.size();)
     if (layout[at] == 'm')

@@ -43,9 +43,9 @@ void read_low_precision(FlagList& flags, FrameworkRun& run) {
   if (!ends) return;
   formats.full_precision_layers = std::max(at_start, at_end);
   if (at_start != at_end)
-    run.left_out.push_back(
-        "--num-layers-at-start-in-bf16: as many layers stay in 16 bits at "
-        "the start as at the end");
+    leave_out(run.left_out,
+              "--num-layers-at-start-in-bf16: as many layers stay in 16 bits at "
+              "the start as at the end");
 }
 
 /// Reads whether CUDA graphs capture entire steps or parts of each layer.
@@ -73,7 +73,7 @@ void read_batch_size(FlagList& flags, FrameworkRun& run) {
                         "= " + text + " must end with a batch size, as in 0:768 250B:1536",
                         /*unsupported=*/false);
   run.training.global_batch_size = *last;
-  run.left_out.push_back(std::string(kSchedule) + ": the step has the last batch size");
+  leave_out(run.left_out, std::string(kSchedule) + ": the step has the last batch size");
 }
 
 void read_optimizer(FlagList& flags, FrameworkRun& run) {
@@ -81,8 +81,8 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
   if (std::ranges::find(optimizer_table(), name, &Optimizer::name) != optimizer_table().end())
     run.training.optimizer = name;
   else if (is_one_of(name, {"ademamix", "lion"}))
-    run.left_out.push_back("--optimizer " + name +
-                           ": the update has the state and the time of Adam's");
+    leave_out(run.left_out,
+              "--optimizer " + name + ": the update has the state and the time of Adam's");
   else
     flags.refuse("--optimizer",
                  "= " + name + " is not supported; known: adam, sgd, lamb, muon, ademamix, lion");
@@ -109,9 +109,9 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
       run.assumed.push_back(assumption_note("precision", entry + " stands for --bf16",
                                             {{"precision", "bf16"}, {"setting", entry}}));
     } else if (is_one_of(entry, {"CUDA_LAUNCH_BLOCKING=1", "TORCH_DISTRIBUTED_DEBUG=DETAIL"})) {
-      run.left_out.push_back(entry + ": the host does not wait for kernels and collectives");
+      leave_out(run.left_out, entry + ": the host does not wait for kernels and collectives");
     } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
-      run.left_out.push_back(entry + ": collectives use all links of the topology");
+      leave_out(run.left_out, entry + ": collectives use all links of the topology");
     } else if (flags.exported_for_programs.contains(name) && !is_listed(name, kCommonVariables)) {
       unknown += (unknown.empty() ? "" : ", ") + name;
     }
@@ -131,7 +131,7 @@ void read_megatron_training(FlagList& flags, FrameworkRun& run) {
   // --seq-length, so report the flag as not modeled if the two differ.
   if (const std::string length = std::to_string(training.seq_len);
       flags.word("--max-padding-length", length) != length)
-    run.left_out.emplace_back("--max-padding-length: sequences have --seq-length tokens");
+    leave_out(run.left_out, "--max-padding-length: sequences have --seq-length tokens");
   read_batch_size(flags, run);
   training.precision = Dtype::kFp32;
   if (flags.has("--fp16")) training.precision = Dtype::kFp16;

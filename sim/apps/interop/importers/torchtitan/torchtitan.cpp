@@ -169,8 +169,8 @@ void TorchtitanReader::read_degrees() {
                                         kTitanRotations, "allgather");
   if (constexpr const char* kBalancer = "parallelism.context_parallel_load_balancer";
       plan.cp > 1 && settings_.is_null(kBalancer))
-    run_.left_out.push_back(std::string(kBalancer) +
-                            ": causal attention is balanced over the ranks, which is faster");
+    leave_out(run_.left_out, std::string(kBalancer) +
+                                 ": causal attention is balanced over the ranks, which is faster");
   plan.experts.ranks = settings_.count("parallelism.expert_parallel_degree", 1);
   if (plan.experts.ranks > 1) {
     plan.experts.tensor_ranks = settings_.count("parallelism.expert_tensor_parallel_degree", 1);
@@ -241,7 +241,8 @@ void TorchtitanReader::read_num_layers(const FrameworkOptions& options) {
   num_layers_ = model.num_layers;
   if (!model.vision &&
       is_listed(settings_.word("model.name"), "*_vl *_vl_moe *vlm *_multimodal llava*"))
-    run_.left_out.push_back("model.name: the vision tower, which " + run_.shipped_model + " lacks");
+    leave_out(run_.left_out,
+              "model.name: the vision tower, which " + run_.shipped_model + " lacks");
   if (options.model.empty()) report_model_differences(model);
   const auto lists_layer = [&](std::int64_t index) {
     return settings_.has_below("model_spec.model.layers." + std::to_string(index) + ".");
@@ -258,15 +259,15 @@ void TorchtitanReader::report_model_differences(const Model& model) {
   for (const auto& [key, size] : {std::pair("model_spec.model.dim", model.hidden_size),
                                   std::pair("model_spec.model.vocab_size", model.vocab_size)})
     if (settings_.count(key, size) != size)
-      run_.left_out.push_back(std::string(key) + ": " + run_.shipped_model + " has " +
-                              std::to_string(size) + "; give the model with --model");
+      leave_out(run_.left_out, std::string(key) + ": " + run_.shipped_model + " has " +
+                                   std::to_string(size) + "; give the model with --model");
   // Only the flavors with iRoPE have Llama 4's chunked attention.
   const bool has_chunks = std::ranges::any_of(model.layer_runs, [&](const LayerRun& layers) {
     return layers.chunk > 0 && layers.chunk < run_.training.seq_len;
   });
   if (has_chunks && !has_model_spec_ && !settings_.word("model.flavor").ends_with("_irope"))
-    run_.left_out.push_back("model.flavor: its attention spans the whole sequence, but that of " +
-                            run_.shipped_model + " is chunked and takes less time");
+    leave_out(run_.left_out, "model.flavor: its attention spans the whole sequence, but that of " +
+                                 run_.shipped_model + " is chunked and takes less time");
 }
 
 std::int64_t TorchtitanReader::sequences_of(const char* key, std::int64_t default_tokens) {
@@ -342,7 +343,7 @@ void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
   // With pipeline parallelism, stepcast models only torchtitan's default of not resharding after
   // the forward pass. So report "always" as not modeled.
   if (plan.pp > 1 && reshard == "always")
-    run_.left_out.push_back(std::string(kReshard) + ": weights stay gathered in a pipeline");
+    leave_out(run_.left_out, std::string(kReshard) + ": weights stay gathered in a pipeline");
   if (plan.pp > 1) return;
   plan.replicas.reshard_after_forward = reshard != "never";
   // By default the head is not resharded, because the backward pass needs it immediately.
@@ -465,14 +466,14 @@ void TorchtitanReader::read_precision(const FrameworkOptions& options) {
   if (!converters.empty() && std::ranges::all_of(converters, [](const std::string& name) {
         return is_listed(name, "quantize.grouped_mm.* quantize.moe.*");
       }))
-    run_.left_out.emplace_back("model.converters: all GEMMs are in FP8, not only the experts'");
+    leave_out(run_.left_out, "model.converters: all GEMMs are in FP8, not only the experts'");
   if (constexpr const char* kFilters = "quantize.linear.float8.filter_fqns float8.filter_fqns";
       !converters.empty() && formats.recipe != ScaleRecipe::kMxfp8) {
     const std::string key = settings_.first_of(kFilters);
     if (std::ranges::any_of(settings_.words(key), [](const std::string& name) {
           return !is_listed(name, "output *router.gate");
         }))
-      run_.left_out.push_back(key + ": only the output layer and the routers stay in 16 bits");
+      leave_out(run_.left_out, key + ": only the output layer and the routers stay in 16 bits");
   }
   formats.low_precision_gather =
       settings_.on("float8.enable_fsdp_float8_all_gather") && training.precision == Dtype::kFp8;
