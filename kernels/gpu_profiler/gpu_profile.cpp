@@ -72,14 +72,16 @@ class GpuProfiler {
     bursts(kernels, earlier);
     for (const auto& [kind, implementations] : device_.implementations()) {
       result_.facts.emplace_back(kind, implementations);
-      result_.notes.push_back(kind + " was timed with " + implementations);
+      result_.notes.push_back(
+          assumption_note("implementations", kind + " was timed with " + implementations));
     }
     if (head_start_.is_impossible()) {
       result_.facts.emplace_back("launches", "blocking");
-      result_.notes.emplace_back(
-          "warning: the host cannot run ahead of this GPU, so kernel times include their launches");
+      result_.notes.push_back(warning_note("launches_included",
+                                           "warning: the host cannot run ahead of this GPU, so "
+                                           "kernel times include their launches"));
     }
-    const std::vector<std::string> disturbed = watch_.disturbances();
+    const std::vector<Note> disturbed = watch_.disturbances();
     result_.notes.insert(result_.notes.end(), disturbed.begin(), disturbed.end());
     return std::move(result_);
   }
@@ -106,7 +108,8 @@ class GpuProfiler {
       options.most = std::min(options.most, kShareOfSettling * options_.budget);
     load.trial = bench_.trial(heaviest.kernel);
     const Settling settling = settle(device_, load, time_, options, options_.stop);
-    result_.notes.push_back(settled_note(settling, spent(), heaviest));
+    result_.notes.push_back(
+        assumption_note("clock_settling", settled_note(settling, spent(), heaviest)));
   }
 
   void sustained(const std::vector<Kernel>& kernels, const DeviceProfile* earlier,
@@ -170,8 +173,9 @@ class GpuProfiler {
         seconds.push_back(enqueue_time(bench_.trial(one.kernel)));
     } catch (const Error& error) {
       if (error.kind() == ErrorKind::kLiveRank) run.broken = error.what();
-      result_.notes.push_back(std::string("the CPU time of a launch was not measured: ") +
-                              error.what());
+      result_.notes.push_back(
+          warning_note("launch_not_timed",
+                       std::string("the CPU time of a launch was not measured: ") + error.what()));
       return;
     }
     if (!seconds.empty() && median(seconds) > 0) run.launch_time = Seconds(median(seconds));

@@ -8,6 +8,7 @@
 
 #include "kernels/gpu_profiler/gpu_bench.h"
 #include "kernels/gpu_profiler/gpu_stopwatch.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -15,7 +16,7 @@ struct GpuProfileRun {
   ProfileRun run;  ///< products of both conditions among `timed`
   /// For DeviceProfile::provenance: the clocks and so on of the sustained part.
   std::vector<std::pair<std::string, std::string>> facts;
-  std::vector<std::string> notes;  ///< for the user: how the clock settled, what disturbed the run
+  std::vector<Note> notes;  ///< for the user: how the clock settled, what disturbed the run
 };
 
 /// What a profile times besides the kernels of live mode.

@@ -88,23 +88,26 @@ bool GpuWatch::undisturbed(double now) {
   return !hot && !braked && !shared;
 }
 
-std::vector<std::string> GpuWatch::disturbances() const {
-  std::vector<std::string> lines;
+std::vector<Note> GpuWatch::disturbances() const {
+  std::vector<Note> notes;
   const auto times = [](std::size_t count) { return std::to_string(count) + " samples "; };
   if (hot_ > 0)
-    lines.push_back(times(hot_) + "ran while the GPU was thermally throttled (up to " +
-                    whole(highest_temperature_c_) + " C) and do not count");
+    notes.push_back(warning_note("thermal_throttling",
+                                 times(hot_) + "ran while the GPU was thermally throttled (up to " +
+                                     whole(highest_temperature_c_) + " C) and do not count"));
   if (braked_ > 0)
-    lines.push_back(times(braked_) +
-                    "ran while the GPU was throttled by its power supply and do not count");
+    notes.push_back(warning_note(
+        "power_brake",
+        times(braked_) + "ran while the GPU was throttled by its power supply and do not count"));
   if (shared_ > 0) {
     std::string who;
     for (const std::uint32_t pid : strangers_)
       who += (who.empty() ? "" : ", ") + std::to_string(pid);
-    lines.push_back(times(shared_) + "overlapped with another process on the GPU (pid " + who +
-                    ") and do not count");
+    notes.push_back(warning_note(
+        "shared_gpu", times(shared_) + "overlapped with another process on the GPU (pid " + who +
+                          ") and do not count"));
   }
-  return lines;
+  return notes;
 }
 
 std::vector<std::pair<std::string, std::string>> GpuWatch::facts() const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kernels/gpu_profiler/gpu_sensors.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -27,7 +28,7 @@ class GpuWatch {
   bool undisturbed(double now);
 
   /// What disturbed the run so far, in lines for the user; none when nothing did.
-  std::vector<std::string> disturbances() const;
+  std::vector<Note> disturbances() const;
   /// For DeviceProfile::provenance: the median SM clock and power under load, the highest
   /// temperature, the clock and power limits. Of what was observed since the last forget().
   std::vector<std::pair<std::string, std::string>> facts() const;

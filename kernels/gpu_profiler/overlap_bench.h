@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kernels/gpu_profiler/gpu_stopwatch.h"
+#include "sim/base/messages/note.h"
 #include "sim/cost/stack_profile.h"
 
 namespace stepcast {
@@ -42,7 +43,7 @@ struct OverlapRun {
   Kernel product, memory_bound;
   double product_alone = 0, memory_bound_alone = 0;  ///< seconds
   std::vector<OverlapFigure> figures{};
-  std::vector<std::string> notes{};
+  std::vector<Note> notes{};
   std::string broken{};  ///< what the GPU said when it stopped working
 };
 

@@ -60,12 +60,12 @@ std::size_t num_points(const DeviceProfile& profile) {
   return profile.points.all().size() + profile.cudnn_points.all().size();
 }
 
-void require_usable(const ProfileRun& run, const std::vector<std::string>& notes) {
+void require_usable(const ProfileRun& run, const std::vector<Note>& notes) {
   if (!run.timed.empty()) return;
   if (!run.broken.empty()) throw Error(ErrorKind::kLiveRank, run.broken);
   std::string why = "no kernel was timed";
   if (run.unknown > 0 && !notes.empty())
-    why += ": " + notes.back();
+    why += ": " + notes.back().text;
   else if (run.unknown > 0)
     why += ": other processes are using the CPU cores of this machine (" +
            std::to_string(run.dropped) +
@@ -135,7 +135,7 @@ std::string profile_json(const Device& device, const ProfileRun& run, const Fitt
     json.end_object();
   }
   json.end_array();
-  write_texts(json, "assumptions", use.assumptions);
+  write_texts(json, "assumptions", note_texts(use.assumptions));
   write_texts(json, "predict_command", use.predict_command);
   json.end_object();
   return json.text();

@@ -6,6 +6,7 @@
 
 #include "kernels/profiler/profile_fit.h"
 #include "kernels/profiler/profile_run.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -15,14 +16,14 @@ std::size_t num_points(const DeviceProfile& profile);
 /// Throws Error when the run timed nothing, with the reason: a device that stopped working
 /// (kLiveRank), else all refused, stopped before the first kernel, or what disturbed every sample
 /// (kUnsupported): `notes` say it of GPUs, else others have the cores of this machine.
-void require_usable(const ProfileRun& run, const std::vector<std::string>& notes = {});
+void require_usable(const ProfileRun& run, const std::vector<Note>& notes = {});
 
 /// For people: how each model does on shapes it has not seen, what was refused and what is unknown.
 std::string profile_table(const Device& device, const ProfileRun& run, const FittedProfile& fitted);
 
 /// How to predict with a profile.
 struct ProfileUse {
-  std::vector<std::string> assumptions{};      ///< about the GPU and its machine
+  std::vector<Note> assumptions{};             ///< about the GPU and its machine
   std::vector<std::string> predict_command{};  ///< its words; empty: there is none
 };
 

@@ -214,7 +214,7 @@ void add_parts_warnings(Document& document, const PartsList& list) {
 void add_parts_list(Document& document, const PartsList& list) {
   if (list.lines.empty() && list.node_lines.empty()) return;
   const auto add_notes = [&] {
-    for (const std::string& note : list.notes) document.paragraph(note);
+    for (const Note& note : list.notes) document.paragraph(note.text);
   };
   if (!document.shows(Detail::kPage)) {
     document.table(parts_table_for_terminal(list));
@@ -267,7 +267,7 @@ void write_parts(JsonWriter& json, const PartsList& list) {
   write_part_lines(json, "nodes", list, list.node_lines);
   json.key("notes");
   json.begin_array();
-  for (const std::string& note : list.notes) json.value(note);
+  for (const Note& note : list.notes) json.value(note.text);
   json.end_array();
   json.end_object();
 }

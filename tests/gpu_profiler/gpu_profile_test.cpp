@@ -54,8 +54,8 @@ TEST_F(GpuProfileTest, ProductsAreTimedAsInTrainingAndInBurstsTheRestAsInTrainin
   EXPECT_NE(find(result, kCopy, Condition::kTraining), nullptr);
   EXPECT_EQ(find(result, kCopy, Condition::kShortBenchmark), nullptr);
   EXPECT_EQ(result.facts.at(0), (std::pair<std::string, std::string>("sm_clock", "1500 MHz")));
-  EXPECT_NE(result.notes.at(0).find("19.8 % longer than at first"), std::string::npos)
-      << result.notes.at(0);
+  EXPECT_NE(result.notes.at(0).text.find("19.8 % longer than at first"), std::string::npos)
+      << result.notes.at(0).text;
 }
 
 TEST_F(GpuProfileTest, ARerunTimesWhatIsMissingInEitherCondition) {
@@ -165,7 +165,7 @@ TEST_F(GpuProfileTest, HeatThatComesInTheMiddleIsSaid) {
   };
   const GpuProfileRun result = run();
   EXPECT_GT(result.run.dropped, 0u);
-  EXPECT_NE(result.notes.back().find("thermally throttled"), std::string::npos);
+  EXPECT_NE(result.notes.back().text.find("thermally throttled"), std::string::npos);
 }
 
 }  // namespace

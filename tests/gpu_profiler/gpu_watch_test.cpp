@@ -69,7 +69,7 @@ TEST(GpuWatch, HeatAndPowerBrakesSpoilSamplesAndTheirPowerLimitDoesNot) {
   sensors.now.limits = ClockLimits{.power_supply = true};
   EXPECT_FALSE(watch.undisturbed(2));
   ASSERT_EQ(watch.disturbances().size(), 2u);
-  EXPECT_TRUE(has(watch.disturbances()[0],
+  EXPECT_TRUE(has(watch.disturbances()[0].text,
                   "1 samples ran while the GPU was thermally throttled (up to 91 C)"));
 }
 
@@ -83,7 +83,7 @@ TEST(GpuWatch, OwnProcessIsNoStrangerAndOneThatComesLaterIs) {
   EXPECT_TRUE(watch.undisturbed(0.5));  // asked once a second
   EXPECT_FALSE(watch.undisturbed(1.1));
   EXPECT_FALSE(watch.undisturbed(1.2));
-  EXPECT_TRUE(has(watch.disturbances().at(0), "pid 99"));
+  EXPECT_TRUE(has(watch.disturbances().at(0).text, "pid 99"));
   sensors.running.pop_back();
   EXPECT_TRUE(watch.undisturbed(2.2));
 }

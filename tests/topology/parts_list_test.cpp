@@ -128,11 +128,11 @@ TEST(PartsList, UplinksThatAreFasterThanAnyPortAreAWarning) {
 }
 
 TEST(PartsList, NotesNameUnusedQuotesAndMostlyEmptyLeaves) {
-  EXPECT_EQ((DescribedNetwork{32, kRails}.parts().notes), std::vector<std::string>{});
-  EXPECT_TRUE(has_words((DescribedNetwork{5, kRails}.parts().notes.at(0)), "40 of the 256"));
+  EXPECT_EQ(note_texts(DescribedNetwork{32, kRails}.parts().notes), std::vector<std::string>{});
+  EXPECT_TRUE(has_words((DescribedNetwork{5, kRails}.parts().notes.at(0).text), "40 of the 256"));
   const PartsList unused =
       DescribedNetwork{32, kRails, R"("prices": {"q3400": "1 USD", "qm9700": "1 USD"})"}.parts();
-  EXPECT_TRUE(has_words(unused.notes.at(0), "no q3400, so"));
+  EXPECT_TRUE(has_words(unused.notes.at(0).text, "no q3400, so"));
   const PartsList hidden = DescribedNetwork{32, kRails, R"("switch": "qm9700",
       "switch_price": "2 USD", "prices": {"qm9700": "1 USD"})"}
                                .parts();

@@ -97,7 +97,7 @@ TEST(StepsOf2026, AreNearTheirPublishedTimes) {
       predict_runs(table_runs(LedgerKind::kStepTimes, table, find_library()), {});
   for (const RowAnswer& row : rows)
     EXPECT_NEAR(row.error().value_or(1), 0, 0.08) << row.id << row.skipped;
-  EXPECT_EQ(std::ranges::count(rows[1].assumptions, "mtp_num_layers 2 (recipe)"), 1);
+  EXPECT_EQ(std::ranges::count(rows[1].assumptions, "mtp_num_layers 2 (recipe)", &Note::text), 1);
 }
 
 TEST(MoeTables, TimeTheExpertsOfOneRank) {

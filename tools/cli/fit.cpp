@@ -140,7 +140,7 @@ int refit_library(FitArguments& arguments) {
     held_out = fit_constants(arguments.inputs, library, constants, edit);
   }
   if (!arguments.json)
-    for (const std::string& note : held_out.notes) print(note + "\n");
+    for (const Note& note : held_out.notes) print(note.text + "\n");
   print(arguments.json ? to_json(held_out) : to_table(held_out));
   if (arguments.write)
     for (const std::string& file : edit.write()) name_output(file);
@@ -267,8 +267,8 @@ int fit_command(FitArguments& arguments) {
   for (const Note& warning : fit.warnings)
     std::fprintf(stderr, "%s: warning: %s\n", arguments.inputs.front().c_str(),
                  warning.text.c_str());
-  for (const std::string& note : fit.notes)
-    std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.c_str());
+  for (const Note& note : fit.notes)
+    std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.text.c_str());
   print(arguments.json ? to_json(fit) : to_table(fit));
   if (!arguments.output.empty()) write_fit(arguments, library, std::move(fit));
   return 0;

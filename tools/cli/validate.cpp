@@ -173,8 +173,8 @@ int validate_command(ValidateArguments& arguments) {
   if (arguments.by_given) warn_of_empty_labels(validation, arguments.options.by);
   for (const Note& warning : validation.warnings)
     std::fprintf(stderr, "%s: warning: %s\n", arguments.ledger.c_str(), warning.text.c_str());
-  for (const std::string& note : validation.notes)
-    std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.c_str());
+  for (const Note& note : validation.notes)
+    std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.text.c_str());
   warn_of_mistakes(validation, arguments.ledger);
   if (!arguments.scenarios.empty()) write_scenarios(arguments, validation);
   if (!arguments.page.empty())

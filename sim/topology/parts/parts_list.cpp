@@ -84,7 +84,8 @@ void note_unused_parts(const NetworkHardware& hardware, PartsList& list) {
       names += (names.empty() ? "" : " or ") + part.name;
   }
   if (!names.empty())
-    list.notes.push_back("The list has no " + names + ", so your price for it is not used.");
+    list.notes.push_back(warning_note(
+        "unused_price", "The list has no " + names + ", so your price for it is not used."));
 }
 
 void note_empty_leaves(const Topology& topology, std::int64_t nodes, PartsList& list) {
@@ -94,9 +95,11 @@ void note_empty_leaves(const Topology& topology, std::int64_t nodes, PartsList& 
   const std::int64_t of_node = nics_of(topology).count, nics = nodes * of_node;
   const LeafMap leaves(topology.fabric, of_node);
   if (const std::int64_t all = leaves.count_leaves(nodes) * leaves.nics_per_leaf(); 2 * nics <= all)
-    list.notes.push_back("Only " + std::to_string(nics) + " of the " + std::to_string(all) +
+    list.notes.push_back(
+        warning_note("oversized_fabric",
+                     "Only " + std::to_string(nics) + " of the " + std::to_string(all) +
                          " NICs that these leaves and uplinks are sized for are connected, so a "
-                         "smaller network would do.");
+                         "smaller network would do."));
 }
 
 }  // namespace

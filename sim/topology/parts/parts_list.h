@@ -73,7 +73,7 @@ struct PartsList {
   std::vector<Note> warnings;
   /// Whether any entry of `warnings` reports a switch with too few ports.
   bool lacks_ports = false;
-  std::vector<std::string>
+  std::vector<Note>
       notes;  ///< remarks on a network that can be built, but may not be what the user meant
 
   /// Returns the total number of parts of `type` in `lines`.

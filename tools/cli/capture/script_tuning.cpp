@@ -200,7 +200,8 @@ void warn_of_equal_steps(Tuning& tuning) {
            tuned.report->memory.front().reserved == first->memory.front().reserved;
   };
   if (tuning.predictions.size() > 1 && std::ranges::all_of(tuning.predictions, is_like_first))
-    tuning.notes.emplace_back("All values give the same step; check that the script reads them.");
+    tuning.notes.push_back(warning_note(
+        "same_step", "All values give the same step; check that the script reads them."));
 }
 
 }  // namespace
@@ -213,7 +214,7 @@ TunedScript tune_script(const std::string& scenario, const std::vector<TunedFiel
   options.load = [&](const TunedValues& values) { return variants.load(values).scenario; };
   std::vector<TunedField> listed = fields;
   const auto range = std::ranges::find_if(listed, &TunedField::is_range);
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
   if (range == listed.end()) {
     options.combinations = all_combinations(fields);
     options.headroom = 0;  // Values that the user has listed need not leave memory headroom.
@@ -228,13 +229,15 @@ TunedScript tune_script(const std::string& scenario, const std::vector<TunedFiel
       };
       if (const std::int64_t largest = search.find_largest(
               std::llround(range->from), std::llround(range->to), 1 - options.headroom)) {
-        notes.push_back(label_of(largest) +
-                        printed(" is the largest that leaves %g %% of the memory free.",
-                                100 * options.headroom));
+        notes.push_back(assumption_note(
+            "largest_value",
+            label_of(largest) + printed(" is the largest that leaves %g %% of the memory free.",
+                                        100 * options.headroom)));
         if (const std::int64_t safe = search.find_safe(largest); safe > 0 && safe < largest)
-          notes.push_back(
+          notes.push_back(warning_note(
+              "safer_value",
               label_of(safe) +
-              printed(" is safer: it needs at most %g %% of the memory.", 100 * kTightFrom));
+                  printed(" is safer: it needs at most %g %% of the memory.", 100 * kTightFrom)));
         search.try_smaller(largest, options);
       }
       for (const auto& [value, share] : search.shares())
@@ -248,8 +251,9 @@ TunedScript tune_script(const std::string& scenario, const std::vector<TunedFiel
       throw Error(ErrorKind::kUnsupported,
                   "the model's inputs do not show the batch size, so settings cannot be compared");
   const auto fastest = std::ranges::find(tuning.predictions, tuning.best, &TunedPrediction::figure);
-  tuning.notes.push_back(tuned_text(fields, fastest->values) + " is the best by " +
-                         std::string(name_of(options.goal)) + ".");
+  tuning.notes.push_back(
+      assumption_note("best_value", tuned_text(fields, fastest->values) + " is the best by " +
+                                        std::string(name_of(options.goal)) + "."));
   warn_of_equal_steps(tuning);
   TunedScript result{std::move(tuning), {}};
   for (const TunedPrediction& tuned : result.tuning.predictions)

@@ -264,7 +264,7 @@ LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& c
   require_cuda_gpus(scenario);
   local.has_local_gpus = true;
   const auto assume = [&](const std::string& text) {
-    if (!text.empty()) local.assumptions.push_back(text);
+    if (!text.empty()) local.assumptions.push_back(assumption_note("local_gpu", text));
   };
   assume(unexpected_sharing(scenario, gpus));
   const GpuName& gpu = gpus.front().name;

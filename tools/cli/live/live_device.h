@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "kernels/runtime/live/live_platform.h"
+#include "sim/base/messages/note.h"
 #include "sim/stepcast.h"
 #include "tools/cli/live/live_ranks.h"
 #include "tools/cli/results/live_peak.h"
@@ -29,7 +30,7 @@ struct ChosenDevice {
 struct LocalScenario {
   Scenario scenario;
   bool has_local_gpus = false;  ///< whose free memory choose_device() checks
-  std::vector<std::string> assumptions = {};
+  std::vector<Note> assumptions = {};
 };
 
 /// Loads the scenario `name`. If the run is compared with a prediction on this machine's GPUs,

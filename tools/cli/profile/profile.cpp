@@ -219,7 +219,7 @@ void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
 
 std::string use_text(const ProfileUse& use) {
   std::string text;
-  for (const std::string& assumption : use.assumptions) text += wrap_text(assumption, 0);
+  for (const Note& assumption : use.assumptions) text += wrap_text(assumption.text, 0);
   if (!use.predict_command.empty()) {
     text += "Predict with this profile:\n ";
     for (const std::string& word : use.predict_command) text += " " + pasteable(word);
@@ -248,7 +248,7 @@ int measure(const ProfileArguments& arguments) {
   if (StopOnSignal::flag() && run.timed.empty() && run.broken.empty())
     throw Error(ErrorKind::kIo, "interrupted by " + StopOnSignal::name() +
                                     " before the first kernel was timed; no profile is written");
-  for (const std::string& line : target->notes()) std::fprintf(stderr, "%s\n", line.c_str());
+  for (const Note& note : target->notes()) std::fprintf(stderr, "%s\n", note.text.c_str());
   require_usable(run, target->notes());
   if (earlier && arguments.again) {
     keep_earlier_points(*earlier, arguments.points_within, run);

@@ -37,7 +37,7 @@ struct GpuWork {
   GpuProfileScope scope{};
   DeviceProfile base{};
   double budget = 0;
-  std::vector<std::string> notes{};
+  std::vector<Note> notes{};
   /// The assumptions and the example `stepcast predict` command to print after profiling.
   /// GpuTarget::use() appends the new profile's path to that command.
   ProfileUse use{};
@@ -91,8 +91,9 @@ class GpuTarget final : public ProfileTarget {
     under_load_ = std::move(result.facts);
     notes_ = std::move(result.notes);
     if (!result.run.refused.empty())
-      work_.notes.push_back("kernels that were not timed keep the models of profile " +
-                            work_.base.name);
+      work_.notes.push_back(assumption_note(
+          "untimed_kernels",
+          "kernels that were not timed keep the models of profile " + work_.base.name));
     return std::move(result.run);
   }
   std::vector<std::pair<std::string, std::string>> facts(
@@ -106,10 +107,11 @@ class GpuTarget final : public ProfileTarget {
     if (!scaling.empty()) facts.emplace_back(kFp8ScalingKey, scaling);
     return facts;
   }
-  std::vector<std::string> notes() const override {
-    std::vector<std::string> notes = work_.notes;
+  std::vector<Note> notes() const override {
+    std::vector<Note> notes = work_.notes;
     notes.insert(notes.end(), notes_.begin(), notes_.end());
-    for (const std::string& line : gpu_->unknown()) notes.push_back("not monitored: " + line);
+    for (const std::string& line : gpu_->unknown())
+      notes.push_back(warning_note("not_monitored", "not monitored: " + line));
     return notes;
   }
   ProfileUse use(const std::string& file) const override {
@@ -128,7 +130,7 @@ class GpuTarget final : public ProfileTarget {
   GpuWork work_;
   std::string fp8_scaling_;  ///< the name of the FP8 scaling recipe; empty if no FP8 GEMM is timed
   std::vector<std::pair<std::string, std::string>> under_load_;
-  std::vector<std::string> notes_;
+  std::vector<Note> notes_;
 };
 
 /// Returns the grid of kernel shapes, in every dtype that the device supports.
@@ -181,7 +183,9 @@ GpuWork scenario_work(const Scenario& scenario, const Job& job, const Device& de
   for (const BenchCase& one : work.cases)
     (is_fused_attention(one.kernel) && !is_live ? work.scope.cudnn_attention : work.kernels)
         .push_back(one.kernel);
-  if (!is_live) work.notes.push_back(framework_note(scenario.stack, work));
+  if (!is_live)
+    work.notes.push_back(
+        assumption_note("framework_kernels", framework_note(scenario.stack, work)));
   return work;
 }
 
@@ -210,7 +214,7 @@ LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& l
 /// Finds the device description for `gpu`. Uses --as if given, otherwise the matching built-in
 /// device, otherwise an estimated datasheet, which is noted in `assumptions`.
 LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& library,
-                  std::vector<std::string>& assumptions) {
+                  std::vector<Note>& assumptions) {
   const GpuFacts& facts = gpu.device().facts();
   if (!choice.as.empty())
     return {.name = facts.name,
@@ -220,12 +224,15 @@ LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& librar
   if (const Device* const device = match_gpu(facts, shipped))
     return {.name = facts.name, .device = *device, .argument = device->name};
   LocalGpu local = estimated_gpu(gpu, choice.estimate_file, library);
-  assumptions.push_back("\"" + facts.name + "\" with " + std::to_string(facts.num_sms) +
-                        " SMs and " + std::to_string(facts.memory_bytes >> 20) +
-                        " MiB is not a shipped device, so its datasheet" +
-                        (choice.estimate_file.empty() ? "" : " in " + choice.estimate_file) +
-                        " is an estimate: " + to_text(local.device.peak_bf16) + " in BF16 and " +
-                        to_text(local.device.memory_bandwidth) + ". Pass the real one with --as");
+  assumptions.push_back(
+      assumption_note("estimated_datasheet",
+                      "\"" + facts.name + "\" with " + std::to_string(facts.num_sms) + " SMs and " +
+                          std::to_string(facts.memory_bytes >> 20) +
+                          " MiB is not a shipped device, so its datasheet" +
+                          (choice.estimate_file.empty() ? "" : " in " + choice.estimate_file) +
+                          " is an estimate: " + to_text(local.device.peak_bf16) + " in BF16 and " +
+                          to_text(local.device.memory_bandwidth) + ". Pass the real one with --as",
+                      {}, "--as"));
   return local;
 }
 
@@ -279,10 +286,11 @@ GpuWork moved_work(const std::string& name, const LocalGpu& gpu, const Library& 
   use.predict_command = predict_command(name, moved.changes);
   if (!moved.changes.empty())
     for (const std::string& text : {moved.assumption, assumed_links(moved.scenario)})
-      if (!text.empty()) use.assumptions.push_back(text);
+      if (!text.empty()) use.assumptions.push_back(assumption_note("local_gpu", text));
   if (!profiled.is_rl && predict_memory(moved.scenario, job).fit == Fit::kDoesNotFit) {
-    use.assumptions.push_back(name + " does not fit in the memory of " + gpu.device.name +
-                              "; without --ignore-memory, `stepcast predict` says what does");
+    use.assumptions.push_back(warning_note(
+        "out_of_memory", name + " does not fit in the memory of " + gpu.device.name +
+                             "; without --ignore-memory, `stepcast predict` says what does"));
     use.predict_command.emplace_back("--ignore-memory");
   }
   return work;
@@ -322,7 +330,7 @@ void require_cuda_gpus(const Scenario& scenario) {
 std::unique_ptr<ProfileTarget> gpu_target(const std::string& scenario, const GpuChoice& choice,
                                           const Library& library) {
   auto gpu = std::make_unique<OpenedGpu>(load_profiler_module(), choice.number);
-  std::vector<std::string> assumptions;
+  std::vector<Note> assumptions;
   const LocalGpu local = identify(*gpu, choice, library, assumptions);
   GpuWork work = scenario.empty() ? grid_work(local.device, choice.quick, library)
                                   : moved_work(scenario, local, library);

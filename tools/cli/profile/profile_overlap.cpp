@@ -125,7 +125,7 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
   const GpuFacts& facts = gpu.device().facts();
   const OverlapRun run =
       measure_overlap(gpu.device(), gpu.watch(), gpu.time(), sms_of(arguments.channels), options);
-  for (const std::string& line : run.notes) std::fprintf(stderr, "%s\n", line.c_str());
+  for (const Note& note : run.notes) std::fprintf(stderr, "%s\n", note.text.c_str());
   // What was measured is printed, whatever becomes of the rest.
   if (!output.json) print(table(run, facts));
   try {

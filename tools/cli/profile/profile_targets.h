@@ -9,6 +9,7 @@
 
 #include "kernels/profiler/profile_run.h"
 #include "kernels/profiler/profile_text.h"
+#include "sim/base/messages/note.h"
 #include "sim/stepcast.h"
 
 namespace stepcast::cli {
@@ -41,7 +42,7 @@ class ProfileTarget {
   /// for the user. Call both after run().
   virtual std::vector<std::pair<std::string, std::string>> facts(
       const DeviceProfile* earlier) const = 0;
-  virtual std::vector<std::string> notes() const { return {}; }
+  virtual std::vector<Note> notes() const { return {}; }
   /// Returns the profiler's assumptions about the GPU and its machine, and an example `stepcast
   /// predict` command that uses the profile in `file`. `file` is empty if no profile is written.
   virtual ProfileUse use(const std::string& /*file*/) const { return {}; }

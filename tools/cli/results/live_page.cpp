@@ -82,7 +82,7 @@ void add_compared_memory(Page& page, const std::vector<ComparedMemory>& memory) 
 void add_training(Page& page, const LiveRun& run) {
   page.paragraph(counted(static_cast<std::int64_t>(run.outcome.ranks.size()), "rank") + " on " +
                  run.device + ": " + to_text(run.scenario.plan));
-  for (const std::string& assumption : run.assumptions) page.paragraph("Note: " + assumption);
+  for (const Note& assumption : run.assumptions) page.paragraph("Note: " + assumption.text);
   if (!run.outcome.failure.empty()) page.paragraph("Ended early: " + run.outcome.failure);
   if (run.comparison)
     add_comparison(page, *run.comparison);

@@ -285,7 +285,7 @@ std::string live_table(const LiveRun& run) {
   text += printed("%s: %s on %s, %s\n", run.scenario.name.c_str(),
                   counted(std::ssize(run.job.ranks), "rank").c_str(), run.device.c_str(),
                   to_text(run.scenario.plan).c_str());
-  for (const std::string& assumption : run.assumptions) text += wrap_text(assumption, 0);
+  for (const Note& assumption : run.assumptions) text += wrap_text(assumption.text, 0);
   text += steps_log(run, run.comparison ? 8 : 20);
   text += evaluations_table(run);
   if (run.comparison) {
@@ -319,7 +319,7 @@ std::string live_json(const LiveRun& run) {
   if (!run.assumptions.empty()) {
     json.key("assumptions");
     json.begin_array();
-    for (const std::string& assumption : run.assumptions) json.value(assumption);
+    for (const Note& assumption : run.assumptions) json.value(assumption.text);
     json.end_array();
   }
   json.member("complete", run.outcome.failure.empty());

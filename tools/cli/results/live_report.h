@@ -7,6 +7,7 @@
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/training/run_events.h"
 #include "sim/apps/judge/verdict/assessment.h"
+#include "sim/base/messages/note.h"
 #include "tools/cli/results/live_peak.h"
 
 namespace stepcast {
@@ -25,7 +26,7 @@ struct LiveRun {
   std::string first_attempt = {};
   std::string exchange = {};  ///< how ranks on GPUs communicate: "nccl" or "host"
   /// Sentences on how this machine differs from the scenario's, and what was assumed about it.
-  std::vector<std::string> assumptions = {};
+  std::vector<Note> assumptions = {};
   bool has_reference_kernels = false;
   /// The run as `predict --measured` would see it, and its assessment, which points to it. If there
   /// is no assessment, `no_verdict` says why.

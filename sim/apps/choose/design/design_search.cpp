@@ -497,21 +497,24 @@ void name_switches(std::vector<FabricCandidate>& rows,
   }
 }
 
-std::vector<std::string> notes_on_nodes(const DesignQuestion& question, const DesignTrials& trials,
-                                        const Topology& own) {
-  std::vector<std::string> notes;
+std::vector<Note> notes_on_nodes(const DesignQuestion& question, const DesignTrials& trials,
+                                 const Topology& own) {
+  std::vector<Note> notes;
   if (const std::int64_t idle = trials.num_nodes() * own.node.gpus - question.num_gpus; idle > 0)
-    notes.push_back("The network and the cost are for " +
-                    counted(trials.num_nodes(), "whole node") + ", with " +
-                    counted(idle, "idle GPU") + ".");
+    notes.push_back(assumption_note("whole_nodes", "The network and the cost are for " +
+                                                       counted(trials.num_nodes(), "whole node") +
+                                                       ", with " + counted(idle, "idle GPU") +
+                                                       "."));
   const LeafMap leaves(own.fabric, own.node.nics);
   if (has_leaves_and_spines(own.fabric) &&
       2 * trials.num_nodes() * leaves.nics_per_rail() <= leaves.nics_per_leaf())
-    notes.push_back("The fabric of " + own.name +
-                    " is meant for more nodes; a vendor would quote a smaller one.");
+    notes.push_back(warning_note(
+        "oversized_fabric", "The fabric of " + own.name +
+                                " is meant for more nodes; a vendor would quote a smaller one."));
   if (!trials.own_refused().empty())
-    notes.push_back("The fabric of " + own.name + " is not compared: " + trials.own_refused() +
-                    ".");
+    notes.push_back(warning_note(
+        "fabric_not_compared",
+        "The fabric of " + own.name + " is not compared: " + trials.own_refused() + "."));
   return notes;
 }
 
@@ -550,10 +553,10 @@ DesignResult design_network(const DesignQuestion& question, const Library& libra
   result.searched_networks = trials.searched_networks();
   result.has_left_plans = trials.has_left_plans();
   result.notes = offers.notes;
-  for (std::string& note : notes_on_nodes(question, trials, site.own()))
+  for (Note& note : notes_on_nodes(question, trials, site.own()))
     result.notes.push_back(std::move(note));
   if (std::string note = note_on_own_switch(result, offers, site.own()); !note.empty())
-    result.notes.push_back(std::move(note));
+    result.notes.push_back(assumption_note("own_switch", std::move(note)));
   return result;
 }
 

@@ -15,6 +15,7 @@
 #include "sim/apps/choose/design/job_timer.h"
 #include "sim/apps/choose/design/network_design.h"
 #include "sim/apps/choose/offers/fabric_choice.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -99,7 +100,7 @@ struct DesignResult {
   bool has_left_plans = false;
   std::int64_t searched_networks = 0;  ///< the number of networks on which plans were searched
   /// Notes for the user about the available switches and the nodes.
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
 };
 
 /// Searches for the best network for the jobs of `question`. Throws Error(kUsage) if the GPUs fit

@@ -412,7 +412,7 @@ Document design_document(const DesignResult& result, Detail detail) {
   document.paragraph(paragraph_of({trade_off_text(result), planes_caveat(result)}));
   document.paragraph(copper_text(result));
   document.optional(Need::kHigh).paragraph(tie_text(shown));
-  for (const std::string& note : result.notes) document.paragraph(note);
+  for (const Note& note : result.notes) document.paragraph(note.text);
   document.optional(Need::kHigh).paragraph(columns_text(shown));
   document.paragraph(paragraph_of({jobs_text(result), plan_of_row_1(result), left_text(result)}));
   document.paragraph(assumptions_text(shown));
@@ -431,7 +431,7 @@ std::string design_json(const DesignResult& result, const std::vector<Note>& war
   json.begin_object();
   json.member("num_nodes", result.num_nodes);
   write_counts(json, result);
-  write_list(json, "notes", result.notes);
+  write_list(json, "notes", note_texts(result.notes));
   write_shown(json, result);
   json.end_object();
   json.end_object();

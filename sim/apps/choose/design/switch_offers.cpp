@@ -65,23 +65,27 @@ std::vector<SwitchOffer> offers_of_kind(const Topology& topology, const NetworkK
                          "ethernet and adaptive-ethernet"));
 }
 
-std::vector<std::string> quote_notes(const Topology& topology,
-                                     const std::vector<SwitchOffer>& offers) {
+std::vector<Note> quote_notes(const Topology& topology, const std::vector<SwitchOffer>& offers) {
   const NetworkHardware& hardware = topology.hardware;
   const FabricSwitches own = switches_of(topology, topology.fabric);
   const bool has_figures = hardware.describes_switch() || hardware.switch_price ||
                            hardware.switch_power > Watts{} ||
                            hardware.price_per_switch_hour > DollarsPerHour{};
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
   if (has_figures && std::ranges::all_of(offers, &SwitchOffer::is_own))
-    notes.push_back("All designs use the topology's " + own.leaf.name +
-                    "; --networks and switches_on_offer add other switches.");
+    notes.push_back(assumption_note("own_switch",
+                                    "All designs use the topology's " + own.leaf.name +
+                                        "; --networks and switches_on_offer add other switches.",
+                                    {}, "--networks"));
   else if (has_figures)
-    notes.push_back("The topology's figures for switches hold only for its " + own.leaf.name +
-                    "; other switches have the catalog's.");
+    notes.push_back(assumption_note("catalog_switches",
+                                    "The topology's figures for switches hold only for its " +
+                                        own.leaf.name + "; other switches have the catalog's."));
   if (quotes_one_link_speed(hardware))
-    notes.push_back("The topology's prices of cables and optics hold for " +
-                    link_speed_text(own.port) + ", so all designs have links of that speed.");
+    notes.push_back(
+        assumption_note("link_speed", "The topology's prices of cables and optics hold for " +
+                                          link_speed_text(own.port) +
+                                          ", so all designs have links of that speed."));
   return notes;
 }
 

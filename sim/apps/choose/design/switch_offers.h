@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/messages/note.h"
 #include "sim/topology/network_kinds.h"
 
 namespace stepcast {
@@ -27,7 +28,7 @@ struct SwitchOffers {
   std::vector<SwitchOffer> all;
   /// Notes for the user on how the prices and switch specifications in the topology restrict the
   /// designs.
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
 };
 
 /// Returns the available switches of the given `kinds`, or of all kinds if `kinds` is empty. They

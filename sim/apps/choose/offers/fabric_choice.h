@@ -52,8 +52,8 @@ Dollars server_price_per_gpu(const Topology& topology);
 
 struct PricedFabric {
   FabricCandidate candidate;
-  Switchgear gear = {};                          ///< the switches and optics of the job's nodes
-  std::vector<std::string> notes_on_parts = {};  ///< PartsList::notes
+  Switchgear gear = {};                   ///< the switches and optics of the job's nodes
+  std::vector<Note> notes_on_parts = {};  ///< PartsList::notes
   /// Purchase prices. `server_price` is 0 if it is unknown.
   Dollars network_price = {}, server_price = {};
   double relative_time = 0;  ///< time per token, relative to the fastest network

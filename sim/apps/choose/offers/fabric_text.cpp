@@ -113,8 +113,9 @@ void add_row_notes(Document& document, const FabricComparison& comparison) {
            comparison, [](const PricedFabric& fabric) { return note_texts(fabric.gear.warnings); }))
     for (const std::string& text : group.texts)
       warnings.push_back(group.rows + kCannotBeBuilt + text);
-  for (const RowTexts& group : grouped_by_rows(
-           comparison, [](const PricedFabric& fabric) { return fabric.notes_on_parts; }))
+  for (const RowTexts& group : grouped_by_rows(comparison, [](const PricedFabric& fabric) {
+         return note_texts(fabric.notes_on_parts);
+       }))
     for (const std::string& text : group.texts) notes.push_back(group.rows + ": " + text);
   for (const RowTexts& group : grouped_by_rows(comparison, notes_of_row)) {
     std::string clauses;
@@ -317,7 +318,7 @@ void write_fabric(JsonWriter& json, const FabricComparison& comparison, std::siz
   write_coded_notes(json, "coded_notes", fabric.gear.warnings);
   std::vector<std::string> sentences = notes_of_row(fabric);
   for (std::string& sentence : sentences) sentence += '.';
-  sentences.insert(sentences.end(), fabric.notes_on_parts.begin(), fabric.notes_on_parts.end());
+  for (const Note& note : fabric.notes_on_parts) sentences.push_back(note.text);
   write_list(json, "notes", sentences);
   write_list(json, "changes", candidate.changes);
   json.key("plan");

@@ -97,15 +97,17 @@ std::string row_name(std::size_t index) { return "Row " + std::to_string(index +
 void add_owned_clusters(Tuning& tuning, FabricComparison clusters) {
   tuning.compares_clusters = true;
   if (clusters.cheapest_tokens)
-    tuning.notes.push_back(
+    tuning.notes.push_back(assumption_note(
+        "cheapest_cluster",
         row_name(*clusters.cheapest_tokens) +
-        printed(" has the lowest owned cost: whole nodes, their network and electricity, over %g "
+            printed(
+                " has the lowest owned cost: whole nodes, their network and electricity, over %g "
                 "years.",
-                kUsualOwnership.years));
+                kUsualOwnership.years)));
   for (std::size_t i = 0; i < clusters.fabrics.size(); ++i) {
     tuning.predictions[i].owned_cost = clusters.fabrics[i].owned_cost;
-    for (const std::string& warning : note_texts(clusters.fabrics[i].gear.warnings))
-      tuning.notes.push_back(row_name(i) + kCannotBeBuilt + warning);
+    for (const Note& warning : clusters.fabrics[i].gear.warnings)
+      tuning.notes.push_back(prefixed_note(row_name(i) + kCannotBeBuilt, warning));
   }
   if (clusters.cheapest_tokens) tuning.fabrics = std::move(clusters);
 }
@@ -200,7 +202,7 @@ void add_tuning_answer(Document& document, const Tuning& tuning) {
       (chosen.figure == tuning.best
            ? " is the best."
            : printed(" is the first within %.3g %% of the best.", 100 * tuning.options.within)));
-  for (const std::string& note : tuning.notes) document.optional(Need::kHigh).paragraph(note);
+  for (const Note& note : tuning.notes) document.optional(Need::kHigh).paragraph(note.text);
   if (!tuning.fabrics && !tuning.compares_clusters)
     document.paragraph(std::string("Predictions do not cover the effect on the loss") +
                        (tuning.options.load ? "." : "; use --live to train with each value."));
@@ -286,7 +288,8 @@ Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
     add_owned_clusters(tuning, compare_networks(networks, fields, all, std::nullopt));
   for (std::size_t i = 0; i < networks.size(); ++i)
     for (const Note& note : networks[i].notes)
-      tuning.notes.push_back(row_name(i) + ": " + note.text + ".");
+      tuning.notes.push_back(
+          assumption_note(note.code, row_name(i) + ": " + note.text + ".", note.fields));
   return tuning;
 }
 
@@ -340,7 +343,7 @@ std::string tuning_json(const Tuning& tuning) {
   json.end_array();
   json.member("chosen", *tuning.chosen);
   if (tuning.fabrics) write_fabrics(json, *tuning.fabrics);
-  write_list(json, "notes", tuning.notes);
+  write_list(json, "notes", note_texts(tuning.notes));
   json.end_object();
   return json.text();
 }

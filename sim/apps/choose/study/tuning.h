@@ -18,6 +18,7 @@
 #include "sim/apps/choose/search/search.h"
 #include "sim/apps/choose/study/tuned_fields.h"
 #include "sim/base/document/document.h"
+#include "sim/base/messages/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
@@ -80,7 +81,7 @@ struct Tuning {
   /// The index of the chosen combination of values: the first whose prediction is within the
   /// tolerance of the best. It is nullopt if all combinations were rejected.
   std::optional<std::size_t> chosen = {};
-  std::vector<std::string> notes = {};  ///< notes to print after the result table
+  std::vector<Note> notes = {};  ///< notes to print after the result table
   /// Whether the combinations are clusters with different GPUs and purchase prices. If so, their
   /// ownership costs are reported, but `options.goal` still determines `chosen`.
   bool compares_clusters = false;

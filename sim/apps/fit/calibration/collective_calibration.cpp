@@ -67,8 +67,8 @@ std::vector<CollectiveCorrection> corrections_of(const std::vector<CalibratedSam
 }
 
 /// Returns a note for each reason why the corrected `profile` misses timings.
-std::vector<std::string> notes_of(const std::vector<CalibratedSample>& samples,
-                                  const NetworkProfile& profile) {
+std::vector<Note> notes_of(const std::vector<CalibratedSample>& samples,
+                           const NetworkProfile& profile) {
   std::map<std::string_view, std::int64_t> counts;
   for (const CalibratedSample& fitted : samples) {
     const double measured = fitted.sample->measured_s();
@@ -81,11 +81,12 @@ std::vector<std::string> notes_of(const std::vector<CalibratedSample>& samples,
                  ? "repeated timings disagree, or they are faster than the fitted links allow"
                  : why];
   }
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
   notes.reserve(counts.size());
   for (const auto& [why, count] : counts)
-    notes.push_back("the profile misses " + counted(count, "timing") +
-                    " by more than 5 %: " + std::string(why));
+    notes.push_back(warning_note("missed_timings", "the profile misses " +
+                                                       counted(count, "timing") +
+                                                       " by more than 5 %: " + std::string(why)));
   return notes;
 }
 

@@ -29,8 +29,8 @@ struct Calibration {
   NetworkProfile profile;  ///< filled, fitted, with domain and corrections
   std::vector<CalibratedParameter> parameters;
   std::vector<CalibratedSample> samples;
-  std::vector<std::string> notes;  ///< why the profile does not reproduce some timings
-  std::vector<Note> warnings;      ///< how far the fabric is below its description
+  std::vector<Note> notes;     ///< why the profile does not reproduce some timings
+  std::vector<Note> warnings;  ///< how far the fabric is below its description
 };
 
 /// `base` is filled for the generation of all samples; the samples must outlive the result. Throws

@@ -50,7 +50,7 @@ std::string to_table(const Calibration& calibration) {
   std::string text =
       "median absolute errors in percent; a negative bias means that the machine is slower\n" +
       to_text(errors);
-  for (const std::string& note : calibration.notes) text += "note: " + wrap_text(note, 6);
+  for (const Note& note : calibration.notes) text += "note: " + wrap_text(note.text, 6);
   Table parameters{.columns = {text_column("parameter"), "shipped", "fitted", "+- %"}, .indent = 0};
   for (const CalibratedParameter& parameter : calibration.parameters)
     parameters.add({parameter.name, printed("%.4g", parameter.before),
@@ -101,7 +101,7 @@ std::string to_json(const Calibration& calibration) {
   json.end_array();
   json.key("notes");
   json.begin_array();
-  for (const std::string& note : calibration.notes) json.value(note);
+  for (const Note& note : calibration.notes) json.value(note.text);
   json.end_array();
   write_list(json, "warnings", note_texts(calibration.warnings));
   write_coded_notes(json, "coded_notes", calibration.warnings);

@@ -63,7 +63,7 @@ struct FitRows {
   std::vector<PreparedRow> prepared;
   std::vector<StepRow> published;
   std::vector<std::pair<std::string, std::string>> skipped;
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
   PhraseWarnings phrases;
 };
 
@@ -121,8 +121,11 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
     }
   }
   for (const auto& [stack, count] : of_later_releases)
-    rows.notes.push_back("left out for their release: " + counted(count, "row") + " of stack \"" +
-                         stack + "\"; --framework includes them");
+    rows.notes.push_back(assumption_note("other_release",
+                                         "left out for their release: " + counted(count, "row") +
+                                             " of stack \"" + stack +
+                                             "\"; --framework includes them",
+                                         {}, "--framework"));
   require_rows(rows, ledger + ": no row of stack \"" + options.stack + "\" can be predicted");
   return rows;
 }
@@ -384,8 +387,10 @@ StackFit fit_stack_to_scenarios(std::span<const std::string> paths, const Librar
     if (!is_selected(run.row, options)) continue;
     if (rows.prepared.empty()) original = run.stack;
     if (run.stack != original)
-      rows.notes.push_back(run.row.id + " sets other switches of the stack than " +
-                           rows.published.front().id + ", whose switches the fitted stack has");
+      rows.notes.push_back(
+          warning_note("other_switches", run.row.id + " sets other switches of the stack than " +
+                                             rows.published.front().id +
+                                             ", whose switches the fitted stack has"));
     add_row(run.row, std::move(run.scenario), rows);
   }
   require_rows(rows, "no scenario can be fitted");

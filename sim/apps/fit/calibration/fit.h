@@ -76,7 +76,7 @@ struct StackFit {
   std::vector<FittedParameter> parameters;
   std::vector<FittedRow> rows;
   std::vector<std::pair<std::string, std::string>> skipped;  ///< id, reason
-  std::vector<std::string> notes{};                          ///< columns that do not count
+  std::vector<Note> notes{};                                 ///< columns that do not count
   std::vector<Note> warnings{};                              ///< as Validation::warnings
   ErrorSummary before, fitted, left_out;
   RankingSummary ranking{};  ///< of rank_left_out()

@@ -44,7 +44,7 @@ struct RowAnswer {
   bool was_oom = false;
   std::optional<MemoryPair> memory;                         ///< of the kind that was published
   std::optional<MemoryPair> reserved_memory;                ///< where the source has both
-  std::vector<std::string> assumptions;                     ///< what was filled in by rule
+  std::vector<Note> assumptions;                            ///< what was filled in by rule
   std::vector<std::pair<std::string, std::string>> labels;  ///< "framework" -> "nanotron", ...
   std::string ranking_group;     ///< rows that a user would choose among; empty: none
   double tokens = 1;             ///< per step: choices are ranked by time per token
@@ -96,8 +96,8 @@ struct Validation {
   /// By each of the asked labels that rows carry, in order; then, when rows carry cells, one group
   /// "cell" per kind of workload, in which the mean signed error of each cell counts as one row.
   std::vector<GroupSummary> groups;
-  std::vector<std::string> notes{};  ///< of the table: columns that do not count
-  std::vector<Note> warnings{};      ///< about the settings that were read from the column `notes`
+  std::vector<Note> notes{};     ///< of the table: columns that do not count
+  std::vector<Note> warnings{};  ///< about the settings that were read from the column `notes`
 };
 
 /// Sums up answers; `by` names labels to group by. Figures of nothing are 0.

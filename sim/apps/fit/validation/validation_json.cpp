@@ -18,11 +18,11 @@ void write(JsonWriter& json, const MemorySummary& memory) {
 }
 
 /// Left out where there is nothing to say.
-void write_notes(JsonWriter& json, const std::vector<std::string>& notes) {
+void write_notes(JsonWriter& json, const std::vector<Note>& notes) {
   if (notes.empty()) return;
   json.key("notes");
   json.begin_array();
-  for (const std::string& note : notes) json.value(note);
+  for (const Note& note : notes) json.value(note.text);
   json.end_array();
 }
 
@@ -85,7 +85,7 @@ void write_row(JsonWriter& json, const RowAnswer& row) {
   if (!row.assumptions.empty()) {
     json.key("assumptions");
     json.begin_array();
-    for (const std::string& assumption : row.assumptions) json.value(assumption);
+    for (const Note& assumption : row.assumptions) json.value(assumption.text);
     json.end_array();
   }
   json.end_object();

@@ -203,14 +203,16 @@ class ConstantsFit {
     for (std::size_t j = 0; j < best.size(); ++j) {
       const SharedConstant& constant = constants_[j];
       if (!affects_a_run(j)) {
-        validation.notes.push_back(constant.prior.name + ": unchanged, since it affects no run");
+        validation.notes.push_back(warning_note(
+            "unused_constant", constant.prior.name + ": unchanged, since it affects no run"));
         continue;
       }
       constant.set(best[j], result_);
-      validation.notes.push_back(constant.prior.name + ": " + constant.text_of(best[j]) +
-                                 " (prior " + constant.written_prior.excerpt() + ")");
+      validation.notes.push_back(assumption_note(
+          "fitted_constant", constant.prior.name + ": " + constant.text_of(best[j]) + " (prior " +
+                                 constant.written_prior.excerpt() + ")"));
     }
-    for (std::string& note : validation.notes) std::erase(note, '"');
+    for (Note& note : validation.notes) std::erase(note.text, '"');
     return validation;
   }
 

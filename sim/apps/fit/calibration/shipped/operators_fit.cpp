@@ -173,7 +173,7 @@ CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::
 /// Returns report lines with the held-out prediction error of each trace and of each major operator
 /// family. All traces have equal weight. Within a trace, each operator call is weighted by its
 /// measured time.
-std::vector<std::string> trace_notes(const std::vector<OperatorTerms>& all) {
+std::vector<Note> trace_notes(const std::vector<OperatorTerms>& all) {
   constexpr double kLeastShownShare = 0.03;
   std::map<std::string, double> run_errors, family_errors, family_shares;
   for (const OperatorTerms& terms : all) {
@@ -183,18 +183,23 @@ std::vector<std::string> trace_notes(const std::vector<OperatorTerms>& all) {
     family_errors[terms.row.family] += error;
     family_shares[terms.row.family] += terms.share;
   }
-  std::vector<std::string> notes;
+  std::vector<Note> notes;
   const auto traces = static_cast<double>(run_errors.size());
   double mean = 0;
   for (const auto& [run, error] : run_errors) {
-    notes.push_back("the sum of " + run + printed(": %+.0f %%", 100 * error));
+    notes.push_back(
+        warning_note("trace_error", "the sum of " + run + printed(": %+.0f %%", 100 * error)));
     mean += std::abs(error) / traces;
   }
-  if (traces > 0) notes.push_back(printed("the mean error of these sums: %.1f %%", 100 * mean));
+  if (traces > 0)
+    notes.push_back(warning_note("mean_trace_error",
+                                 printed("the mean error of these sums: %.1f %%", 100 * mean)));
   for (const auto& [family, share] : family_shares)
     if (share / traces >= kLeastShownShare)
-      notes.push_back(family + printed(", %.0f %% of the traces' time: %+.0f %%",
-                                       100 * share / traces, 100 * family_errors[family] / share));
+      notes.push_back(warning_note(
+          "family_error",
+          family + printed(", %.0f %% of the traces' time: %+.0f %%", 100 * share / traces,
+                           100 * family_errors[family] / share)));
   return notes;
 }
 

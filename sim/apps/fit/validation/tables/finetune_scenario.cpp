@@ -26,7 +26,7 @@ constexpr double kAssumedLimitInMeans = 8;
 /// parser names them in its error.
 class FinetuneChanges {
  public:
-  FinetuneChanges(FinetuneRow row, const Stack& stack, std::vector<std::string>& assumptions)
+  FinetuneChanges(FinetuneRow row, const Stack& stack, std::vector<Note>& assumptions)
       : row_(std::move(row)),
         stack_(stack),
         assumptions_(assumptions),
@@ -104,7 +104,8 @@ class FinetuneChanges {
 
   /// Records that the unpublished setting `what` is assumed to be `value`, and returns `value`.
   std::string assume(const std::string& what, const std::string& value) {
-    assumptions_.push_back(what + " " + value + " (not published)");
+    assumptions_.push_back(
+        assumption_note("not_published", what + " " + value + " (not published)"));
     return value;
   }
 
@@ -221,7 +222,7 @@ class FinetuneChanges {
 
   FinetuneRow row_;
   const Stack& stack_;
-  std::vector<std::string>& assumptions_;
+  std::vector<Note>& assumptions_;
   const bool is_megatron_;
   std::vector<std::string> changes_;
   std::vector<std::pair<std::string_view, std::string>> switches_;
@@ -235,14 +236,15 @@ RowOutcome to_scenario(const FinetuneRow& row, const GpuMachines& machines, RowL
     return SkipReason{"method " + row.method +
                       " is not modeled (full, lora, qlora, dpo and dpo_lora are)"};
   if (row.gpu.empty() && row.step.step_time_s) return SkipReason{"gpu was not published"};
-  std::vector<std::string> assumptions;
+  std::vector<Note> assumptions;
   // If the row names no GPU, use an H200 as a placeholder. Such a row is scored only for memory,
   // which does not depend on the GPU.
   const GpuMachines::Choice machine =
       machines.choose(row.gpu.empty() ? "H200" : row.gpu, row.step.num_gpus);
   if (machine.topology.empty())
     return SkipReason{"gpu " + row.gpu + " is not a shipped device (`stepcast list devices`)"};
-  assumptions.push_back("topology " + machine.topology + " (not published)");
+  assumptions.push_back(
+      assumption_note("not_published", "topology " + machine.topology + " (not published)"));
   const std::string name =
       stack_name.empty() ? finetune_stack(row, library, assumptions) : stack_name;
   const Stack* const stack = library.stack(name, "");

@@ -38,7 +38,7 @@ GpuMachines::Choice GpuMachines::choose(const std::string& gpu, std::int64_t cou
 }
 
 std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
-                           std::vector<std::string>& assumptions) {
+                           std::vector<Note>& assumptions) {
   StepRow software = row.step;
   const std::size_t dash = software.framework.rfind('-');
   if (dash != std::string::npos && is_release(software.framework.substr(dash + 1))) {
@@ -56,7 +56,8 @@ std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
                                   (row.kernels == "eager" && own->traits.fused_norm));
   if (!own || has_other_kernels) {
     name = row.kernels == "megatron" ? "megatron-core" : "transformers";
-    assumptions.push_back("stack " + name + " for framework " + row.step.framework);
+    assumptions.push_back(
+        assumption_note("row_stack", "stack " + name + " for framework " + row.step.framework));
   }
   return name == "transformers" && row.kernels == "fused" ? "transformers-liger" : name;
 }

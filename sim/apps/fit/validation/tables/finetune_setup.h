@@ -8,6 +8,7 @@
 
 #include "sim/apps/fit/validation/tables/finetune_row.h"
 #include "sim/apps/fit/validation/tables/row_library.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -39,6 +40,6 @@ class GpuMachines {
 /// Returns the name of the software stack for the row's framework and kernels. If no stack matches
 /// both, falls back to Megatron-Core or Transformers, and records this in `assumptions`.
 std::string finetune_stack(const FinetuneRow& row, RowLibrary& library,
-                           std::vector<std::string>& assumptions);
+                           std::vector<Note>& assumptions);
 
 }  // namespace stepcast

@@ -8,8 +8,7 @@
 
 namespace stepcast {
 
-RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
-                     const RowLibrary& library) {
+RowOutcome parse_row(std::string json, std::vector<Note> assumptions, const RowLibrary& library) {
   try {
     Scenario scenario = parse_scenario(json, library.shipped(), "");
     return RowScenario{.json = std::move(json),

@@ -9,6 +9,7 @@
 
 #include "sim/apps/fit/validation/published_run.h"
 #include "sim/apps/fit/validation/tables/row_library.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -18,7 +19,7 @@ struct RowScenario {
   std::string json;
   Scenario scenario;  ///< the result of parsing `json`
   /// The values assumed where the row has none, such as "micro_batch_size 1 (not published)".
-  std::vector<std::string> assumptions;
+  std::vector<Note> assumptions;
 };
 
 /// Why a row of a measurement table cannot be predicted, on one line.
@@ -30,8 +31,7 @@ using RowOutcome = std::variant<RowScenario, SkipReason>;
 
 /// Parses the scenario JSON generated for a row of a measurement table. The first error of the
 /// parser becomes the reason to skip the row.
-RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
-                     const RowLibrary& library);
+RowOutcome parse_row(std::string json, std::vector<Note> assumptions, const RowLibrary& library);
 
 /// Writes a scenario's JSON member `published`, which holds the measurements. `id` is used as the
 /// source if the measurement table gives none.

@@ -55,8 +55,8 @@ constexpr std::pair<std::string_view, std::string_view> kOtherNames[] = {
 
 }  // namespace
 
-std::vector<std::string> columns_without_effect(const CsvTable& table) {
-  std::vector<std::string> lines;
+std::vector<Note> columns_without_effect(const CsvTable& table) {
+  std::vector<Note> notes;
   for (const std::string& column : table.header) {
     if (column.empty() || std::ranges::find(known_columns(), column) != known_columns().end())
       continue;
@@ -65,10 +65,11 @@ std::vector<std::string> columns_without_effect(const CsvTable& table) {
     const std::optional<std::string> meant = other != std::end(kOtherNames)
                                                  ? std::string(other->second)
                                                  : nearest_name(column, known_columns());
-    lines.push_back("column \"" + column + "\" is ignored" +
-                    (meant ? ", did you mean \"" + *meant + "\"?" : ""));
+    notes.push_back(
+        warning_note("ignored_column", "column \"" + column + "\" is ignored" +
+                                           (meant ? ", did you mean \"" + *meant + "\"?" : "")));
   }
-  return lines;
+  return notes;
 }
 
 }  // namespace stepcast

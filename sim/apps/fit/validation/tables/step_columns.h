@@ -5,12 +5,13 @@
 #include <vector>
 
 #include "sim/base/csv/csv.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
 /// Returns a warning for each column of a table of step times that has no effect on any row, with a
 /// suggestion: `column "micro_batch" is ignored, did you mean "micro_batch_size"?`. Otherwise a
 /// misnamed column would silently change the predicted plan.
-std::vector<std::string> columns_without_effect(const CsvTable& table);
+std::vector<Note> columns_without_effect(const CsvTable& table);
 
 }  // namespace stepcast

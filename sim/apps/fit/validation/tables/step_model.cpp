@@ -23,7 +23,7 @@ void set_family(const StepRow& row, Model& model) {
   }
 }
 
-Model model_of_columns(const StepRow& row, std::vector<std::string>& assumptions) {
+Model model_of_columns(const StepRow& row, std::vector<Note>& assumptions) {
   Model model;
   model.hidden_size = *row.hidden_size;
   model.num_heads = *row.num_heads;
@@ -46,8 +46,9 @@ Model model_of_columns(const StepRow& row, std::vector<std::string>& assumptions
 
 }  // namespace
 
-Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions) {
-  if (like) assumptions.push_back("what no column says as in " + like->name);
+Model model_of(const StepRow& row, const Model* like, std::vector<Note>& assumptions) {
+  if (like)
+    assumptions.push_back(assumption_note("row_model", "what no column says as in " + like->name));
   Model model = like ? *like : model_of_columns(row, assumptions);
   model.name = row.model.empty() ? "model of " + row.id : row.model;
   model.num_layers = *row.num_layers;

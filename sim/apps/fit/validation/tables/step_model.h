@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "sim/apps/fit/validation/tables/step_row.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -19,6 +20,6 @@ namespace stepcast {
 /// no missing or unsupported setting in the row. `like` is null, or a built-in MoE model with the
 /// same hidden size, from which missing sizes are copied. Each default that is used is recorded in
 /// `assumptions`.
-Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions);
+Model model_of(const StepRow& row, const Model* like, std::vector<Note>& assumptions);
 
 }  // namespace stepcast

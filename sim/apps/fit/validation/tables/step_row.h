@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/base/csv/csv.h"
+#include "sim/base/messages/note.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -66,8 +67,8 @@ struct StepRow {
 /// its description `what` to `assumptions`.
 template <typename T>
 T published_or(const std::optional<T>& cell, T rule, const std::string& what,
-               std::vector<std::string>& assumptions) {
-  if (!cell) assumptions.push_back(what + " (not published)");
+               std::vector<Note>& assumptions) {
+  if (!cell) assumptions.push_back(assumption_note("not_published", what + " (not published)"));
   return cell.value_or(rule);
 }
 

@@ -38,15 +38,18 @@ constexpr BridgeRecipe kBridgeRecipes[] = {{"nemotron-3-nano", 0},
 /// Returns `row` adjusted to the Megatron Bridge recipe of `model`, if there is one. Fills in the
 /// number of multi-token prediction layers. Also clears the framework version (`release`), which
 /// could select a stack that captures the whole step as a CUDA graph. These recipes never do that.
-StepRow with_recipe(StepRow row, const std::string& model, std::vector<std::string>& assumptions) {
+StepRow with_recipe(StepRow row, const std::string& model, std::vector<Note>& assumptions) {
   const auto* const recipe = std::ranges::find_if(
       kBridgeRecipes, [&](const BridgeRecipe& known) { return model.starts_with(known.model); });
   if (row.framework != "megatron-bridge" || recipe == std::end(kBridgeRecipes)) return row;
-  if (!row.release.empty()) assumptions.emplace_back("no CUDA graph of the whole step (recipe)");
+  if (!row.release.empty())
+    assumptions.push_back(
+        assumption_note("from_recipe", "no CUDA graph of the whole step (recipe)"));
   row.release.clear();
   if (!row.mtp_num_layers && recipe->mtp_num_layers > 0) {
     row.mtp_num_layers = recipe->mtp_num_layers;
-    assumptions.push_back("mtp_num_layers " + std::to_string(recipe->mtp_num_layers) + " (recipe)");
+    assumptions.push_back(assumption_note(
+        "from_recipe", "mtp_num_layers " + std::to_string(recipe->mtp_num_layers) + " (recipe)"));
   }
   return row;
 }
@@ -56,7 +59,7 @@ StepRow with_recipe(StepRow row, const std::string& model, std::vector<std::stri
 class PlanWriter {
  public:
   PlanWriter(const StepRow& row, const Model& model, const Stack& stack, JsonWriter& json,
-             std::vector<std::string>& assumptions)
+             std::vector<Note>& assumptions)
       : row_(row),
         model_(model),
         stack_(stack),
@@ -106,7 +109,9 @@ class PlanWriter {
   }
 
  private:
-  void assume(const std::string& what) { assumptions_.push_back(what + " (not published)"); }
+  void assume(const std::string& what) {
+    assumptions_.push_back(assumption_note("not_published", what + " (not published)"));
+  }
 
   void write_degrees() {
     dp_ = published_or(row_.dp, std::max<std::int64_t>(row_.num_gpus / tp_ / cp_ / pp_, 1),
@@ -150,8 +155,9 @@ class PlanWriter {
       // With pipeline parallelism, model ZeRO-2 and ZeRO-3 as ZeRO-1. Megatron-LM accumulates
       // unsharded gradients over the microbatches, and torchtitan's FSDP does not reshard weights
       // between the pipeline's forward and backward passes.
-      assumptions_.push_back("weights and gradients exchanged once a step (" + row_.sharding +
-                             " under a pipeline)");
+      assumptions_.push_back(assumption_note(
+          "pipeline_sharding",
+          "weights and gradients exchanged once a step (" + row_.sharding + " under a pipeline)"));
       zero_stage_ = 1;
     }
     if (zero_stage_ == 0) return;
@@ -200,7 +206,8 @@ class PlanWriter {
     // `interleaves_groups` serves as the test for that version.
     if (!short_ends && !stack_.traits.interleaves_groups) return own;
     if (short_ends)
-      assumptions_.emplace_back("first and last stage hold one layer less");
+      assumptions_.push_back(
+          assumption_note("uneven_stages", "first and last stage hold one layer less"));
     else
       assume("layers as evenly as possible");
     const StageBalance balance = short_ends ? StageBalance::kEndsMinusOne : StageBalance::kBalanced;
@@ -209,7 +216,8 @@ class PlanWriter {
   }
 
   void write_schedule(StageBalance balance) {
-    if (row_.schedule == "unknown") assumptions_.emplace_back("1F1B (schedule not published)");
+    if (row_.schedule == "unknown")
+      assumptions_.push_back(assumption_note("not_published", "1F1B (schedule not published)"));
     std::int64_t chunks = row_.vp.value_or(1);
     if (is_interleaved(row_.schedule) && !row_.vp) {
       chunks = assumed_virtual_stages(balance);
@@ -252,7 +260,7 @@ class PlanWriter {
   const Model& model_;
   const Stack& stack_;
   JsonWriter& json_;
-  std::vector<std::string>& assumptions_;
+  std::vector<Note>& assumptions_;
   const Precision& precision_;
   const std::int64_t tp_, pp_, cp_;
   std::int64_t dp_ = 1, zero_stage_ = 0, micro_batch_size_ = 1;
@@ -274,7 +282,7 @@ Published published_of(const StepRow& row) {
 
 RowOutcome to_scenario(const StepRow& cells, RowLibrary& library, const std::string& stack_name) {
   const std::string model_name = cells.num_layers ? cells.model : library.model_name(cells.model);
-  std::vector<std::string> assumptions;
+  std::vector<Note> assumptions;
   const StepRow row = with_recipe(cells, model_name, assumptions);
   const Model* const named = row.num_layers ? nullptr : library.model(model_name);
   const Model* const like = row.num_layers ? library.mixture_like(row) : nullptr;
@@ -283,8 +291,10 @@ RowOutcome to_scenario(const StepRow& cells, RowLibrary& library, const std::str
   const Cluster* const cluster = library.cluster(row.cluster);
   if (!cluster) return unknown_cluster(row.cluster);
   for (const NotedCell& cell : row.from_notes)
-    assumptions.push_back(cell.column + " " + cell.value + " (notes)");
-  if (model_name != row.model) assumptions.push_back("model " + model_name);
+    assumptions.push_back(
+        assumption_note("from_notes", cell.column + " " + cell.value + " (notes)"));
+  if (model_name != row.model)
+    assumptions.push_back(assumption_note("row_model", "model " + model_name));
   const auto software =
       stack_of(row, stack_name, cluster->topology.device.generation, library, assumptions);
   if (const auto* reason = std::get_if<SkipReason>(&software)) return *reason;

@@ -64,7 +64,7 @@ bool is_tuned_recipe(const Traits& traits) {
 
 std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
                                             const std::string& generation, RowLibrary& library,
-                                            std::vector<std::string>& assumptions) {
+                                            std::vector<Note>& assumptions) {
   const std::string name = stack_name.empty() ? library.stack_name(row) : stack_name;
   const BaseStack base = find_base(row, name, generation, library);
   if (!base.stack) return SkipReason{"no stack profile for framework \"" + name + "\""};
@@ -73,7 +73,8 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
                       "\" was fitted to runs with unsharded weights, so its cost of sharding them "
                       "(zero3) is unknown"};
   if (base.name != name)
-    assumptions.push_back("stack " + base.name + " (its year, or the precision, asks for another)");
+    assumptions.push_back(assumption_note(
+        "row_stack", "stack " + base.name + " (its year, or the precision, asks for another)"));
 
   RowStack result{.json = "", .stack = *base.stack};
   std::vector<std::pair<std::string_view, std::string>> choices;
@@ -95,7 +96,8 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   if (row.capacity_factor && is_tuned_recipe(result.stack.traits) &&
       !result.stack.profile.captured) {
     add_choice("launch", "captured_layers");
-    assumptions.emplace_back("layers as CUDA graphs (not published)");
+    assumptions.push_back(
+        assumption_note("not_published", "layers as CUDA graphs (not published)"));
   }
 
   JsonWriter json(JsonWriter::Layout::kOneLine);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sim/apps/fit/validation/tables/row_scenario.h"
+#include "sim/base/messages/note.h"
 
 namespace stepcast {
 
@@ -26,6 +27,6 @@ bool is_tuned_recipe(const Traits& traits);
 /// row has no missing or unsupported settings.
 std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
                                             const std::string& generation, RowLibrary& library,
-                                            std::vector<std::string>& assumptions);
+                                            std::vector<Note>& assumptions);
 
 }  // namespace stepcast

@@ -59,9 +59,10 @@ class ReplicaScenario {
   }
 
   RowOutcome outcome() const {
-    std::vector<std::string> assumptions;
+    std::vector<Note> assumptions;
     const auto from_benchmark = [&](const std::string& field, std::int64_t value) {
-      assumptions.push_back(field + " " + std::to_string(value) + " (the benchmark's)");
+      assumptions.push_back(assumption_note(
+          "from_benchmark", field + " " + std::to_string(value) + " (the benchmark's)"));
     };
     if (!row_.micro_batch_size && !row_.global_batch_size)
       from_benchmark("micro_batch_size", benchmark_.images);
