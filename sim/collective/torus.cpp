@@ -13,9 +13,9 @@ namespace stepcast {
 namespace {
 
 /// Rank = ((c0 * a1) + c1) * a2 + c2 ...: the last dimension runs fastest.
-class Grid {
+class MemberGrid {
  public:
-  explicit Grid(const std::vector<std::uint32_t>& dims) : dims_(dims) {}
+  explicit MemberGrid(const std::vector<std::uint32_t>& dims) : dims_(dims) {}
   std::uint32_t coordinate(std::uint32_t rank, std::size_t dim) const {
     return rank / stride(dim) % dims_[dim];
   }
@@ -44,7 +44,7 @@ struct Part {
 /// the reduction ended, then in those before.
 CollectiveSchedule gather(const std::vector<std::uint32_t>& dims, std::uint32_t ranks,
                           const Part& part) {
-  const Grid grid(dims);
+  const MemberGrid grid(dims);
   CollectiveSchedule schedule{.kind = CollectiveKind::kAllGather,
                               .ranks = ranks,
                               .chunks = 2 * static_cast<std::uint32_t>(dims.size()) * ranks,

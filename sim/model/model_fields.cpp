@@ -436,7 +436,7 @@ constexpr FieldRow<Model> kModelFields[] = {
 std::string in_words(std::int64_t number) { return std::to_string(number); }
 
 /// Returns the divisors of `number` as text, such as "1, 2, 3, 4, 6, 12".
-std::string divisors_text(std::int64_t number) {
+std::string all_divisors_text(std::int64_t number) {
   std::string text;
   for (std::int64_t divisor = 1; divisor <= number; ++divisor)
     if (number % divisor == 0) text += (text.empty() ? "" : ", ") + std::to_string(divisor);
@@ -517,7 +517,7 @@ void check_layer_fields(Fields& fields, const Model& model) {
                                      "; change one of them, or give head_dim");
   if (model.num_heads % model.num_kv_heads != 0)
     fields.reject("num_kv_heads", "= " + std::to_string(model.num_kv_heads) + " must divide " +
-                                      heads + " (" + divisors_text(model.num_heads) + ")");
+                                      heads + " (" + all_divisors_text(model.num_heads) + ")");
   if (model.position_embedding == PositionEmbedding::kRotary && model.head_dim % 2 != 0)
     fields.reject("head_dim", "= " + std::to_string(model.head_dim) +
                                   " must be even: rotary position embedding rotates pairs of "

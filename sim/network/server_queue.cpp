@@ -14,7 +14,7 @@ constexpr int kFirstSteps = 8, kSteps = 24;
 
 /// A worker's push to or pull from the parameter servers. It is modeled as one network flow between
 /// all of the worker's GPUs and all servers.
-struct Way {
+struct QueueWay {
   std::vector<std::uint32_t> path;
   double bytes = 0;
   double latency = 0;
@@ -58,7 +58,7 @@ class Workers {
 
  private:
   struct Worker {
-    Way there, back;
+    QueueWay there, back;
     int steps = 0;               ///< number of completed steps
     double first = 0, last = 0;  ///< start and end time of the measured steps
     /// The number of updates by all workers when this worker last exchanged weights with the
@@ -67,7 +67,7 @@ class Workers {
     std::int64_t missed = 0;  ///< total of other workers' updates during the measured steps
   };
 
-  Way way(const std::vector<std::uint32_t>& gpus, bool back) const {
+  QueueWay way(const std::vector<std::uint32_t>& gpus, bool back) const {
     PartLoads loads(fabric_);
     const auto servers = static_cast<std::uint32_t>(queue_.shares.apart.size());
     const auto first = static_cast<std::uint32_t>(fabric_.num_gpus()) - servers;
@@ -79,7 +79,7 @@ class Workers {
             latency, back ? loads.add(first + s, gpu, part) : loads.add(gpu, first + s, part));
       }
     const PartLoads::Unit unit = loads.in_units();
-    Way result;
+    QueueWay result;
     result.bytes = static_cast<double>(queue_.size.value()) * unit.unit;
     append_path(unit.links, result.path);
     result.latency = (profile_.p2p_latency_inter + profile_.nic_latency + latency).value();
@@ -98,7 +98,7 @@ class Workers {
 
   void begin_step(std::size_t w) {
     solver_->at(solver_->now() + queue_.step.value() + workers_[w].there.latency, [this, w] {
-      const Way& there = workers_[w].there;
+      const QueueWay& there = workers_[w].there;
       solver_->start(there.path, there.bytes, 0, [this, w] { take(w); });
     });
   }
@@ -112,7 +112,7 @@ class Workers {
     worker.seen = updates_;
     if (worker.steps >= kFirstSteps && worker.steps < kFirstSteps + kSteps) worker.missed += missed;
     solver_->at(solver_->now() + worker.back.latency, [this, w] {
-      const Way& back = workers_[w].back;
+      const QueueWay& back = workers_[w].back;
       solver_->start(back.path, back.bytes, 0, [this, w] { end_step(w); });
     });
   }

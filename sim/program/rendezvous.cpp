@@ -20,10 +20,10 @@ namespace {
 /// Where ranks meet: a way of messages between two, or a group with several members inside.
 using Place = std::uint32_t;
 
-struct Meeting {
+struct MeetingPoint {
   Place place = kNone;       ///< kNone: meets nobody
   std::uint32_t number = 0;  ///< at the place
-  auto operator<=>(const Meeting&) const = default;
+  auto operator<=>(const MeetingPoint&) const = default;
 };
 
 /// A stream of a member, as a station on the way from one who waits to what it waits for.
@@ -96,7 +96,7 @@ class Rendezvous {
     std::uint32_t op = 0;
     std::uint32_t position = 0;  ///< on its stream
     Clock after;                 ///< positions of own streams that must have ended
-    Meeting meeting;
+    MeetingPoint meeting;
     bool arrived = false;
   };
   struct Member {
@@ -240,7 +240,7 @@ class Rendezvous {
   }
 
   /// Takes a copy of the meeting: it stands in a queue that loses its head here.
-  void arrive(const Station& station, Meeting meeting) {
+  void arrive(const Station& station, MeetingPoint meeting) {
     std::vector<Arrival>& arrivals = arrivals_[meeting.place];
     arrivals.push_back({.number = meeting.number, .station = station});
     const auto count = std::ranges::count(arrivals, meeting.number, &Arrival::number);

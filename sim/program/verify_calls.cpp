@@ -15,7 +15,7 @@ namespace stepcast {
 namespace {
 
 /// One allocation, free, read or write of a buffer by an op.
-struct Touch {
+struct BufferTouch {
   enum class Kind : std::uint8_t { kAlloc, kFree, kRead, kWrite };
   Kind kind{};
   Layout::Columns columns = {};  ///< the accessed columns; Columns{} is the whole buffer
@@ -23,15 +23,15 @@ struct Touch {
   BufferId buffer = kNone;
 };
 
-/// Calls act(Touch) for each buffer access of `op`, with all reads before the writes. `position` is
-/// the op's index in its block.
+/// Calls act(BufferTouch) for each buffer access of `op`, with all reads before the writes.
+/// `position` is the op's index in its block.
 template <typename Act>
 void for_each_touch(const Op& op, std::uint32_t position, Act act) {
-  using enum Touch::Kind;
-  const auto touch = [&](Touch::Kind kind, BufferId buffer, const Layout::Columns& columns) {
-    act(Touch{.kind = kind, .columns = columns, .op = position, .buffer = buffer});
+  using enum BufferTouch::Kind;
+  const auto touch = [&](BufferTouch::Kind kind, BufferId buffer, const Layout::Columns& columns) {
+    act(BufferTouch{.kind = kind, .columns = columns, .op = position, .buffer = buffer});
   };
-  const auto part = [&](Touch::Kind kind, const View& view) {
+  const auto part = [&](BufferTouch::Kind kind, const View& view) {
     if (view.buffer != kNone) touch(kind, view.buffer, view.layout.covered());
   };
   struct Visitor {
@@ -120,7 +120,7 @@ bool are_same(const Layout::Columns& a, const Layout::Columns& b) {
 }
 
 struct LifeStep {
-  Touch::Kind kind{};
+  BufferTouch::Kind kind{};
   Layout::Columns columns;
   bool operator==(const LifeStep& other) const {
     return kind == other.kind && are_same(columns, other.columns);
@@ -131,11 +131,13 @@ struct LifeStep {
 using LifeSteps = std::vector<LifeStep>;
 
 void add_step(LifeSteps& steps, const LifeStep& step) {
-  const bool uses = step.kind == Touch::Kind::kRead || step.kind == Touch::Kind::kWrite;
+  const bool uses = step.kind == BufferTouch::Kind::kRead || step.kind == BufferTouch::Kind::kWrite;
   for (std::size_t i = steps.size(); uses && i-- > 0;) {
-    if (steps[i].kind == Touch::Kind::kAlloc || steps[i].kind == Touch::Kind::kFree) break;
+    if (steps[i].kind == BufferTouch::Kind::kAlloc || steps[i].kind == BufferTouch::Kind::kFree)
+      break;
     const bool includes = are_same(steps[i].columns, step.columns) || steps[i].columns.whole();
-    if (includes && (steps[i].kind == Touch::Kind::kWrite || step.kind == Touch::Kind::kRead))
+    if (includes &&
+        (steps[i].kind == BufferTouch::Kind::kWrite || step.kind == BufferTouch::Kind::kRead))
       return;
   }
   steps.push_back(step);
@@ -196,11 +198,12 @@ class Lives {
 
   State follow(const LifeSteps& steps, Life life) {
     for (const LifeStep& step : steps) {
-      if (life.alive == (step.kind == Touch::Kind::kAlloc)) return kBroken;
-      if (step.kind == Touch::Kind::kRead && !life.written.covers(step.columns)) return kBroken;
-      if (step.kind == Touch::Kind::kWrite) life.written.add(step.columns);
-      if (step.kind == Touch::Kind::kAlloc) life.alive = true;
-      if (step.kind == Touch::Kind::kFree) life = {};
+      if (life.alive == (step.kind == BufferTouch::Kind::kAlloc)) return kBroken;
+      if (step.kind == BufferTouch::Kind::kRead && !life.written.covers(step.columns))
+        return kBroken;
+      if (step.kind == BufferTouch::Kind::kWrite) life.written.add(step.columns);
+      if (step.kind == BufferTouch::Kind::kAlloc) life.alive = true;
+      if (step.kind == BufferTouch::Kind::kFree) life = {};
     }
     return number_of(life);
   }
@@ -315,8 +318,8 @@ class CallsCheck {
     for (BlockId block = 0; block < program_.blocks.size(); ++block) {
       if (order_.blocks[block].ops.empty()) continue;
       for (const Op& op : program_.blocks[block].ops)
-        for_each_touch(op, 0, [&](const Touch& touch) {
-          if (touch.kind == Touch::Kind::kRead || touch.kind == Touch::Kind::kWrite)
+        for_each_touch(op, 0, [&](const BufferTouch& touch) {
+          if (touch.kind == BufferTouch::Kind::kRead || touch.kind == BufferTouch::Kind::kWrite)
             streams_[touch.buffer] |= 1u << static_cast<unsigned>(op.stream);
         });
     }
@@ -327,7 +330,7 @@ class CallsCheck {
     touches_.clear();
     std::vector<BufferId> touched;
     for (std::uint32_t op = 0; op < ops.size(); ++op)
-      for_each_touch(ops[op], op, [&](const Touch& touch) {
+      for_each_touch(ops[op], op, [&](const BufferTouch& touch) {
         if (next_touch_[touch.buffer]++ == 0) touched.push_back(touch.buffer);
         touches_.push_back(touch);
       });
@@ -335,7 +338,7 @@ class CallsCheck {
     std::uint32_t begin = 0;
     for (const BufferId buffer : touched) begin += std::exchange(next_touch_[buffer], begin);
     by_buffer_.resize(touches_.size());
-    for (const Touch& touch : touches_) by_buffer_[next_touch_[touch.buffer]++] = touch;
+    for (const BufferTouch& touch : touches_) by_buffer_[next_touch_[touch.buffer]++] = touch;
     begin = 0;
     for (const BufferId buffer : touched) {
       const std::uint32_t end = std::exchange(next_touch_[buffer], 0);
@@ -346,15 +349,15 @@ class CallsCheck {
   }
 
   /// Summarizes `touches`, all accesses of block `id` to one buffer. Returns false on a data race.
-  bool look_at(BlockId id, std::span<const Touch> touches) {
+  bool look_at(BlockId id, std::span<const BufferTouch> touches) {
     const BufferId buffer = touches.front().buffer;
     steps_.clear();
-    for (const Touch& touch : touches)
+    for (const BufferTouch& touch : touches)
       add_step(steps_, {.kind = touch.kind, .columns = touch.columns});
     BufferUse use{.block = id, .life = lives_.add(steps_)};
     if (std::popcount(streams_[buffer]) > 1) {
       Order order;
-      for (const Touch& touch : touches)
+      for (const BufferTouch& touch : touches)
         if (!add_touch(order_.blocks[id], touch, program_.blocks[id].ops[touch.op].stream, order))
           return false;
       use.order = static_cast<std::uint32_t>(orders_.size());
@@ -365,10 +368,10 @@ class CallsCheck {
   }
 
   /// Records an access in `order`. Returns false if it may race with an earlier op of the block.
-  static bool add_touch(const BlockOrder<kStreams>& block, const Touch& touch, Stream stream,
+  static bool add_touch(const BlockOrder<kStreams>& block, const BufferTouch& touch, Stream stream,
                         Order& order) {
-    if (touch.kind == Touch::Kind::kFree) return true;
-    if (touch.kind == Touch::Kind::kAlloc) {
+    if (touch.kind == BufferTouch::Kind::kFree) return true;
+    if (touch.kind == BufferTouch::Kind::kAlloc) {
       order.start_anew();
       return true;
     }
@@ -377,7 +380,7 @@ class CallsCheck {
       return number == 0 || earlier == stream || past.has(earlier, number);
     };
     if (order.is_written && !is_behind(order.writer, order.written_at)) return false;
-    const bool writes = touch.kind == Touch::Kind::kWrite;
+    const bool writes = touch.kind == BufferTouch::Kind::kWrite;
     if (writes && !all_of(order.readers,
                           [&](Stream reader) { return is_behind(reader, order.read[reader]); }))
       return false;
@@ -505,7 +508,7 @@ class CallsCheck {
   // then holds its next slot in `by_buffer_`. look_at() resets the entries to zero when it
   // succeeds.
   std::vector<std::uint32_t> next_touch_;
-  std::vector<Touch> touches_, by_buffer_;
+  std::vector<BufferTouch> touches_, by_buffer_;
   LifeSteps steps_;
 };
 

@@ -19,7 +19,7 @@ namespace {
 
 using Unit = ComparedSection::Unit;
 
-enum Section : std::uint8_t { kMemory, kArithmetic, kTraffic, kKernels, kSent, kCollectives };
+enum Section : std::uint8_t { kMemory, kArithmetic, kTraffic, kKernelCounts, kSent, kCollectives };
 struct SectionRow {
   const char *key, *title;
   Unit unit;
@@ -58,7 +58,7 @@ void add_op(const Op& op, const Program& program, double times, StepWork& work) 
   if (row.family != KernelFamily::kMemoryBound)
     work.amounts[kArithmetic][name] += times * flops_of(compute->kernel).value();
   work.amounts[kTraffic][name] += times * static_cast<double>(bytes_of(compute->kernel).value());
-  work.amounts[kKernels][name] += times;
+  work.amounts[kKernelCounts][name] += times;
 }
 
 StepWork work_of(const Scenario& scenario) {

@@ -18,7 +18,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kMostRanks = 1 << 20;
+constexpr std::int64_t kMaxTracedRanks = 1 << 20;
 constexpr double kMostMicros = 1e15;
 
 TraceTrack track_named(const std::string& name) {
@@ -114,8 +114,8 @@ class Reader {
     const std::string of = text(event, "name");
     const auto arguments = event.member("args");
     if ((of != "process_name" && of != "thread_name") || !arguments) return;
-    TracedRank& rank = ranks_[integer(event, "pid", kMostRanks)];
-    rank.rank = integer(event, "pid", kMostRanks);
+    TracedRank& rank = ranks_[integer(event, "pid", kMaxTracedRanks)];
+    rank.rank = integer(event, "pid", kMaxTracedRanks);
     if (of == "process_name")
       rank.name = text(*arguments, "name");
     else
@@ -127,7 +127,7 @@ class Reader {
   }
 
   void slice(const JsonValue& event) {
-    const std::int64_t rank = integer(event, "pid", kMostRanks);
+    const std::int64_t rank = integer(event, "pid", kMaxTracedRanks);
     const auto arguments = event.member("args");
     if (!arguments) refuse("a slice has no \"args\"");
     TraceSlice slice;

@@ -19,19 +19,31 @@ const fs::path kRoot = STEPCAST_SOURCE_DIR;
 /// By folder: the folders that a module may include, itself among them.
 using Modules = std::map<std::string, std::set<std::string>>;
 
+/// Returns the CMakeLists.txt of `folder`, with the files of its subdirectories in their places.
+std::string declarations_in(const fs::path& folder) {
+  const std::regex subdirectory(R"(add_subdirectory\((\w+)\))");
+  std::ifstream in(folder / "CMakeLists.txt");
+  std::string text;
+  std::smatch match;
+  for (std::string line; std::getline(in, line);)
+    text += std::regex_match(line, match, subdirectory) ? declarations_in(folder / match.str(1))
+                                                        : line + "\n";
+  return text;
+}
+
 /// Reads the stepcast_module() lines. A module can link only those declared before it, so the
 /// dependencies have no cycle.
 Modules declared_modules() {
   const std::regex declaration(R"(^ *stepcast_module\(([a-z_/]+)([a-z_ ]*))");
   Modules modules;
   std::map<std::string, std::set<std::string>> by_name;
-  for (const char* const file : {"CMakeLists.txt", "kernels/CMakeLists.txt"}) {
-    std::ifstream in(kRoot / file);
+  for (const char* const top : {"sim", "kernels"}) {
+    std::istringstream in(declarations_in(kRoot / top));
     for (std::string line; std::getline(in, line);) {
       std::smatch match;
       if (!std::regex_search(line, match, declaration)) continue;
       const std::string folder = match[1];
-      if (folder.starts_with("tools/") || folder == "front") continue;
+      if (folder == "front") continue;
       std::set<std::string>& allowed = modules[folder] = {folder};
       std::istringstream names(match[2]);
       for (std::string name; names >> name;)
@@ -82,6 +94,16 @@ TEST(House, EveryModuleIncludesOnlyWhatItLinks) {
           << file << " includes " << header << ", which " << module << " does not link";
     }
   }
+}
+
+TEST(House, TheSimulatorIncludesNoApplication) {
+  const auto is_above = [](const std::string& path) {
+    return path.starts_with("sim/apps/") || path.starts_with("sim/question/") ||
+           path.starts_with("kernels/") || path.starts_with("tools/");
+  };
+  for (const auto& [file, included] : includes_by_file())
+    for (const std::string& header : included)
+      EXPECT_TRUE(is_above(file) || !is_above(header.substr(1))) << file << " includes " << header;
 }
 
 // A folder such as sim/apps/interop has several modules, which could be on different layers.

@@ -252,7 +252,8 @@ class Manual(unittest.TestCase):
         self.assertEqual(rows(ROOT / "README.md"), rows(MANUAL / "accuracy.md"))
 
     def test_architecture_names_every_module(self):
-        declarations = (ROOT / "CMakeLists.txt").read_text() + (ROOT / "kernels/CMakeLists.txt").read_text()
+        declarations = "".join(file.read_text() for pattern in ("", "kernels/", "sim/**/")
+                               for file in ROOT.glob(pattern + "CMakeLists.txt"))
         modules = re.findall(r"^ *stepcast_module\((\w+/[\w/]+)", declarations, re.M)
         page = (MANUAL / "architecture.md").read_text()
         self.assertTrue(modules)

@@ -52,7 +52,8 @@ endforeach()
 if(TARGET stepcast_live)
   install(FILES ${PROJECT_BINARY_DIR}/components.tsv DESTINATION lib/stepcast)
 endif()
-install(DIRECTORY models topologies scenarios DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast
+get_property(data_folders GLOBAL PROPERTY stepcast_data_folders)
+install(DIRECTORY ${data_folders} DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast
         FILES_MATCHING PATTERN "*.json" PATTERN "*.md")
 install(DIRECTORY tools/manual DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast/tools)
 # The recorder runs in the user's Python, so it is data of the program.

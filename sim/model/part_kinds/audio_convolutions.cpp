@@ -22,7 +22,7 @@ enum class Residual : std::uint8_t {
   kAllInputs,
 };
 
-struct Block {
+struct AudioBlock {
   std::int64_t channels = 0, window = 1, stride = 1;
   std::int64_t repeat = 1, count = 1;
   Residual residual = Residual::kNone;
@@ -30,17 +30,17 @@ struct Block {
   bool dropout = false;
 };
 
-Block read_block(const JsonValue& value, Problems& problems) {
+AudioBlock read_block(const JsonValue& value, Problems& problems) {
   constexpr std::array<std::string_view, 3> kResiduals = {"none", "input", "all_inputs"};
   Fields fields(value, problems);
-  Block block{.channels = fields.integer("channels", kBlockChannels),
-              .window = fields.integer("window", kFrames),
-              .stride = fields.integer("stride", kFrames, 1),
-              .repeat = fields.integer("repeat", kFrames, 1),
-              .count = fields.integer("count", kFrames, 1),
-              .residual = static_cast<Residual>(fields.choice("residual", kResiduals, 0)),
-              .separable = fields.boolean("separable", false),
-              .dropout = fields.boolean("dropout", false)};
+  AudioBlock block{.channels = fields.integer("channels", kBlockChannels),
+                   .window = fields.integer("window", kFrames),
+                   .stride = fields.integer("stride", kFrames, 1),
+                   .repeat = fields.integer("repeat", kFrames, 1),
+                   .count = fields.integer("count", kFrames, 1),
+                   .residual = static_cast<Residual>(fields.choice("residual", kResiduals, 0)),
+                   .separable = fields.boolean("separable", false),
+                   .dropout = fields.boolean("dropout", false)};
   if (block.window % 2 == 0)
     fields.reject("window", "= " + std::to_string(block.window) +
                                 " must be odd, so that it is centered on a frame");
@@ -58,7 +58,7 @@ class AudioBlocks {
  public:
   AudioBlocks(GraphBuilder& graph, bool masked) : graph_(graph), masked_(masked) {}
 
-  Flow add(const Block& block, const Flow& input) {
+  Flow add(const AudioBlock& block, const Flow& input) {
     if (block.residual != Residual::kAllInputs) before_.clear();
     if (block.residual != Residual::kNone) before_.push_back(input);
     Flow flow = input;
@@ -75,7 +75,7 @@ class AudioBlocks {
   }
 
  private:
-  Flow convolved(const Flow& input, const Block& block) {
+  Flow convolved(const Flow& input, const AudioBlock& block) {
     const Convolution window{.name = "conv",
                              .channels = block.separable ? input.features : block.channels,
                              .width = block.window,
@@ -89,7 +89,7 @@ class AudioBlocks {
     return add_batch_norm(graph_, layer.name + ".norm",
                           add_convolution(graph_, masked(input), layer));
   }
-  Flow activated(const Flow& input, const Block& block) {
+  Flow activated(const Flow& input, const AudioBlock& block) {
     const Flow flow = add_function(graph_, "relu", input, KernelArguments::Function::kRelu);
     return block.dropout ? add_dropout(graph_, "dropout", flow) : flow;
   }
@@ -147,14 +147,14 @@ Flow begin_with_audio(GraphBuilder& graph, const std::vector<Flow>& inputs,
 PartBuild read_audio_convolutions(Fields& fields, Problems& problems) {
   const std::optional<Flow> audio = read_audio_shape(fields);
   const bool masked = fields.boolean("masked", false);
-  std::vector<Block> blocks;
+  std::vector<AudioBlock> blocks;
   if (const auto list = fields.required_child("blocks", "a list of blocks [{\"channels\", ...}]"))
     for (const JsonValue& block : list->elements()) blocks.push_back(read_block(block, problems));
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     Flow flow = begin_with_audio(graph, inputs, audio);
     share_out(graph, 1);
     AudioBlocks add(graph, masked);
-    for (const Block& block : blocks)
+    for (const AudioBlock& block : blocks)
       for (std::int64_t i = 0; i < block.count; ++i) flow = add.add(block, flow);
     return std::vector{flow};
   };

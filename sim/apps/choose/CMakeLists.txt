@@ -1,0 +1,12 @@
+stepcast_module(sim/apps/choose/stragglers front)
+stepcast_module(sim/apps/choose/advice front)
+# Each file of this folder is a rule (sim/apps/choose/advice/rule.h).
+file(GLOB advice_rules CONFIGURE_DEPENDS advice/rules/*.cpp)
+list(TRANSFORM advice_rules REPLACE ".*/(.*)\\.cpp$" "STEPCAST_RULE(\\1)")
+list(JOIN advice_rules "\n" advice_rules)
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/embedded/advice_rules.inc CONTENT "@advice_rules@\n" @ONLY)
+stepcast_module(sim/apps/choose/search advice)
+stepcast_module(sim/apps/choose/offers search)
+stepcast_module(sim/apps/choose/design offers)
+stepcast_optional_package(SQLite "search --store needs it, and it was not found" "install libsqlite3-dev")
+stepcast_module(sim/apps/choose/study offers stragglers LIBRARIES ${SQLite_target})

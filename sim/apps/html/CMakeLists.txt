@@ -1,0 +1,8 @@
+stepcast_module(sim/apps/html/drawing topology)
+stepcast_embed(svg_css sim/apps/html/drawing/assets/svg.css)
+stepcast_embed(link_loads_css sim/apps/html/drawing/assets/link_loads.css)
+stepcast_module(sim/apps/html/pages drawing rl verdict)
+stepcast_embed(page_css sim/apps/html/pages/assets/page.css)
+stepcast_embed(offers_page_css sim/apps/html/pages/assets/offers_page.css)
+stepcast_embed(tradeoff_chart_css sim/apps/html/pages/assets/tradeoff_chart.css)
+stepcast_embed(table_filter_js sim/apps/html/pages/assets/table_filter.js)

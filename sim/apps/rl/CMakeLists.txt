@@ -1,0 +1,6 @@
+stepcast_module(sim/apps/rl/generation model cost)
+stepcast_module(sim/apps/rl/rl generation offers)
+stepcast_embed(rl_costs sim/apps/rl/rl/data/costs.json)
+stepcast_module(sim/apps/rl/rl_tables rl calibration)
+stepcast_module(sim/apps/rl/verl rl exporters)
+stepcast_embed(verl_keys sim/apps/rl/verl/data/settings.json)

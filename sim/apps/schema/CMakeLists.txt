@@ -1,0 +1,1 @@
+stepcast_module(sim/apps/schema rl)
