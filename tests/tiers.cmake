@@ -1,4 +1,5 @@
-# Divides the tests into the first tier, which tools/test runs, and the rest, which tools/test --rest runs. CI runs both.
+# Divides the tests into the first tier, which tools/test runs, and the rest, which tools/test --rest runs. CI runs the
+# first tier, and what a change affects of the rest.
 # A test belongs to the first tier unless this file names it. Name those that take more than a few seconds (tools/test-times).
 
 # rest_of_<folder> lists GoogleTest patterns for a folder of tests/. With "*", the first tier does not even compile the folder.
@@ -28,7 +29,7 @@ set(rest_of_ranks */EveryAlgorithm.*)
 set(rest_of_training SavedModel.GoesOn*)
 
 # These regular expressions match the scripts tests/tools/<name>_test.py of the rest.
-set(rest_of_scripts absent_libraries added_gpu answers build_scripts buying capture capture_.* cluster_names data_sets default_plan
+set(rest_of_scripts absent_libraries added_gpu affected answers build_scripts buying capture capture_.* cluster_names data_sets default_plan
                     devices every_output fine_tuning_.* flags gpu_.* isolation live_compare manual measured_runs newcomer one_answer
                     pages_in_browser parts_report physics probe purchases pytorch_step readme_picture refitting resized_networks
                     same_question serve serve_page toolchain transformers_.* typed_values users_terms vision)

@@ -76,10 +76,10 @@ def worse_versions(job: dict[str, Any], draws: random.Random) -> Iterator[dict[s
 class Physics(unittest.TestCase):
     def test_fewer_cables_a_slower_part_or_another_fault_never_shorten_a_step(self) -> None:
         draws = random.Random(int(os.environ.get("STEPCAST_SEED", 75)))
-        for _ in sampled(range(int(os.environ.get("STEPCAST_TRIALS", 90)))):
-            job = random_job(draws)
+        jobs = (random_job(draws) for _ in range(int(os.environ.get("STEPCAST_TRIALS", 90))))
+        for job, versions in sampled((job, list(worse_versions(job, draws))) for job in jobs):
             before = predicted(job)
-            for worse in worse_versions(job, draws):
+            for worse in versions:
                 after = predicted(worse)
                 for key in "step_time_s", "expected_step_time_s":
                     with self.subTest(key=key, plan=job["plan"], before=job["topology"]["fabric"],
