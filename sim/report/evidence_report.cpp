@@ -191,7 +191,7 @@ std::string least_certain_text(const Report& report) {
   return printed("%s, %s%.0f %%; time %s, and ", words_of(widest.unknown).subject,
                  or_for_buyer("+-", "±").c_str(), 100 * kSigmasOf90Percent * widest.sigma,
                  next_run_text(widest.unknown, evidence)) +
-         or_for_buyer(or_for_form("add --measured", "upload the log under --measured"),
+         or_for_buyer(or_for_form("add --measured", "upload the log under “Measured runs”"),
                       "add it as a measured run");
 }
 

@@ -20,7 +20,8 @@ bool names_file(std::string_view text, const std::string& name) {
                                 std::string_view("_-.").find(text[at]) != std::string_view::npos);
   };
   for (std::size_t at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1))
-    if (!continues(at - 1) && !continues(at + name.size())) return true;
+    if (!continues(at - 1) && !continues(text.find_first_not_of('.', at + name.size())))
+      return true;
   return false;
 }
 
@@ -57,7 +58,9 @@ std::string expanded_words(const std::string& script, const RunInput& input) {
 
 void protect_files_of_run(const RunInput& input, const std::string& log,
                           const std::string& output) {
-  if (!is_existing_file(output) || holds_scenario(output)) return;
+  if (std::error_code failed; !is_existing_file(output) ||
+                              std::filesystem::is_empty(output, failed) || holds_scenario(output))
+    return;
   std::string text = first_text_of(input.file);
   text += expanded_words(text, input) + "\n" + first_text_of(log);
   for (const std::string& file : input.further_files) text += "\n" + first_text_of(file);

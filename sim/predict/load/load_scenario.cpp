@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/feasibility.h"
@@ -61,7 +62,7 @@ std::optional<Problem> nearest_plan_advice(const Scenario& asked) {
       written += ", stage_balance balanced";
     if (plan.world_size() != scenario.num_gpus)
       written += "; with num_gpus = " + std::to_string(plan.world_size());
-    return written;
+    return shown_fields(written);
   };
   // For very deep models, suggest a plan without checking that it fits in memory. That check builds
   // the programs of dozens of plans, which would take minutes if a typo made num_layers huge.

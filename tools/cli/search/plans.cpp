@@ -6,6 +6,7 @@
 #include "sim/apps/choose/search/search_text.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/html/pages/search_page.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
 #include "sim/frameworks/framework_rules.h"
@@ -91,7 +92,8 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
   if (!result.complete)
     text += " among those tried within --time-limit; raise it";
   else if (const auto fit = smallest_fit(scenario, options))
-    text += "; one fits on " + std::to_string(fit->num_gpus) + ": " + to_text(fit->plan);
+    text +=
+        "; one fits on " + std::to_string(fit->num_gpus) + ": " + shown_fields(to_text(fit->plan));
   else if (options.time_limit)
     text += "; without --time-limit, search also looks for a number of GPUs that fits";
   else

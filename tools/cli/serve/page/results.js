@@ -54,6 +54,7 @@ function fillReport(host, result) {
   const style = [...page.querySelectorAll("style")].map((sheet) => sheet.textContent).join("\n");
   // Remove a prediction's headline, since the page already shows it above the plan editor.
   if (result.action === "predict") page.querySelector("h1").remove();
+  page.querySelector(".for-terminal")?.remove();
   host.shadowRoot.replaceChildren(
     element("style", {}, style.replaceAll(":root", ":host"), COMPACT_REPORT), ...page.querySelector("main").childNodes);
   labelFlags(host.shadowRoot);
@@ -79,7 +80,7 @@ function failureTitle({ exit_code: code, problems }) {
 // button, and the form controls that they name are marked as invalid.
 function showProblem(title, text, problems = []) {
   const remedies = new Map(problems.flatMap((problem) => problem.remedies ?? []).map((remedy) => [remedy.text, remedy]));
-  const article = problems[0]?.code === "out_of_memory" && problems[0].path === "plan" ? "The " : "";
+  const article = problems[0]?.path === "plan" && problems[0].fields?.needed_bytes ? "The " : "";
   byId("problem").hidden = false;
   byId("problem").firstChild.textContent = title;
   byId("problem").lastChild.replaceChildren(...text.trim().split("\n").map(
