@@ -4,7 +4,7 @@
 # FOLDERS are folders of tests/, and SCRIPTS match the <name> of tests/tools/<name>_test.py, with * for any text. Every test
 # needs a group, and belongs to the first that names it.
 # A test that runs the program can be affected by any module. With NARROW, a group's slow tests count as affected only by the
-# commands, the questions, and its SOURCES with the modules below them.
+# folders after that word, and by its SOURCES with the modules below them.
 
 # These tests build no application.
 stepcast_test_group(simulator SOURCES simulator
@@ -20,7 +20,7 @@ stepcast_test_group(interop SOURCES sim/apps/interop
                     FOLDERS chakra frameworks fuzz topologies
                     SCRIPTS *_keys captured_frameworks cluster_files data_sets deepspeed fine_tuning_import import_versions
                             public_configurations recorded_runs transformers_export transformers_files)
-stepcast_test_group(fit SOURCES sim/apps/fit tools/*fit*.py tools/validation_table.py
+stepcast_test_group(fit SOURCES sim/apps/fit tools/*fit*.py tools/validation_table.py tests/rl/*.csv
                     FOLDERS calibration validation
                     SCRIPTS operators_fit refitting)
 stepcast_test_group(choose SOURCES sim/apps/choose
@@ -46,16 +46,16 @@ stepcast_test_group(commands SOURCES tools/cli tools/python/stepcast
                     FOLDERS cli progress
                     SCRIPTS answers coded_notes every_output flags newcomer one_answer problem_codes python_module same_question
                             serve serve_page)
-stepcast_test_group(recorder NARROW
+stepcast_test_group(recorder NARROW tools/cli sim/question sim/apps/judge/probe sim/apps/html
                     SOURCES tools/python/stepcast_capture tools/preload tools/cli/capture tools/cli/isolation sim/capture
                             sim/apps/choose/advice
                     SCRIPTS capture capture_* isolation timed_profile)
-stepcast_test_group(kernels NARROW
+stepcast_test_group(kernels NARROW tools/cli sim/question
                     SOURCES kernels tools/cli/live tools/cli/profile tests/emulation tests/gpu_profiler
                     FOLDERS compare cpu cuda_bench cuda_profiler emulation gpu_profiler launchers live mpi ops profiler ptx ranks
                             reference results training
                     SCRIPTS absent_libraries compare_profiles gpu_* live_* pytorch_step transformers_loss transformers_oracle)
 # These test the source tree, the manual and the scripts that build and install stepcast.
-stepcast_test_group(project
+stepcast_test_group(project SOURCES *.md tools/package
                     FOLDERS house package
                     SCRIPTS affected build_scripts manual toolchain type_names)

@@ -65,7 +65,7 @@ def with_modules_below(paths: Iterable[str]) -> set[str]:
 class Group:
     name: str
     sources: set[str]
-    is_narrow: bool
+    narrow: list[str]
     suites: list[str]  # A suite is a folder of tests/, such as "plan", or a script, such as "tools/buying".
 
 
@@ -78,7 +78,7 @@ def groups() -> list[Group]:
         sources = arguments.get("SOURCES", [])
         if sources == ["simulator"]:
             sources = list(inputs_of_module("front"))
-        found.append(Group(arguments[""][0], set(sources), "NARROW" in arguments,
+        found.append(Group(arguments[""][0], set(sources), arguments.get("NARROW", []),
                            arguments.get("FOLDERS", []) + [f"tools/{name}" for name in own]))
     return found
 

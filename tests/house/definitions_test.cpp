@@ -180,7 +180,7 @@ TEST(House, NoTwoFilesOfAProgramDefineTheSame) {
 
 /// A unity build (tools/quickstart) halves the build time by compiling a module as one file, so
 /// file-local names must be unique in their module. The compiler reports the clashes between the
-/// modules of one unit (CMakeLists.txt).
+/// modules of one unit (sim/CMakeLists.txt).
 TEST(House, NoTwoFilesOfARoomHaveOwnThingsOfOneName) {
   std::map<std::string, std::set<fs::path>> found;  // by module and name
   const auto add_room = [&](const fs::path& room) {

@@ -33,14 +33,16 @@ class Effects(unittest.TestCase):
 
     def test_a_guide_reaches_the_check_of_documents_but_not_its_module(self) -> None:
         effects = Change(["sim/plan/README.md"]).effects()
-        self.assertEqual((bool(effects["project/tools/manual"]), effects["simulator/plan"]), (True, ""))
+        self.assertEqual((effects["project/tools/manual"], effects["simulator/plan"]), ("direct", ""))
 
     def test_what_cannot_be_determined_affects_everything(self) -> None:
-        for files in (AFFECTED["changed_files"]("no such commit"), ["sim/unheard_of/a.cpp"], ["tests/tiers.cmake"]):
+        for files in (AFFECTED["changed_files"]("no such commit"), ["sim/unheard_of/a.cpp"], ["tests/tiers.cmake"],
+                      ["tests/tools/deleted_helper.py"]):
             self.assertEqual(set(Change(files).effects().values()), {"direct"})
             self.assertTrue(Change(files).reaches("tests/cpu"))
         self.assertEqual(set(Change([]).effects().values()), {""})
 
+    @unittest.skipUnless((BUILD / "build.ninja").exists(), "this test needs a build with Ninja")
     def test_every_header_that_the_compiler_has_read_is_an_input(self) -> None:
         recorded = subprocess.check_output(["ninja", "-t", "deps"], cwd=BUILD, text=True)
         objects = re.findall(r"^tests/CMakeFiles/test_(\w+)\.dir/.*\n((?: .*\n)+)", recorded, re.M)

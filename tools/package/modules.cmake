@@ -1,4 +1,4 @@
-# How the modules of CMakeLists.txt are compiled. There are three ways:
+# How the modules are compiled. There are three ways:
 #   - file by file, as a static library for each module;
 #   - with CMAKE_UNITY_BUILD, each module as one file;
 #   - with CMAKE_UNITY_BUILD in a release build, as the scripts configure it, several modules as one file: a "unit".
@@ -39,6 +39,7 @@ function(stepcast_developed target module)
   endif()
 endfunction()
 
+set(units "")
 # Declares a unit of the static library stepcast_<archive>. The remaining arguments are its folders below sim/. A source
 # belongs to the first unit that has its folder, but the hot files of each archive form another unit.
 macro(stepcast_unit name archive)
@@ -80,7 +81,9 @@ function(stepcast_join_module name sources libraries)
   foreach(source ${sources})
     set(objects stepcast_unit_${unit})
     set(level Og)
-    if(source IN_LIST hot_files)
+    if(source IN_LIST hot_files AND unit STREQUAL "extras")
+      message(FATAL_ERROR "sim/hot_files.txt names ${source}, which the installed library must not contain. Remove that line.")
+    elseif(source IN_LIST hot_files)
       set(objects stepcast_unit_hot_${archive_of_${unit}})
       set(level O2)
     endif()
