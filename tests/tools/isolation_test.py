@@ -190,8 +190,18 @@ class RandomOperations(Isolated):
                     self.assertEqual(process.returncode, -number if number == signal.SIGKILL else 5)
                     deadline = time.monotonic() + 60
                     while number == signal.SIGKILL and processes_in(self.home) and time.monotonic() < deadline:
-                        time.sleep(0.05)  # The supervisor cleans up.
+                        time.sleep(0.05)  # The supervisor and the cleaner are still at work.
                     self.assert_untouched(before)
+
+    def test_nothing_is_left_if_stepcast_is_killed_after_its_command(self) -> None:
+        self.make_project(0)
+        process = self.start("sh", "-c", "echo BEGIN; sleep 2")
+        self.wait_for(process, "BEGIN")
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(3)  # The command and its supervisor end.
+        process.kill()
+        process.communicate()
+        self.assertEqual(list(self.temporary.iterdir()), [])
 
 
 class Files(Isolated):

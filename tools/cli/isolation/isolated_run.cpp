@@ -135,8 +135,7 @@ class Attempt {
       }
       become(command, variables);
     };
-    processes_.emplace(
-        start, [&] { scratch.remove(); }, variables, scratch.folder());
+    processes_.emplace(start, variables, scratch.folder());
     setup.writer.close();
     output_.writer.close();
     setup_failure_ = read_some(setup.reader);

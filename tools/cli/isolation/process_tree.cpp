@@ -119,7 +119,6 @@ class Supervisor {
 };
 
 [[noreturn]] void supervise(int lifeline, const std::function<void()>& start,
-                            const std::function<void()>& on_orphaned,
                             const std::vector<std::string>& library_variables,
                             const std::filesystem::path& scratch) noexcept {
   setsid();
@@ -140,10 +139,7 @@ class Supervisor {
       close(number);
   Supervisor supervisor(first);
   supervisor.watch(lifeline, calls, broker);
-  const int code = supervisor.kill_all();
-  pollfd line{.fd = lifeline, .events = POLLIN, .revents = 0};
-  if (poll(&line, 1, 0) > 0 && (line.revents & POLLHUP) != 0) on_orphaned();
-  _exit(code);
+  _exit(supervisor.kill_all());
 }
 
 }  // namespace
@@ -156,7 +152,6 @@ Pipe::Pipe() {
 }
 
 ProcessTree::ProcessTree(const std::function<void()>& start,
-                         const std::function<void()>& on_orphaned,
                          const std::vector<std::string>& library_variables,
                          const std::filesystem::path& scratch) {
   Pipe lifeline;
@@ -165,7 +160,7 @@ ProcessTree::ProcessTree(const std::function<void()>& start,
   supervisor_ = checked(fork(), "cannot start a process");
   if (supervisor_ == 0) {
     lifeline.writer.close();
-    supervise(lifeline.reader.number(), start, on_orphaned, library_variables, scratch);
+    supervise(lifeline.reader.number(), start, library_variables, scratch);
   }
   lifeline_ = std::move(lifeline.writer);
 }

@@ -19,12 +19,10 @@ namespace stepcast::cli {
 /// this object dies.
 class ProcessTree {
  public:
-  /// Runs `start`, which must not return, in a new process and session. If the calling process
-  /// dies, the supervisor kills the command and then calls `on_orphaned`. `library_variables` are
+  /// Runs `start`, which must not return, in a new process and session. `library_variables` are
   /// the environment variables that configure stepcast's LD_PRELOAD library (prepare_library()).
   /// The supervisor also runs a Broker in the folder `scratch`. Throws std::system_error.
-  ProcessTree(const std::function<void()>& start, const std::function<void()>& on_orphaned,
-              const std::vector<std::string>& library_variables,
+  ProcessTree(const std::function<void()>& start, const std::vector<std::string>& library_variables,
               const std::filesystem::path& scratch);
   ~ProcessTree() { stop(); }
   ProcessTree(const ProcessTree&) = delete;

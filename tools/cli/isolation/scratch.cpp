@@ -1,8 +1,12 @@
 #include "tools/cli/isolation/scratch.h"
 
+#include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <system_error>
 
@@ -59,6 +63,31 @@ Scratch::Scratch() : cache_(lasting_cache()) {
                                     "; set TMPDIR to a writable folder on a local disk");
   shared_memory_ = new_folder_in(preload::kSharedMemoryFolder);
   if (cache_.empty()) cache_ = folder_;
+  start_cleaner();
+}
+
+Scratch::~Scratch() {
+  remove();
+  if (cleaner_ <= 0) return;
+  kill(cleaner_, SIGKILL);
+  while (waitpid(cleaner_, nullptr, 0) < 0 && errno == EINTR) continue;
+}
+
+void Scratch::start_cleaner() {
+  // A command's supervisor closes the pipes that it inherits, but keeps this socket. So the cleaner
+  // also waits until the supervisor has killed the command.
+  int ends[2] = {};
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return;
+  const Descriptor watched(ends[0]);
+  lifeline_ = Descriptor(ends[1]);
+  cleaner_ = fork();
+  if (cleaner_ != 0) return;
+  setsid();
+  prctl(PR_SET_NAME, "cleaner");  // With this name, the process survives `pkill -9 stepcast`.
+  lifeline_.close();
+  for (char byte = 0; read(watched.number(), &byte, 1) < 0 && errno == EINTR;) continue;
+  remove();
+  _exit(0);
 }
 
 void Scratch::clear() const {

@@ -1,8 +1,12 @@
 // Temporary folders that receive all writes of an isolated command.
 #pragma once
 
+#include <sys/types.h>
+
 #include <filesystem>
 #include <string>
+
+#include "sim/base/file_pieces.h"
 
 namespace stepcast::cli {
 
@@ -13,7 +17,8 @@ class Scratch {
  public:
   /// Creates a hidden folder in $TMPDIR, and one in /dev/shm. Throws Error(kIo).
   Scratch();
-  ~Scratch() { remove(); }
+  /// Removes the folders. If this process is killed instead, a child process removes them.
+  ~Scratch();
   Scratch(const Scratch&) = delete;
 
   /// Returns the scratch folder in $TMPDIR. All paths that this class returns are absolute and
@@ -29,12 +34,16 @@ class Scratch {
 
   /// Removes all that is in the scratch folders.
   void clear() const;
-  void remove() const;
 
   bool is_disk_full() const;
 
  private:
+  void remove() const;
+  void start_cleaner();
+
   std::filesystem::path folder_, shared_memory_, cache_;
+  Descriptor lifeline_{-1};
+  pid_t cleaner_ = 0;
 };
 
 }  // namespace stepcast::cli
