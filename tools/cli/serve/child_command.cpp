@@ -83,7 +83,7 @@ std::string ChildCommand::without_folder(std::string text) const {
   return text;
 }
 
-void ChildCommand::start(const std::vector<std::string>& arguments) {
+void ChildCommand::start(const std::vector<std::string>& arguments, bool has_form) {
   int pipe[2] = {-1, -1};
   const pid_t child = ::pipe2(pipe, O_CLOEXEC) == 0 ? ::fork() : -1;
   const int reason = errno;
@@ -102,7 +102,7 @@ void ChildCommand::start(const std::vector<std::string>& arguments) {
   const rlimit limit{.rlim_cur = kMaxCpuSeconds, .rlim_max = kMaxCpuSeconds + 1};
   ::setrlimit(RLIMIT_CPU, &limit);
   ::setenv("STEPCAST_REDRAW_PROGRESS", "1", 1);
-  ::setenv("STEPCAST_SERVES_PAGE", "1", 1);
+  if (has_form) ::setenv("STEPCAST_SERVES_PAGE", "1", 1);
   // Give the child an empty cache directory. The user's cache stores the command lines of captured
   // scripts, and a search must not rerun them from the web page.
   ::setenv("XDG_CACHE_HOME", path("cache").c_str(), 1);

@@ -33,8 +33,8 @@ class ChildCommand {
 
   /// Starts the stepcast command `arguments` in the current directory. The command is prevented
   /// from running captured training scripts or Python. Throws Error(kIo) if the process cannot be
-  /// created.
-  void start(const std::vector<std::string>& arguments);
+  /// created. `has_form` is that of the command's Audience.
+  void start(const std::vector<std::string>& arguments, bool has_form);
   /// Takes the response and the messages of the finished command `other`, instead of starting one.
   void finish_like(const ChildCommand& other);
   /// Ends the process and its workers. The response of a finished command stays available.

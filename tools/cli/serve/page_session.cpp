@@ -208,13 +208,14 @@ void PageSession::start(const PageAction& action, Fields& request, JsonWriter& r
   if (action.prints_json) line.arguments.emplace_back("--json");
   if (request.boolean("report", false))
     line.arguments.insert(line.arguments.end(), {"--report", child->path("report.html")});
+  const bool has_form = !request.boolean("download", false);
   const std::int64_t searched = request.integer("searched", {}, 0);
   request.finish();
   request.problems().raise_if_any();
   make_space_for_job();
   const auto row = fields ? fields->member("row") : std::nullopt;
   if (!row || !save_row(searched, number_of<std::int64_t>(json_or_text(*row)).value_or(0), *child))
-    child->start(line.arguments);
+    child->start(line.arguments, has_form);
   jobs_[requests_] = {&action, std::move(child), shown_file, requests_};
   response.member("job", requests_);
   response.member("command", line.preparation + line.text);

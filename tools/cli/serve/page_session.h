@@ -17,6 +17,7 @@
 //   "config"            the text of an uploaded model
 //   "measured"          the ID of an upload with measured runs
 //   "report"            true, to write the HTML report, which can take longer than the prediction
+//   "download"          true, to word the answer as the command line does
 //   "served"            true, to use the scenario given to `stepcast serve`
 //   "uploaded"          the ID of an upload that contains the scenario to use
 //   "after"             the number of an earlier job whose saved scenario to use

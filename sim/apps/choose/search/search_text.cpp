@@ -294,15 +294,14 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   document.page_heading("The recommended plan");
   add_best(document, result);
   document.gap();
-  // The page hides this group, and its download keeps it.
-  if (audience.has_form) document.begin_group("for-terminal");
-  document.paragraph("For the scenario" +
-                     (result.questions.size() > 1
-                          ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
-                          : "") +
-                     " (-o saves it, --launch prints its command):");
-  document.paragraph(snippet(best.plan));
-  if (audience.has_form) document.end_group();
+  if (!audience.has_form) {
+    document.paragraph("For the scenario" +
+                       (result.questions.size() > 1
+                            ? ", with \"num_gpus\": " + std::to_string(scenario.num_gpus)
+                            : "") +
+                       " (-o saves it, --launch prints its command):");
+    document.paragraph(snippet(best.plan));
+  }
   document.gap();
   document.figure("more plans");
   document.page_heading("Method");

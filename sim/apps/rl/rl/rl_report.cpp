@@ -1,6 +1,7 @@
 #include "sim/apps/rl/rl/rl_report.h"
 
 #include "sim/base/json_list.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/messages/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
@@ -84,7 +85,7 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
               counted(rl.minibatches, "minibatch") +
               (rl.reference ? ", with a reference model" : ""),
           "generation: " + engine_settings_key(scenario),
-          "training: " + trainer_settings_key(scenario)};
+          "training: " + shown_fields(trainer_settings_key(scenario))};
 }
 
 /// A measured time that differs from the simulated time by more than this factor probably has the

@@ -35,7 +35,7 @@ async function runCommand(request, signal, onProgress) {
     signal.throwIfAborted();
     if ("exit_code" in answer) {
       signal.removeEventListener("abort", cancel);
-      const result = { ...answer, job, command, action: request.do, ok: answer.exit_code === 0 };
+      const result = { ...answer, job, command, request, action: request.do, ok: answer.exit_code === 0 };
       // Do not cache exit codes above 4, since such failures (a full disk, for example) may be transient.
       if (result.exit_code <= 4) finishedCommands.set(key, result);
       return result;

@@ -54,19 +54,32 @@ function fillReport(host, result) {
   const style = [...page.querySelectorAll("style")].map((sheet) => sheet.textContent).join("\n");
   // Remove a prediction's headline, since the page already shows it above the plan editor.
   if (result.action === "predict") page.querySelector("h1").remove();
-  page.querySelector(".for-terminal")?.remove();
   host.shadowRoot.replaceChildren(
     element("style", {}, style.replaceAll(":root", ":host"), COMPACT_REPORT), ...page.querySelector("main").childNodes);
   labelFlags(host.shadowRoot);
   if (result.action === "search") addChoices(host, result);
 }
 
+// The shown report is worded for the form, so the command runs again to write the file that it would in a terminal.
+async function downloadReport(request, button) {
+  const { signal } = work, label = button.textContent;
+  button.disabled = true;
+  try {
+    const result = await runCommand({ ...request, download: true }, signal, () => { button.textContent = "Writing the report"; });
+    if (!result.report) throw new Error(result.message);
+    download("report.html", result.report);
+  } catch (error) {
+    if (!signal.aborted) showProblem("No report", error.message);
+  }
+  Object.assign(button, { disabled: false, textContent: label });
+}
+
 // Returns two download buttons: one for the HTML report of the last result, and one for the scenario file of the last
 // result that does not come from a `launch` command.
 function downloadBar(results) {
-  const { report } = results.at(-1).searched ?? results.at(-1), { scenario } = results.findLast((result) => result.action !== "launch");
+  const { report, request } = results.at(-1).searched ?? results.at(-1), { scenario } = results.findLast((result) => result.action !== "launch");
   return element("div", { id: "downloads", className: "bar" },
-                 report ? linkButton("Download report", () => download("report.html", report)) : "",
+                 report ? linkButton("Download report", ({ target }) => downloadReport(request, target)) : "",
                  scenario ? linkButton("Download scenario", () => download("scenario.json", scenario)) : "");
 }
 
