@@ -198,6 +198,11 @@ class OneOutput(FolderCase):
             self.assertEqual(self.changes(f"import auto run.sh --topology h100 -o {name}", code),
                              set() if code else {name.split()[0]})
 
+    def test_the_files_of_an_imported_folder_are_inputs(self) -> None:
+        self.shell("mkdir run && echo '{\"log_history\": []}' | tee run/trainer_state.json run/model.safetensors")
+        done = self.shell("$S import trainer-output run --topology h100 -o run/model.safetensors 2>&1")
+        self.assertIn("would overwrite an input", done.stdout)
+
     def test_a_folder_is_no_prefix_of_traces(self) -> None:
         for name in ("./", "."):
             self.assertEqual(self.changes(f"export chakra job.json -o {name}", 2), set())

@@ -61,6 +61,10 @@ void protect_files_of_run(const RunInput& input, const std::string& log,
   if (std::error_code failed; !is_existing_file(output) ||
                               std::filesystem::is_empty(output, failed) || holds_scenario(output))
     return;
+  std::error_code error;
+  for (auto path = std::filesystem::canonical(output, error); path.has_relative_path();
+       path = path.parent_path())
+    if (std::filesystem::equivalent(path, input.file, error)) note_input(output);
   std::string text = first_text_of(input.file);
   text += expanded_words(text, input) + "\n" + first_text_of(log);
   for (const std::string& file : input.further_files) text += "\n" + first_text_of(file);

@@ -120,10 +120,10 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
 
 void LaunchArguments::warn_if_weights_are_not_saved(const Workload& job) const {
   LaunchOptions options;
-  options.checkpoint = job.source().checkpoint;
+  options.checkpoint = given_.checkpoint.empty() ? job.source().checkpoint : given_.checkpoint;
   if (options.checkpoint.empty()) use_model_file(job.source(), job.library(), options);
   // The page has no control for a checkpoint, and its scripts say which weights they train.
-  if (options.checkpoint.empty() || !given_.checkpoint.empty() || audience.has_form) return;
+  if (options.checkpoint.empty() || audience.has_form) return;
   const std::optional<Scenario> trainer = job.exported_trainer(1);
   if (!trainer || trainer->software.framework != Framework::kAccelerate) return;
   print_note(warning_note("option_not_saved",
