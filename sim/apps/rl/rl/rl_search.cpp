@@ -11,6 +11,7 @@
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/rl/rl/rl_evidence.h"
 #include "sim/apps/rl/rl/rl_report.h"
+#include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/plan/stage_plan.h"
@@ -281,7 +282,8 @@ Document rl_search_document(const RlScenario& question, const std::vector<RlChoi
   document.paragraph(
       "The best settings for each simulated plan; batches, lengths and staleness are unchanged:");
   for (const RlChoice& choice : choices) {
-    document.line(to_text(choice.step_time), trainer_settings_key(choice.scenario), ", ");
+    document.line(to_text(choice.step_time), shown_fields(trainer_settings_key(choice.scenario)),
+                  ", ");
     document.line("", engine_settings_key(choice.scenario), ", ");
   }
   if (const Seconds measured = question.rl.measured.step_time; measured > Seconds(0))
