@@ -38,8 +38,10 @@ ScriptTraits traits_of_script(const CaptureRecipe& recipe) {
   for (const std::string& word : recipe.command.words) add_traits(word, true, traits);
   for (const auto& [path, signature] : *recipe.inputs) {
     const bool is_own = !is_installed_file(path);
+    // A user's first capture also reads PyTorch's C++ headers, to compile the null guard.
     const bool is_pytorch =
-        mentions_any(path, {"-packages/torch/", "-packages/functorch/", "-packages/torchgen/"});
+        mentions_any(path, {"/include/c10/", "/include/ATen/", "-packages/torch/",
+                            "-packages/functorch/", "-packages/torchgen/"});
     if (is_pytorch || (!is_own && traits.may_be_distributed && traits.may_change_dtype)) continue;
     std::ostringstream source;
     source << std::ifstream(path).rdbuf();
