@@ -183,23 +183,23 @@ TEST(House, NoTwoFilesOfAProgramDefineTheSame) {
 /// modules of one unit (sim/CMakeLists.txt).
 TEST(House, NoTwoFilesOfARoomHaveOwnThingsOfOneName) {
   std::map<std::string, std::set<fs::path>> found;  // by module and name
-  const auto add_room = [&](const fs::path& room) {
-    for (const auto& entry : fs::recursive_directory_iterator(room)) {
+  const auto add_module = [&](const fs::path& folder) {
+    for (const auto& entry : fs::recursive_directory_iterator(folder)) {
       if (entry.path().extension() != ".cpp") continue;
       std::ifstream code(entry.path());
       for (const std::string& name : definitions(code, Scope::kOwn))
-        found[room.filename().string() + name].insert(entry.path());
+        found[folder.filename().string() + name].insert(entry.path());
     }
   };
-  for (const auto& room : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim"))
-    if (room.is_directory() && room.path().filename() != "apps") add_room(room.path());
+  for (const auto& folder : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim"))
+    if (folder.is_directory() && folder.path().filename() != "apps") add_module(folder.path());
   for (const auto& group : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim/apps"))
     if (group.path().filename() == "schema")
-      add_room(group.path());
+      add_module(group.path());
     else if (group.is_directory())
-      for (const auto& room : fs::directory_iterator(group))
-        if (room.is_directory()) add_room(room.path());
-  add_room(fs::path(STEPCAST_SOURCE_DIR) / "tools/cli");
+      for (const auto& folder : fs::directory_iterator(group))
+        if (folder.is_directory()) add_module(folder.path());
+  add_module(fs::path(STEPCAST_SOURCE_DIR) / "tools/cli");
   EXPECT_GT(found.size(), 1000U);
   for (const auto& [name, files] : found)
     EXPECT_EQ(files.size(), 1U) << name << " is defined in " << *files.begin() << " and "
