@@ -45,8 +45,9 @@ std::size_t GraphWriter::first_captured_step() const {
   return first;
 }
 
-void GraphWriter::write(Pass pass) {
+void GraphWriter::write(Pass pass, GradientHook hook) {
   pass_ = pass;
+  hook_ = std::move(hook);
   const StepList& steps = instance_.entry->steps.of(pass);
   const std::size_t first_captured = first_captured_step();
   // To overlap MoE communication with compute, passes pause and interleave. The weight-gradient
@@ -180,7 +181,9 @@ void GraphWriter::launch(const Operator& op, std::uint32_t index,
     }
     writer_.compute(std::move(compute), call.chained);
   }
-  if (weights_written) add_weight_gradients(op, index);
+  if (!weights_written) return;
+  add_weight_gradients(op, index);
+  if (hook_ && std::exchange(hooked_, &op) != &op) hook_(op);
 }
 
 void GraphWriter::add_weight_gradients(const Operator& op, std::uint32_t index) {

@@ -2,6 +2,7 @@
 // weights to buffer views, and assigns channels and streams to collectives.
 #pragma once
 
+#include <functional>
 #include <span>
 
 #include "sim/lowering/groups.h"
@@ -20,10 +21,13 @@ class GraphWriter {
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance, MicrobatchRole role = {});
 
+  /// Called after the kernels that compute an operator's weight gradients.
+  using GradientHook = std::function<void(const Operator&)>;
+
   /// write() emits the ops of the graph's forward, backward or weight-gradient pass. If several
   /// layers are recomputed as a group, write() omits this layer's recomputation, and write_again()
   /// emits it separately.
-  void write(Pass pass);
+  void write(Pass pass, GradientHook hook = {});
   void write_again();
 
  private:
@@ -72,6 +76,8 @@ class GraphWriter {
   bool overwrites_;  ///< Weight gradients are overwritten, not accumulated (fresh_gradients.h).
   bool allocated_ = false;
   Pass pass_{};
+  GradientHook hook_;
+  const Operator* hooked_ = nullptr;  ///< the last operator that `hook_` was called for
   bool again_ = false;
   /// The regions of activation gradients written so far; later writes to them accumulate.
   WrittenRegions gradients_written_;

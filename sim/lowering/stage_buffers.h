@@ -90,6 +90,7 @@ struct GraphInstance {
 
   /// Returns those of `weights` and `head_weights` that have the flag `duty`.
   std::vector<const WeightBuffers*> weights_that(bool WeightBuffers::*duty) const;
+  bool has_backward_kernels() const;
   const OperatorGraph& graph() const { return entry->graph; }
   BufferId output() const { return tensors[graph().output]; }
   BufferId output_gradient() const { return gradients[graph().output]; }

@@ -43,6 +43,13 @@ std::string suffix_of(const ParameterGroup& group, const Step& step) {
 
 }  // namespace
 
+bool GraphInstance::has_backward_kernels() const {
+  return std::ranges::any_of(entry->steps.of(Pass::kBackward), [&](const GraphStep& step) {
+    return step.kind == GraphStep::Kind::kKernels &&
+           !kernels_of(graph().operators[step.op], step).empty();
+  });
+}
+
 std::vector<const WeightBuffers*> GraphInstance::weights_that(bool WeightBuffers::*duty) const {
   std::vector<const WeightBuffers*> result;
   for (const auto* const list : {&weights, &head_weights})
@@ -209,6 +216,8 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
   else if (on_host)
     weights.gathered = declare(".parameters.fetched", writer_.program().size_of(weights.parameters),
                                group.storage, held);
+  if (weights.gathered != kNone && step_.follows_deepspeed_gathers())
+    writer_.program().facts().buffers[weights.gathered].takes_memory = false;
   if (step_.uses_fsdp2() && group.data.size > 1) {
     weights.staged = declare(".parameters.staged", whole, group.read, pass);
     writer_.program().facts().buffers[weights.staged].pool = Pool::kAllGather;
@@ -233,6 +242,7 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
   weights.made =
       writer_.program().buffer(name + ".gradients.made", Bytes(count * size_of(group.computed)),
                                group.computed, category, scope);
+  writer_.program().facts().buffers[weights.made].takes_memory = !step_.follows_deepspeed_tensors();
 }
 
 /// Makes all uses of a tied embedding in `chunk` accumulate into one gradient buffer. That buffer

@@ -320,10 +320,18 @@ std::string Step::why_timing_only() const {
   if (traits.ring_saves_one_block && plan.cp > plan.head_ranks() && !shape.gathers_keys)
     return "a ring that saves one block is timed only; set ring_saves_one_block of the stack's "
            "traits to false";
-  if (reused_weights() > 0)
-    return "DeepSpeed's reuse of gathered weights is timed only; set max_live_parameters of the "
-           "stack's traits to 0";
+  if (follows_deepspeed_gathers()) return "DeepSpeed's reuse of gathered weights is timed only";
   return {};
+}
+
+std::vector<std::int64_t> Step::parameter_sizes(const WeightShape& weight) const {
+  const std::int64_t modules = traits.expert_modules ? weight.matrices : 1;
+  const bool is_split = !traits.packed_qkv && !weight.joined.empty() && modules == weight.matrices;
+  std::vector<std::int64_t> sizes;
+  for (const std::int64_t rows : is_split ? weight.joined : std::vector{weight.rows})
+    sizes.insert(sizes.end(), static_cast<std::size_t>(modules),
+                 weight.matrices / modules * rows * weight.columns);
+  return sizes;
 }
 
 Step::Step(const Model& the_model, const Plan& the_plan, const Training& training,

@@ -167,12 +167,20 @@ struct Step {
   bool runs_under_deepspeed_0() const {
     return traits.deepspeed_engine && plan.zero_stage == 0 && plan.pp == 1 && has_master_copy();
   }
-  /// Returns how many weights at the end of the model DeepSpeed's stage 3 does not gather again for
-  /// the backward pass, because it has already reached them when it would release them.
-  std::int64_t reused_weights() const {
-    return runs_under_deepspeed_3() && plan.pp == 1 && sharers() > 1 ? traits.max_live_parameters
-                                                                     : 0;
+  /// Returns whether DeepspeedBuffers counts the memory of unsharded gradients tensor by tensor, in
+  /// place of the program's buffers for whole modules. The second function does so for weights.
+  bool follows_deepspeed_tensors() const {
+    return traits.deepspeed_tensors && runs_under_deepspeed() && splits_gradients() &&
+           plan.pp == 1 && plan.virtual_stages == 1 && !schedule.splits_backward &&
+           !takes_turns() && !defers_grad_sync();
   }
+  bool follows_deepspeed_gathers() const {
+    return follows_deepspeed_tensors() && splits_parameters() && reshards_after_forward() &&
+           !keeps_weights_gathered();
+  }
+  /// Returns the elements of each torch.nn.Parameter of a weight. A fused matrix counts as the
+  /// separate linear modules that Transformers has for it, unless the stack packs them.
+  std::vector<std::int64_t> parameter_sizes(const WeightShape& weight) const;
   bool uses_fsdp2() const {
     return traits.fsdp2 && sharding.parameters == Held::kSplit && !needs_deepspeed();
   }

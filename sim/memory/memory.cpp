@@ -59,7 +59,7 @@ class MemoryWalk {
       : program_(program), sum_(program) {
     STEPCAST_CHECK(rounding >= Bytes{1}, "the allocator's rounding is at least one byte");
     for (const Buffer& buffer : program.buffers) {
-      const bool counts = buffer.on_host == (side == MemorySide::kHost) &&
+      const bool counts = buffer.takes_memory && buffer.on_host == (side == MemorySide::kHost) &&
                           (!pool || (buffer.pool == pool && !buffer.resident));
       const std::int64_t size = counts ? rounded(buffer.size.value(), rounding.value()) : 0;
       sizes_.push_back(size);

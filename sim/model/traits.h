@@ -78,6 +78,9 @@ struct Traits {
   std::int64_t reduce_bucket_size = 0;
   std::int64_t sub_group_size = 1'000'000'000;
   std::int64_t max_live_parameters = 1'000'000'000;
+  std::optional<std::int64_t> max_reuse_distance = {};
+  std::int64_t reuse_distance() const { return max_reuse_distance.value_or(max_live_parameters); }
+  bool deepspeed_tensors = true;  ///< False only in live runs, which handle whole modules.
   bool contiguous_gradients = true;
   bool pin_optimizer = true, pin_parameters = true;
   std::int64_t omp_num_threads = 0;

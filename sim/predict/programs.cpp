@@ -32,7 +32,7 @@ Traits executable_traits(const Scenario& scenario, const Plan& plan) {
   if (plan.experts.has_static_shapes()) traits.routing_weights_in_activation = false;
   Traits plain = traits;
   plain.ring_saves_one_block = plain.half_moments_use_remainders = false;
-  plain.max_live_parameters = 0;
+  plain.deepspeed_tensors = false;
   // A program that cannot run either way is only printed, and should be the one that is predicted.
   const Traits resolved = traits_for(scenario.training, plain);
   const Step step(scenario.model, plan, scenario.training, resolved, find_schedule(plan), 0);

@@ -135,6 +135,8 @@ struct Buffer {
   bool on_host = false;      ///< in the memory of the host: none of the device's
   std::int32_t classes = 0;  ///< of labels: each is what its token leaves when divided by this
   Pool pool = Pool::kCompute;
+  /// False if the framework holds only parts of it at a time, which other buffers account for.
+  bool takes_memory = true;
 };
 
 /// The part of a buffer that an op touches. Offsets and strides count elements of the buffer's

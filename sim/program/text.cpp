@@ -11,6 +11,7 @@ void pad_to(std::string& text, std::size_t width) {
 }
 
 std::string scope_text(const Buffer& buffer) {
+  if (!buffer.takes_memory) return " counted by tensor";
   const std::string place = buffer.on_host ? " on the host" : "";
   if (buffer.resident) return " resident" + place;
   return (buffer.scope == Scope::kStep ? " once per step" : "") + place;
@@ -21,7 +22,8 @@ void append_category(std::string& text, const Program& program, BufferCategory c
   std::string rows;
   for (const Buffer& buffer : program.buffers) {
     if (buffer.category != category) continue;
-    if (!buffer.on_host) (buffer.resident ? resident : others) += buffer.size;
+    if (!buffer.on_host && buffer.takes_memory)
+      (buffer.resident ? resident : others) += buffer.size;
     rows += "  " + buffer.name + " " + to_text(buffer.size) + " " +
             std::string(name_of(buffer.dtype)) + scope_text(buffer) + "\n";
   }

@@ -188,6 +188,7 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   for (const auto size :
        {&Traits::reduce_bucket_size, &Traits::sub_group_size, &Traits::max_live_parameters})
     timed.*size = chosen.traits.*size;
+  timed.max_reuse_distance = chosen.traits.max_reuse_distance;
   timed.foreach_optimizer = chosen.traits.foreach_optimizer;
   timed.fp32_probabilities = chosen.traits.fp32_probabilities;
   if (timed != chosen.traits || !same_figures(stack.profile, chosen.profile))

@@ -21,6 +21,7 @@ FOLDER = pathlib.Path(__file__).resolve().parent
 KEYS_OF_TRAITS = {"reduce_bucket_size": "reduce_bucket_size", "sub_group_size": "sub_group_size",
                   "contiguous_gradients": "contiguous_gradients", "max_live_parameters": "stage3_max_live_parameters",
                   "memory_efficient_linear": "memory_efficient_linear",
+                  "max_reuse_distance": "stage3_max_reuse_distance",
                   "multi_rank_bucket_allreduce": "use_multi_rank_bucket_allreduce"}
 
 
@@ -30,6 +31,8 @@ def zero_config(scenario: Json) -> Json:
             "reduce_scatter": plan.get("grad_reduction") != "all_reduce"}
     if plan["zero_stage"] == 3:
         zero["reduce_bucket_size"] = scenario["model"]["hidden_size"] ** 2
+    if "max_live_parameters" in traits:
+        zero["stage3_max_reuse_distance"] = traits["max_live_parameters"]
     if "bucket_elements" in plan:
         zero.update(overlap_comm=True, reduce_bucket_size=plan["bucket_elements"])
     if "offload" in plan:
@@ -47,20 +50,27 @@ def deepspeed_config(case: Json) -> Json:
             "zero_optimization": {**zero_config(scenario), **case.get("config", {})}}
 
 
+def ranks_to_record(scenario: Json) -> list[int]:
+    """In stage 2, the ranks own different tensors: the first one the embedding, and the last one the head."""
+    return [0, scenario["num_gpus"] - 1] if scenario["plan"]["zero_stage"] == 2 else [0]
+
+
 def capture(stepcast: str, cases: list[Json], gpus: int) -> dict[str, Json]:
-    """Returns the figures by case name. Prints the capture's errors if a case has none."""
+    """Returns the figures of the fullest rank by case name. Prints the capture's errors if a case has none."""
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "cases.json")
-        file.write_text(json.dumps([{**case, "deepspeed": deepspeed_config(case)} for case in cases]))
+        runs = [{**case, "deepspeed": deepspeed_config(case), "rank": rank}
+                for case in cases for rank in ranks_to_record(case["scenario"])]
+        file.write_text(json.dumps(runs))
         # The exit code is ignored, because no case runs the three steps that a capture file needs.
         run = subprocess.run([stepcast, "capture", "--topology", "dgx-h200", "--gpus", str(gpus), "--force", "-o",
                               f"{folder}/run.json", "--", sys.executable, FOLDER / "deepspeed_step.py", file],
                              env={**os.environ, "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"},
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     results = [json.loads(line) for line in re.findall(r"figures: (\{.*)", run.stdout)]
-    if len(results) < len(cases):
+    if len(results) < len(runs):
         print(re.sub(r"figures: .*", "", run.stdout), file=sys.stderr)
-    return {result["name"]: result for result in results}
+    return {result["name"]: result for result in sorted(results, key=lambda run: run["recorded"]["peak_bytes"])}
 
 
 def write_table(table: Json, file: pathlib.Path) -> None:

@@ -84,6 +84,7 @@ def collective_bytes(entries: list[Any], key: str) -> dict[str, int]:
 
 def record(case: Json) -> None:
     scenario = case["scenario"]
+    deepspeed.comm.get_rank = lambda group=None: case["rank"]  # DeepSpeed chooses its shard by this.
     engine = deepspeed.initialize(model=build_model(scenario), config=case["deepspeed"])[0]
     shape = scenario["plan"]["micro_batch_size"], scenario["training"]["seq_len"]
     tokens = torch.ones(shape, dtype=torch.long).cuda()
@@ -94,6 +95,7 @@ def record(case: Json) -> None:
     peak = max(totals[begin:])
     print("\nfigures:", json.dumps({
         "name": case["name"],
+        "rank": case["rank"],
         "versions": {library.__name__: library.__version__ for library in (torch, transformers, deepspeed)},
         "recorded": {"peak_bytes": peak, "collectives": collective_bytes(entries[begin:], "{kind}")},
         "between_steps_bytes": totals[-1],

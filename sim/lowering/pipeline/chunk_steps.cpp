@@ -48,11 +48,7 @@ class StepsOfPass {
   void add(ChunkStep::Kind kind, std::size_t graph) {
     ChunkStep& added = steps_.emplace_back(ChunkStep{kind, graph});
     added.has_secondary = pass_ != Pass::kForward || (!role_.first && !step_.teaches);
-    const std::int64_t all = weights_[graph].gathered;
-    if (kind != kGatherWeights || pass_ != Pass::kBackward || all == 0) return;
-    const std::int64_t reused = std::min(all, reusable_);
-    reusable_ -= reused;
-    added.sent_share = static_cast<double>(all - reused) / static_cast<double>(all);
+    added.sent_share = weights_[graph].sent_share;
   }
 
   /// Returns whether the backward pass all-gathers the graph's weights. This includes a frozen
@@ -134,7 +130,6 @@ class StepsOfPass {
   /// reduction is in flight.
   std::optional<ChunkStep> bucket_, under_way_;
   std::int64_t in_bucket_ = 0;
-  std::int64_t reusable_ = step_.reused_weights();
 };
 
 }  // namespace

@@ -38,9 +38,9 @@ struct GraphWeights {
   /// precede all trainable ones, since they have no backward pass. It is also false for an
   /// embedding whose weight gradient is computed in a separate pass.
   bool read_backward = true;
-  bool holds_head = false;    ///< true for the embedding if its FSDP unit also holds the head
-  bool is_root = false;       ///< true for the embedding and the head
-  std::int64_t gathered = 0;  ///< the elements that its all-gathers produce
+  bool holds_head = false;  ///< true for the embedding if its FSDP unit also holds the head
+  bool is_root = false;     ///< true for the embedding and the head
+  double sent_share = 1;    ///< becomes ChunkStep::sent_share
 };
 
 /// Returns the order of compute, all-gathers and reductions in one pass over a virtual stage.

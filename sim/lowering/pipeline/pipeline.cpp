@@ -45,19 +45,12 @@ GraphWeights weights_of(const GraphInstance& instance, const ChunkBuffers& chunk
   GraphWeights result;
   for (const WeightBuffers* weights : instance.weights_that(&WeightBuffers::reduces))
     if (weights->group().trained()) result.trained += weights->count();
-  for (const WeightBuffers& weights : instance.weights)
-    if (weights.gathers && weights.group().data.size > 1) result.gathered += weights.count();
-  const auto launches = [&](const GraphStep& step) {
-    return step.kind == GraphStep::Kind::kKernels &&
-           !kernels_of(instance.graph().operators[step.op], step).empty();
-  };
   const GraphInstance& head = chunk.graphs.back();
   const bool holds_head = &instance == &chunk.graphs.front() &&
                           !std::ranges::all_of(head.weights, &WeightBuffers::gathers);
   result.holds_head = holds_head;
   result.is_root = instance.graph().input == kNoTensor || instance.graph().output == kNoTensor;
-  result.read_backward =
-      holds_head || std::ranges::any_of(instance.entry->steps.of(Pass::kBackward), launches);
+  result.read_backward = holds_head || instance.has_backward_kernels();
   return result;
 }
 
@@ -253,10 +246,12 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
   // the reduction of a gradient bucket.
   const bool reduces = role.last && pass == last_pass(step_);
   scaled_weights_.share_maxima(buffers, pass);
+  deepspeed_.begin_pass(buffers, pass);
   std::vector<GraphWeights> weights;
   std::size_t ops = 0;  // an estimate of the op count, to avoid reallocations
   for (const GraphInstance& graph : buffers.graphs) {
     weights.push_back(weights_of(graph, buffers));
+    weights.back().sent_share = deepspeed_.sent_share(weights.size() - 1);
     for (const GraphStep& step : graph.entry->steps.of(pass))
       ops += step.kind == GraphStep::Kind::kKernels
                  ? 1 + kernels_of(graph.graph().operators[step.op], step).size()
@@ -277,19 +272,21 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
     }
     if (pass == Pass::kForward) first_gather_.wait_for(graph);
     if (pass == Pass::kBackward) activation_offload_.fetch(buffers, step.graph);
-    if (pass == Pass::kBackward) deepspeed_.before_backward(buffers, step.graph);
+    deepspeed_.before_graph(step.graph);
     const std::vector<BufferId> held =
         excess.empty() ? std::vector<BufferId>() : allocate_excess(writer_, excess[step.graph]);
     autocast_.before(graph, pass);
     scaled_weights_.make(graph, pass, role.first);
     if (pass == Pass::kBackward) run_group_again(buffers, step.graph);
-    GraphWriter(writer_, step_, groups_, graph, role).write(pass);
+    GraphWriter(writer_, step_, groups_, graph, role).write(pass, [&](const Operator& op) {
+      deepspeed_.after_weight_gradients(op);
+    });
     if (pass == last_pass(step_)) sharded_weights_.after_weight_gradients(graph, role);
     scaled_weights_.give_back(graph, pass);
     autocast_.after(graph, pass);
     for (const BufferId buffer : held) writer_.free(buffer);
     kept_inputs.keep(graph);
-    if (pass == Pass::kBackward) deepspeed_.after_backward(buffers, step.graph);
+    deepspeed_.after_graph(step.graph);
     if (pass == Pass::kForward) activation_offload_.store(graph);
     if (reduces && step_.buckets_overlap())
       data_parallel_.gradients_ready(graph, step_.has_several_buckets(buffers.input == kNone));

@@ -62,126 +62,151 @@ DeepspeedBuffers::DeepspeedBuffers(StageWriter& writer, const Step& step,
     resident("deepspeed.offloaded_gradient", largest_trained_tensor(writer) * size_of(dtype));
 }
 
+std::int64_t DeepspeedBuffers::bucket_elements() const {
+  if (step_.traits.reduce_bucket_size > 0) return step_.traits.reduce_bucket_size;
+  if (step_.plan.zero_stage == 3) return step_.model.hidden_size * step_.model.hidden_size;
+  const std::int64_t of_plan = step_.plan.replicas.bucket_elements;
+  return of_plan > 0 ? of_plan : kDefaultBucket;
+}
+
 /// Returns the bytes of DeepSpeed's gradient buckets. A bucket is allocated in full even if only a
-/// few adapters are trained, and `overlap_comm` adds a second one. Without
-/// `contiguous_gradients`, only the gradients that wait for their reduction take memory.
+/// few adapters are trained, and `overlap_comm` adds a second one. Without `contiguous_gradients`,
+/// only the gradients that wait for their reduction take memory.
 std::int64_t DeepspeedBuffers::bucket_bytes() const {
   const Plan& plan = step_.plan;
-  const std::int64_t of_plan = plan.replicas.bucket_elements;
-  const std::int64_t width = size_of(step_.shape.storage());
-  const std::int64_t given = step_.traits.reduce_bucket_size;
-  const auto filled = [&](std::int64_t elements) {
-    if (has_contiguous_bucket(step_)) return elements;
-    // The largest gradient has a separate buffer in the program.
-    return std::clamp<std::int64_t>(buffers_.parameters() - largest_trained_tensor(writer_), 0,
-                                    elements);
-  };
-  if (plan.zero_stage == 3)
-    return width * filled(given > 0 ? given : step_.model.hidden_size * step_.model.hidden_size);
-  const bool overlaps = plan.zero_stage == 1 ? plan.overlap_grad_reduce : of_plan > 0;
-  const std::int64_t default_elements = of_plan > 0 ? of_plan : kDefaultBucket;
-  const std::int64_t bucket_elements = filled(given > 0 ? given : default_elements);
-  const std::int64_t buckets = overlaps ? 2 : 1;
-  // The gradients that wait in the bucket for their reduction already have their own buffers in the
-  // program. Subtract them, so that they are not counted twice.
-  const std::int64_t waiting =
-      step_.splits_gradients() ? std::min(of_plan, buffers_.parameters()) : 0;
-  return width * std::max<std::int64_t>(buckets * bucket_elements - waiting, 0);
+  const bool overlaps = plan.zero_stage == 1
+                            ? plan.overlap_grad_reduce
+                            : plan.zero_stage == 2 && plan.replicas.bucket_elements > 0;
+  const std::int64_t buckets = overlaps ? 2 : 1, width = size_of(step_.shape.storage());
+  if (has_contiguous_bucket(step_)) return buckets * width * bucket_elements();
+  // add_to_bucket() counts the gradients of the bucket that is being filled.
+  return (buckets - (step_.follows_deepspeed_tensors() ? 1 : 0)) * width *
+         std::clamp<std::int64_t>(buffers_.parameters() - largest_trained_tensor(writer_), 0,
+                                  bucket_elements());
 }
 
-/// Returns the bytes that DeepSpeed's ZeRO-3 holds beyond the program's buffers in the backward
-/// pass of `graph`. It prefetches whole tensors until `max_live_parameters` are gathered, however
-/// small the layers are. Without `memory_efficient_linear`, autograd holds all weights that are
-/// still to be used. The program has the layers within the plan's prefetch depth, and also a
-/// module's gradients while the next one runs, whereas DeepSpeed frees each at once.
-std::int64_t DeepspeedBuffers::prefetched_bytes(const ChunkBuffers& chunk,
-                                                std::size_t graph) const {
-  const ProgramBuilder& program = writer_.program();
-  const std::int64_t limit = step_.traits.max_live_parameters * size_of(step_.shape.storage());
-  const bool saves_all =
-      !step_.traits.memory_efficient_linear && step_.plan.recompute != Recompute::kFull;
-  std::int64_t live = 0, counted = 0;
-  for (std::size_t i = graph + 1; i-- > 0;) {
-    const OperatorGraph& module = chunk.graphs[i].graph();
-    const bool is_embedding = module.input == kNoTensor,
-               is_near = i + step_.gathers_ahead() >= graph;
-    const bool is_saved = saves_all && !is_embedding;
-    // A tied embedding is the head's weight, which DeepSpeed gathers only once.
-    if ((is_embedding && step_.model.tied_embeddings && step_.plan.pp == 1) ||
-        (live >= limit && !is_saved && !is_near))
-      break;
-    for (const WeightBuffers* weights : chunk.graphs[i].weights_that(&WeightBuffers::gathers)) {
-      if (weights->gathered == kNone) continue;
-      if (is_near) counted += program.size_of(weights->gathered).value();
-      for (auto weight = module.weights.rbegin(); weight != module.weights.rend(); ++weight)
-        if (weights->group().holds(*weight) && (live < limit || is_saved))
-          live += weight->shape.elements() * size_of(weights->group().read);
+void DeepspeedBuffers::begin_pass(const ChunkBuffers& chunk, Pass pass) {
+  chunk_ = &chunk;
+  pass_ = pass;
+  if (step_.follows_deepspeed_gathers()) gathers_ = replay_deepspeed_gathers(step_, chunk, pass);
+}
+
+void DeepspeedBuffers::before_graph(std::size_t graph) {
+  graph_ = graph;
+  if (!gathers_.empty()) hold(gathered_, "deepspeed.gathered", gathers_[graph].first_bytes);
+}
+
+void DeepspeedBuffers::hold_most_weights() {
+  if (gathers_.empty()) return;
+  DeepspeedGathers& held = gathers_[graph_];
+  hold(gathered_, "deepspeed.gathered", held.most_bytes - held.first_bytes);
+  held.first_bytes = held.most_bytes;
+}
+
+void DeepspeedBuffers::after_graph(std::size_t graph) {
+  hold_most_weights();
+  release(gathered_);
+  if (!step_.runs_under_deepspeed() || step_.takes_turns() || pass_ != Pass::kBackward) return;
+  if (!step_.follows_deepspeed_tensors() && buffers_.parameters() > 0) {
+    hold_bucket();
+    hold_reduced_gradients();
+    // The embedding and the head have the largest gradients.
+    if (const GraphInstance& module = chunk_->graphs[graph]; !module.graph().recomputes)
+      for (const WeightBuffers* weights : module.weights_that(&WeightBuffers::reduces))
+        if (weights->group().trained())
+          test_gradient_for_offload(std::min(weights->count(), largest_trained_tensor(writer_)));
+  }
+  if (graph > 0) return;
+  reduce_bucket();
+  for (std::vector<BufferId>* held : {&bucket_, &reduced_, &tied_}) release(*held);
+}
+
+void DeepspeedBuffers::after_weight_gradients(const Operator& op) {
+  if (!step_.follows_deepspeed_tensors()) return;
+  hold_most_weights();
+  const GraphInstance& module = chunk_->graphs[graph_];
+  for (const WeightId id : op.weights)
+    for (const WeightBuffers& weights : module.weights) {
+      const Weight& weight = module.graph().weights[id];
+      if (!weights.group().trained() || !weights.group().holds(weight)) continue;
+      const std::int64_t width = size_of(weights.group().computed);
+      if (weights.reduces)
+        for (const std::int64_t elements : step_.parameter_sizes(weight.shape))
+          add_to_bucket(elements, width);
+      else if (tied_.empty())
+        hold(tied_, "deepspeed.gradient", weight.shape.elements() * width);
+      if (weights.reduces && !weights.begins_gradient) release(tied_);
     }
-  }
-  if (graph + 1 < chunk.graphs.size())
-    for (const WeightBuffers* weights :
-         chunk.graphs[graph + 1].weights_that(&WeightBuffers::reduces))
-      if (weights->made != kNone) counted += program.size_of(weights->made).value();
-  return live - counted;
 }
 
-void DeepspeedBuffers::before_backward(const ChunkBuffers& chunk, std::size_t graph) {
-  if (!step_.runs_under_deepspeed() || !step_.splits_parameters() || step_.takes_turns()) return;
-  if (graph == 0) return free_held();
-  if (step_.keeps_weights_gathered() || !step_.reshards_after_forward()) return;
-  if (const std::int64_t bytes = prefetched_bytes(chunk, graph); bytes > 0)
-    prefetched_ =
-        allocate(writer_, step_, "deepspeed.prefetched", bytes, BufferCategory::kCommunication);
+/// A gradient that does not fit starts the bucket's reduction. It is freed once it has been copied
+/// into the bucket; one that is larger than the bucket is reduced in place.
+void DeepspeedBuffers::add_to_bucket(std::int64_t elements, std::int64_t width) {
+  hold_bucket();
+  std::vector<BufferId> gradient;
+  hold(gradient, "deepspeed.gradient", elements * width);
+  if (elements_in_bucket_ + elements > bucket_elements()) reduce_bucket();
+  elements_in_bucket_ += elements;
+  largest_in_bucket_ = std::max(largest_in_bucket_, elements);
+  if (has_contiguous_bucket(step_) && elements <= bucket_elements()) release(gradient);
+  waiting_.insert(waiting_.end(), gradient.begin(), gradient.end());
 }
 
-void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t graph) {
-  if (!step_.runs_under_deepspeed() || step_.takes_turns()) return;
-  // Allocate these buffers after the first graph of the backward pass. DeepSpeed allocates them in
-  // the hook of the first gradient, when the loss has already freed its temporaries.
-  if (graph + 1 == chunk.graphs.size() && !keeps_bucket_ && buffers_.parameters() > 0) {
-    hold("deepspeed.bucket", bucket_bytes(), BufferCategory::kCommunication);
-    // ZeRO-2 needs a second gradient shard for accumulation: every microbatch after the first
-    // reduces into this buffer, which is then added to the accumulated shard. It has every tensor
-    // that the shard touches in full.
-    if (step_.plan.zero_stage == 2 && step_.microbatches > 1 && !offloads())
-      hold("deepspeed.reduced_gradients",
-           std::max(buffers_.updated(), largest_trained_tensor(writer_)) *
-               size_of(step_.reduced_dtype()),
-           BufferCategory::kGradients);
-  }
-  if (offloads() && !chunk.graphs[graph].graph().recomputes)
-    test_gradients_for_offload(chunk.graphs[graph]);
-  if (prefetched_ != kNone) writer_.free(std::exchange(prefetched_, kNone));
-  if (graph == 0) free_held();
+/// Stage 2 flattens a copy of a bucket that it all-reduces for several owners. Only a gradient's
+/// owner then stores or tests it; the fullest rank matters, so every gradient counts as owned.
+void DeepspeedBuffers::reduce_bucket() {
+  const std::int64_t elements = std::exchange(elements_in_bucket_, 0);
+  if (elements == 0) return;
+  const bool in_place = step_.plan.replicas.grad_reduction != GradReduction::kReduceScatter;
+  const bool flattens =
+      !has_contiguous_bucket(step_) ||
+      (!in_place && step_.traits.multi_rank_bucket_allreduce && step_.sharers() > 1);
+  if (step_.plan.zero_stage == 2 && flattens)
+    writer_.free(allocate(writer_, step_, "deepspeed.flattened",
+                          elements * size_of(step_.reduced_dtype()),
+                          BufferCategory::kCommunication));
+  hold_reduced_gradients();
+  test_gradient_for_offload(std::exchange(largest_in_bucket_, 0));
+  release(waiting_);
+}
+
+/// The hook of the first gradient allocates the bucket, when the loss has freed its temporaries.
+void DeepspeedBuffers::hold_bucket() {
+  if (!keeps_bucket_ && bucket_.empty()) hold(bucket_, "deepspeed.bucket", bucket_bytes());
+}
+
+/// ZeRO-2 needs a second gradient shard for accumulation: every microbatch after the first reduces
+/// into this buffer, which is then added to the accumulated shard. It has every tensor that the
+/// shard touches in full.
+void DeepspeedBuffers::hold_reduced_gradients() {
+  if (step_.plan.zero_stage == 2 && step_.microbatches > 1 && !offloads() && reduced_.empty())
+    hold(reduced_, "deepspeed.reduced_gradients",
+         std::max(buffers_.updated(), largest_trained_tensor(writer_)) *
+             size_of(step_.reduced_dtype()),
+         BufferCategory::kGradients);
 }
 
 /// Allocates and frees the temporary memory for the overflow check or norm that DeepSpeed computes
-/// on the GPU before it offloads a gradient. The embedding and the head have the largest gradients.
-/// Both are modeled, because different ranks own them.
-void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
-  std::int64_t largest = 0;
-  for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::reduces))
-    if (weights->group().trained()) largest = std::max(largest, weights->count());
-  largest = std::min(largest, largest_trained_tensor(writer_));
-  if (largest == 0) return;
-  const std::int64_t shard = largest / step_.sharers();
+/// on the GPU before it offloads a gradient.
+void DeepspeedBuffers::test_gradient_for_offload(std::int64_t elements) {
+  const std::int64_t shard = elements / step_.sharers();
   // ZeRO-3 needs 2 bytes per element of the gradient shard. For the norm, it also needs an fp64
   // copy of up to kNormChunk elements.
   const std::int64_t bytes = step_.plan.zero_stage < 3
-                                 ? kOverflowTestBytes * largest
+                                 ? kOverflowTestBytes * elements
                                  : 2 * shard + 8 * std::min(shard, kNormChunk);
-  if (bytes > 0)
+  if (offloads() && bytes > 0)
     writer_.free(
         allocate(writer_, step_, "deepspeed.gradient_test", bytes, BufferCategory::kWorkspace));
 }
 
-void DeepspeedBuffers::hold(const char* name, std::int64_t bytes, BufferCategory category) {
-  if (bytes > 0) held_.push_back(allocate(writer_, step_, name, bytes, category));
+void DeepspeedBuffers::hold(std::vector<BufferId>& held, const char* name, std::int64_t bytes,
+                            BufferCategory category) {
+  if (bytes > 0) held.push_back(allocate(writer_, step_, name, bytes, category));
 }
 
-void DeepspeedBuffers::free_held() {
-  for (const BufferId buffer : held_) writer_.free(buffer);
-  held_.clear();
+void DeepspeedBuffers::release(std::vector<BufferId>& held) {
+  for (const BufferId buffer : std::exchange(held, {})) writer_.free(buffer);
 }
 
 void write_deepspeed_update_peak(StageWriter& writer, const Step& step,

@@ -6,6 +6,7 @@
 
 #include <vector>
 
+#include "sim/lowering/replicas/deepspeed_gathers.h"
 #include "sim/lowering/stage_buffers.h"
 
 namespace stepcast {
@@ -17,26 +18,44 @@ class DeepspeedBuffers {
   /// DeepSpeed.
   DeepspeedBuffers(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// Allocate and free DeepSpeed's temporary buffers in the backward pass of the virtual stage
-  /// `chunk`. For each of its graphs (a layer, the embedding or the head), call before_backward()
-  /// before emitting the graph's kernels and after_backward() afterwards.
-  void before_backward(const ChunkBuffers& chunk, std::size_t graph);
-  void after_backward(const ChunkBuffers& chunk, std::size_t graph);
+  /// Allocate and free DeepSpeed's temporary buffers in a pass of the virtual stage `chunk`. Call
+  /// before_graph() and after_graph() around the kernels of each layer, the embedding and the head.
+  void begin_pass(const ChunkBuffers& chunk, Pass pass);
+  void before_graph(std::size_t graph);
+  void after_graph(std::size_t graph);
+  /// Follows DeepSpeed's hooks for the gradients that `op` of the current graph has just computed.
+  void after_weight_gradients(const Operator& op);
+
+  double sent_share(std::size_t graph) const {
+    return gathers_.empty() ? 1 : gathers_[graph].sent_share;
+  }
 
  private:
   bool offloads() const { return step_.keeps_on_host(Offload::kOptimizer); }
+  std::int64_t bucket_elements() const;
   std::int64_t bucket_bytes() const;
-  std::int64_t prefetched_bytes(const ChunkBuffers& chunk, std::size_t graph) const;
-  void test_gradients_for_offload(const GraphInstance& graph);
-  void hold(const char* name, std::int64_t bytes, BufferCategory category);
-  void free_held();
+  void hold_bucket();
+  void hold_reduced_gradients();
+  void hold_most_weights();
+  void add_to_bucket(std::int64_t elements, std::int64_t width);
+  void reduce_bucket();
+  void test_gradient_for_offload(std::int64_t elements);
+  void hold(std::vector<BufferId>& held, const char* name, std::int64_t bytes,
+            BufferCategory category = BufferCategory::kCommunication);
+  void release(std::vector<BufferId>& held);
 
   StageWriter& writer_;
   const Step& step_;
   const StageBuffers& buffers_;
   bool keeps_bucket_;  ///< The gradient bucket stays allocated for the entire step.
-  std::vector<BufferId> held_;
-  BufferId prefetched_ = kNone;
+  const ChunkBuffers* chunk_ = nullptr;
+  Pass pass_{};
+  std::size_t graph_ = 0;
+  std::vector<DeepspeedGathers> gathers_;  ///< by graph, in stage 3
+  /// The live buffers. `waiting_` has the gradients that were not copied into the bucket, and
+  /// `tied_` the head's gradient of a tied embedding, which waits for the embedding's.
+  std::vector<BufferId> bucket_, reduced_, gathered_, waiting_, tied_;
+  std::int64_t elements_in_bucket_ = 0, largest_in_bucket_ = 0;
 };
 
 /// Accounts for the peak GPU memory of the temporaries in DeepSpeed's optimizer step, by allocating

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <utility>
 
 namespace stepcast {
@@ -192,7 +193,7 @@ CollectiveOp ShardedWeights::gather_of(const ChunkStep& action,
                                         : WeightBuffers::part_in(wire.part, run, ranks),
                        .to = WeightBuffers::run_in(wire.all, run)});
   }
-  if (action.sent_share < 1) {
+  if (std::abs(action.sent_share - 1) > 1e-9) {
     const Bytes least(ranks * size_of(group.read));
     size = least * (1 + static_cast<std::int64_t>(size / least * action.sent_share));
   }

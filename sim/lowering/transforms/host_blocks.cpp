@@ -12,16 +12,15 @@ namespace {
 using BlockKind = HostBlocks::Kind;
 constexpr std::int64_t kMasterBytes = 4;
 
-/// This rank's share of one of the framework's parameters, or of several equal ones.
+/// This rank's share of one of the framework's parameters.
 struct HostParameter {
-  std::int64_t elements = 0, count = 1;
+  std::int64_t elements = 0;
   std::int64_t element_bytes = 0;
   bool trained = false;
   BufferId unit = kNone;  ///< the buffer of the layer that the parameter belongs to
 };
 
-/// Returns the parameters in the order of the model. A fused matrix counts as the separate linear
-/// modules that Transformers has for it, unless the stack packs them.
+/// Returns the parameters in the order of the model.
 std::vector<HostParameter> host_parameters_of(const Program& program, const Step& step) {
   std::map<BufferId, std::int64_t> unsharded;
   for (const WeightTensor& tensor : program.weights)
@@ -33,18 +32,11 @@ std::vector<HostParameter> host_parameters_of(const Program& program, const Step
     const double share =
         std::min(1.0, static_cast<double>(buffer.size.value()) /
                           static_cast<double>(width * unsharded[tensor.parameters]));
-    const WeightShape& shape = tensor.shape;
-    const std::int64_t modules = step.traits.expert_modules ? shape.matrices : 1;
-    const bool is_split =
-        !step.traits.packed_qkv && !shape.joined.empty() && modules == shape.matrices;
-    for (const std::int64_t rows : is_split ? shape.joined : std::vector{shape.rows}) {
-      const std::int64_t elements = shape.matrices / modules * rows * shape.columns;
+    for (const std::int64_t elements : step.parameter_sizes(tensor.shape))
       parameters.push_back({.elements = std::llround(share * static_cast<double>(elements)),
-                            .count = modules,
                             .element_bytes = width,
                             .trained = tensor.gradients != kNone,
                             .unit = tensor.parameters});
-    }
   }
   return parameters;
 }
@@ -85,11 +77,9 @@ void add_zero_1_and_2(const std::vector<HostParameter>& parameters, const Step& 
     largest = std::max(largest, parameter.elements);
     // In stage 2, microbatches accumulate in a whole tensor for each parameter that overlaps the
     // partition. This is the partition of the first rank.
-    for (std::int64_t i = 0; i < parameter.count && covered < shard; ++i) {
-      if (step.microbatches > 1 && step.plan.zero_stage == 2)
-        list.add(kind, width * parameter.elements);
-      covered += parameter.elements;
-    }
+    if (covered < shard && step.microbatches > 1 && step.plan.zero_stage == 2)
+      list.add(kind, width * parameter.elements);
+    covered += parameter.elements;
   }
   list.add(kind, width * largest);
 }
@@ -101,7 +91,7 @@ std::vector<std::int64_t> sub_groups_of(const std::vector<HostParameter>& parame
   std::vector<std::int64_t> groups;
   bool is_open = false;
   for (const HostParameter& parameter : parameters)
-    for (std::int64_t i = 0; parameter.trained && i < parameter.count; ++i) {
+    if (parameter.trained) {
       if (!is_open) groups.push_back(0);
       groups.back() += parameter.elements;
       is_open = groups.back() < sub_group_size;
@@ -132,8 +122,7 @@ void add_zero_3(const std::vector<HostParameter>& parameters, const Step& step, 
   list.add(BlockKind::kPinned, width * shard);
   for (const HostParameter& parameter : parameters)
     if (step.traits.pin_parameters || !parameter.trained)
-      list.add(pinned_if(step.traits.pin_parameters), parameter.element_bytes * parameter.elements,
-               parameter.count);
+      list.add(pinned_if(step.traits.pin_parameters), parameter.element_bytes * parameter.elements);
 }
 
 /// Megatron-Core's HybridDeviceOptimizer pins the fp32 weights and gradients of each parameter in
@@ -141,7 +130,7 @@ void add_zero_3(const std::vector<HostParameter>& parameters, const Step& step, 
 void add_megatron(const std::vector<HostParameter>& parameters, std::int64_t shard,
                   HostBlockList& list) {
   for (const HostParameter& parameter : parameters)
-    for (std::int64_t i = 0; parameter.trained && i < parameter.count && shard > 0; ++i) {
+    if (parameter.trained && shard > 0) {
       list.add(BlockKind::kPinned, kMasterBytes * std::min(parameter.elements, shard), 2);
       shard -= parameter.elements;
     }
@@ -157,15 +146,14 @@ void add_fsdp(std::vector<HostParameter> parameters, const Step& step, HostBlock
         units.push_back({.element_bytes = parameter.element_bytes,
                          .trained = parameter.trained,
                          .unit = parameter.unit});
-      units.back().elements += parameter.elements * parameter.count;
+      units.back().elements += parameter.elements;
     }
     parameters = std::move(units);
   }
   const BlockKind kind = pinned_if(step.traits.pin_parameters);
   for (const HostParameter& parameter : parameters) {
-    list.add(kind, parameter.element_bytes * parameter.elements, parameter.count);
-    if (parameter.trained)
-      list.add(kind, size_of(step.sum_dtype()) * parameter.elements, parameter.count);
+    list.add(kind, parameter.element_bytes * parameter.elements);
+    if (parameter.trained) list.add(kind, size_of(step.sum_dtype()) * parameter.elements);
   }
 }
 

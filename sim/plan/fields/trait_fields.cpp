@@ -89,9 +89,13 @@ constexpr FieldRow<Traits> kTraitFields[] = {
         .range(0, 1e12),
     field<&Traits::sub_group_size>("sub_group_size", "DeepSpeed's key, for memory").range(0, 1e15),
     field<&Traits::max_live_parameters>("max_live_parameters",
-                                        "DeepSpeed's key: the weights that stage 3 prefetches, and "
-                                        "does not gather again for the backward pass")
+                                        "DeepSpeed's key: the weights that stage 3 prefetches")
         .range(0, 1e15),
+    field<&Traits::max_reuse_distance>("max_reuse_distance",
+                                       "DeepSpeed's key: stage 3 keeps a tensor gathered if it "
+                                       "reads fewer weights before its next use")
+        .range(0, 1e15)
+        .by_default("`max_live_parameters`"),
     field<&Traits::contiguous_gradients>(
         "contiguous_gradients",
         "DeepSpeed's key. With `false`, gradients are not copied into a bucket that is allocated "

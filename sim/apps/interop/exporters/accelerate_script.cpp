@@ -53,6 +53,8 @@ void write_zero_buffers(JsonWriter& json, const Scenario& scenario) {
     json.member("sub_group_size", traits.sub_group_size);
   if (traits.max_live_parameters != Traits().max_live_parameters)
     json.member("stage3_max_live_parameters", traits.max_live_parameters);
+  if (traits.reuse_distance() != Traits().reuse_distance())
+    json.member("stage3_max_reuse_distance", traits.reuse_distance());
   if (plan.replicas.prefetch == 0) json.member("stage3_prefetch_bucket_size", std::int64_t{0});
   if (plan.replicas.secondary_group > 0)
     json.member("zero_hpz_partition_size", plan.replicas.secondary_group);

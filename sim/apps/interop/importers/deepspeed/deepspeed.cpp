@@ -81,9 +81,8 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     config.refuse(key, "= " + config.word(key) + " must be from 1 to 1e12", /*unsupported=*/false);
 }
 
-/// Reads the settings that size ZeRO's buffers: reduce_bucket_size, sub_group_size and
-/// max_live_parameters. A value is stored in `run` only if it differs from what stepcast assumes by
-/// default.
+/// Reads the settings that size ZeRO's buffers. A value is stored in `run` only if it differs from
+/// what stepcast assumes by default.
 void read_zero_sizes(Config& config, FrameworkRun& run) {
   const auto read = [&](const char* trait, const std::string& key, double otherwise, double usual) {
     if (config.word(key) == "auto") return;
@@ -101,20 +100,16 @@ void read_zero_sizes(Config& config, FrameworkRun& run) {
   }
   if (plan.zero_stage != 3) return;
   read("sub_group_size", zero_key("sub_group_size"), 1e9, 1e9);
-  read("max_live_parameters",
-       config.first_of(zero_key("stage3_max_live_parameters ") + zero_key("max_live_parameters")),
-       1e9, 1e9);
-  const auto name_if_above = [&](const std::string& name, double usual) {
-    const std::string key = config.first_of(zero_key("stage3_" + name) + " " + zero_key(name));
-    if (number_of<double>(config.word(key)).value_or(0) > usual)
-      leave_out(run.left_out, key + ": the memory of the further weights that stay gathered");
+  const auto key_of = [&](const std::string& name) {
+    return config.first_of(zero_key("stage3_" + name) + " " + zero_key(name));
   };
-  name_if_above("param_persistence_threshold", 1e6);
-  name_if_above(
-      "max_reuse_distance",
-      std::max(
-          2e9,
-          2 * number_of<double>(config.word(zero_key("stage3_max_live_parameters"))).value_or(0)));
+  const std::string live = key_of("max_live_parameters");
+  read("max_live_parameters", live, 1e9, 1e9);
+  read("max_reuse_distance", key_of("max_reuse_distance"), 1e9,
+       number_of<double>(config.word(live)).value_or(1e9));
+  if (const std::string key = key_of("param_persistence_threshold");
+      number_of<double>(config.word(key)).value_or(0) > 1e6)
+    leave_out(run.left_out, key + ": the memory of the further weights that stay gathered");
 }
 
 /// Returns whether ZeRO-3 prefetches weights. Both prefetch_bucket_size and max_live_parameters

@@ -43,11 +43,14 @@ constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
     {"*deepspeed_configs/zero2.json",
      R"("stage": 2, "overlap_comm": true, "offload_optimizer.device": "cpu")"},
     {"*deepspeed_configs/zero3.json *deepspeed_configs/zero3_bf16.json",
-     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0)"},
+     R"("stage": 3, "max_live_parameters": 0, "max_reuse_distance": 0, )"
+     R"("sub_group_size": 0)"},
     {"*deepspeed_configs/zero3_bf16_cpuoffload_params.json",
-     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0, "offload_param.device": "cpu")"},
+     R"("stage": 3, "max_live_parameters": 0, "max_reuse_distance": 0, )"
+     R"("sub_group_size": 0, "offload_param.device": "cpu")"},
     {"*deepspeed_configs/zero3_bf16_cpuoffload_all.json",
-     R"("stage": 3, "max_live_parameters": 0, "sub_group_size": 0, "offload_optimizer.device": "cpu", )"
+     R"("stage": 3, "max_live_parameters": 0, "max_reuse_distance": 0, )"
+     R"("sub_group_size": 0, "offload_optimizer.device": "cpu", )"
      R"("offload_param.device": "cpu")"},
     {"*ds_z3_config.json zero3", R"("stage": 3, "overlap_comm": false)"},
     {"*ds_z3_offload_config.json zero3_offload",
