@@ -20,6 +20,7 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/model/layers/expert_routing.h"
 #include "sim/model/layers/layers.h"
 
 namespace stepcast {
@@ -50,14 +51,6 @@ constexpr UnfusedCopies kExpertBiasCopies{.forward = 7, .backward = 10};
 /// processes the clamps' masks.
 constexpr UnfusedCopies kClampCopies{.forward = 4, .backward = 8};
 
-/// Returns the probability that `draws` different items out of `all` include none of `wanted`.
-double chance_to_miss(double wanted, double all, std::int64_t draws) {
-  double chance = 1;
-  for (std::int64_t i = 0; i < draws; ++i)
-    chance *= std::max(1 - wanted / (all - static_cast<double>(i)), 0.0);
-  return chance;
-}
-
 class ExpertLayer {
  public:
   ExpertLayer(GraphBuilder& graph, TensorId input)
@@ -68,7 +61,7 @@ class ExpertLayer {
         tokens_(graph.shape().local_tokens()),
         hidden_(graph.model().hidden_size),
         width_(experts_.row_width(hidden_)),
-        capacity_(rows_of_expert()),
+        capacity_(rows_per_expert(experts_, place_, tokens_)),
         held_(experts_.count / place_.ranks),
         senders_(place_.ranks * place_.tensor_ranks) {}
 
@@ -162,15 +155,6 @@ class ExpertLayer {
     return unpermute(rows);
   }
 
-  /// Returns the number of rows that one rank sends to each expert.
-  std::int64_t rows_of_expert() const {
-    const auto even = static_cast<double>(tokens_ * experts_.per_token);
-    double factor = place_.capacity_factor > 0 ? place_.capacity_factor : 1;
-    if (!place_.pads) factor = std::min(factor, 1.0);
-    return std::max<std::int64_t>(
-        1,
-        static_cast<std::int64_t>(std::ceil(even * factor / static_cast<double>(experts_.count))));
-  }
   std::int64_t sent_rows() const { return experts_.count * capacity_; }
   /// Returns the number of tokens that each local expert receives from its expert-parallel group.
   std::int64_t received_rows() const {
@@ -389,29 +373,6 @@ class ExpertLayer {
     return output;
   }
 
-  /// Returns the expected number of rank groups (such as nodes) to which a token is sent, if the
-  /// experts are spread evenly over `groups` groups. Without a limit, its experts are a random
-  /// sample. Group-limited routing selects expert groups at random, by their best experts, so each
-  /// of them has one of the token's experts, and the others are a sample from these groups.
-  double groups_reached(std::int64_t groups) const {
-    const auto all = static_cast<double>(experts_.count), count = static_cast<double>(groups);
-    const std::int64_t k = experts_.per_token, selected = experts_.groups_per_token;
-    if (place_.round_robin) return std::max(1.0, static_cast<double>(k) * count / all);
-    const double unlimited = count * (1 - chance_to_miss(all / count, all, k));
-    if (selected >= std::min(experts_.groups, k)) return unlimited;
-    const auto expert_groups = static_cast<double>(experts_.groups);
-    const double covered = expert_groups / count,
-                 usable = static_cast<double>(selected) / expert_groups;
-    const double reached =
-        covered >= 1
-            ? 1 - chance_to_miss(covered, expert_groups, selected)
-            : usable *
-                  (1 - (1 - covered) * chance_to_miss(all / count,
-                                                      all * usable - static_cast<double>(selected),
-                                                      k - selected));
-    return std::min(unlimited, count * reached);
-  }
-
   /// Appends a hierarchical MoE dispatch or combine, with input and output of shape (tokens, hidden
   /// size). The inter-node and intra-node all-to-alls are pipelined, so they are modeled as
   /// concurrent. Tokens that reach a node are then forwarded within it, so the output is read from
@@ -427,7 +388,8 @@ class ExpertLayer {
       if (ranks == 1) return;
       const auto elements_at = [&](double factor) {
         const double copies =
-            std::min(groups_reached(destinations) * factor, static_cast<double>(destinations));
+            std::min(groups_reached(experts_, destinations, place_.round_robin) * factor,
+                     static_cast<double>(destinations));
         return ranks * width_ *
                static_cast<std::int64_t>(std::ceil(
                    copies * static_cast<double>(tokens_) / static_cast<double>(ranks) - 1e-9));
