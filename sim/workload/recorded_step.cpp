@@ -1,18 +1,15 @@
 #include "sim/workload/recorded_step.h"
 
+#include "sim/program/kernel_sum.h"
+
 namespace stepcast {
 namespace {
 
 Flops flops_of_rank(const Program& program) {
-  std::vector<Flops> of_block(program.blocks.size());
-  for (std::size_t b = 0; b < program.blocks.size(); ++b)
-    for (const Op& op : program.blocks[b].ops)
-      if (const auto* compute = std::get_if<Compute>(&op.what))
-        if (info(compute->kernel.kind).family != KernelFamily::kMemoryBound)
-          of_block[b] += flops_of(compute->kernel) * static_cast<double>(compute->mean_share);
-  Flops sum;
-  for (const Call& call : program.calls) sum += of_block[call.block];
-  return sum;
+  return sum_over_kernels<Flops>(program, [](const Compute& op) {
+    if (info(op.kernel.kind).family == KernelFamily::kMemoryBound) return Flops();
+    return flops_of(op.kernel) * static_cast<double>(op.mean_share);
+  });
 }
 
 }  // namespace

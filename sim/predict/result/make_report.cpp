@@ -22,6 +22,7 @@
 #include "sim/predict/result/run_step.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/predict/step_limits.h"
+#include "sim/program/kernel_sum.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {
@@ -196,14 +197,9 @@ std::vector<DeviceUse> device_uses(const Scenario& scenario, const Job& job) {
 
 /// Returns how much less an average rank of `program` computes than the one with the most tokens.
 Seconds time_below_busiest(const Program& program, const CostModel& costs) {
-  std::vector<Seconds> of_block(program.blocks.size());
-  for (std::size_t b = 0; b < program.blocks.size(); ++b)
-    for (const Op& op : program.blocks[b].ops)
-      if (const auto* compute = std::get_if<Compute>(&op.what); compute && compute->mean_share < 1)
-        of_block[b] += costs.kernel(compute->kernel).time * (1.0 - compute->mean_share);
-  Seconds sum;
-  for (const Call& call : program.calls) sum += of_block[call.block];
-  return sum;
+  return sum_over_kernels<Seconds>(program, [&](const Compute& op) {
+    return op.mean_share < 1 ? costs.kernel(op.kernel).time * (1.0 - op.mean_share) : Seconds();
+  });
 }
 
 /// Sets the mean compute time per GPU for each device type. For ranks that share a GPU, sums their
