@@ -343,6 +343,28 @@ TEST(OptionBuffers, PytorchPipelinesKeepReceiveBuffersForAllMicrobatches) {
   EXPECT_NEAR((peak_with(4 * 256) - peak_with(4 * 128)) / (128.0 * kTokens * 4096 * 2), 1, 0.01);
 }
 
+// A pass over 16 microbatches and 4 layers routes each bf16 token to 2 experts.
+constexpr double kRoutedBytes = 16 * 4 * kTokens * 2 * kHidden * 2;
+
+Job with_sharded_experts(const std::string& stack) {
+  return JobCase{.model = "mixtral-8x7b", .stack = stack, .plan = kTp2}
+      .with_plan(R"("ep": 4, "etp": 2)")
+      .job();
+}
+
+// Both passes dispatch and combine. A rank of Megatron sends only its half of the tokens.
+TEST(OptionBuffers, TorchtitansExpertShardsEachDispatchAllTokens) {
+  EXPECT_EQ(sent_bytes(with_sharded_experts("torchtitan"), kAllToAll, "experts"), 4 * kRoutedBytes);
+  EXPECT_EQ(sent_bytes(with_sharded_experts("megatron-core"), kAllToAll, "experts"),
+            2 * kRoutedBytes);
+}
+
+// Both passes all-gather the experts' inputs, and their outputs as half of an all-reduce.
+TEST(OptionBuffers, DeepspeedReplicatesTheOutputsOfExpertShards) {
+  EXPECT_EQ(sent_bytes(with_sharded_experts("deepspeed"), kAllGather, "experts.tensor"),
+            4 * kRoutedBytes);
+}
+
 TEST(OptionBuffers, EagerTorchaoSavesAsMuchAsBf16) {
   const JobCase eager{.stack = "torchtitan",
                       .switches = R"("compile": false)",

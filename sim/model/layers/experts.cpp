@@ -61,9 +61,11 @@ class ExpertLayer {
         tokens_(graph.shape().local_tokens()),
         hidden_(graph.model().hidden_size),
         width_(experts_.row_width(hidden_)),
-        capacity_(rows_per_expert(experts_, place_, tokens_)),
+        token_ranks_(replicates_tokens() ? place_.tensor_ranks : 1),
+        row_ranks_(place_.tensor_ranks / token_ranks_),
+        capacity_(rows_per_expert(experts_, place_, token_ranks_ * tokens_)),
         held_(experts_.count / place_.ranks),
-        senders_(place_.ranks * place_.tensor_ranks) {}
+        senders_(place_.ranks * row_ranks_) {}
 
   TensorId add() {
     route();
@@ -113,18 +115,78 @@ class ExpertLayer {
     const std::int64_t sent = sent_rows() * width_, received = held_ * received_rows() * width_;
     Travel ways{.ranks = place_.ranks, .kind = kAllToAll, .over = "experts", .arrive = received};
     const std::string within = place_.own_grid ? "experts.tensor" : "tensor";
-    TensorId rows = permute(input);
+    TensorId rows =
+        permute(gather_tokens("mlp.tokens", input, token_ranks_, within, OperatorRole::kMlp));
     const TensorId first_loaded = graph_.num_tensors();
     rows = exchange("mlp.dispatch", rows, sent, ways, OperatorRole::kDispatch);
     rows = exchange("mlp.gather", rows, received,
-                    {.ranks = place_.tensor_ranks, .kind = kAllGather, .over = within});
+                    {.ranks = row_ranks_, .kind = kAllGather, .over = within});
     rows = reorder("mlp.order", stage("mlp.gather.staged", rows), true);
     rows = stage("mlp.scatter.staged", reorder("mlp.order_back", run_experts(rows), false));
-    rows = exchange("mlp.scatter", rows, received * place_.tensor_ranks,
-                    {.ranks = place_.tensor_ranks, .kind = kReduceScatter, .over = within});
+    rows = exchange("mlp.scatter", rows, received * row_ranks_,
+                    {.ranks = row_ranks_, .kind = kReduceScatter, .over = within});
+    rows = replicate("mlp.scatter.replicated", rows, received, row_ranks_, within, false);
     graph_.set_expert_shares(first_loaded);
     ways.arrive = sent;
-    return unpermute(exchange("mlp.combine", rows, received, ways, OperatorRole::kCombine));
+    rows = exchange("mlp.combine", rows, received, ways, OperatorRole::kCombine);
+    rows = replicate("mlp.combine.replicated", rows, sent, graph_.shape().tp, "tensor", true);
+    return exchange("mlp.tokens.sum", unpermute(rows), here_ * width_,
+                    {.ranks = token_ranks_, .kind = kReduceScatter, .over = within});
+  }
+
+  /// Returns whether each rank that shards an expert dispatches the tokens of all these ranks, as
+  /// in torchtitan's ExpertTensorParallel, which is dropless.
+  bool replicates_tokens() const {
+    return graph_.shape().traits.dtensor && !is_deepspeed_layer() && place_.ranks > 1 &&
+           !place_.has_static_shapes() && !moves_tokens();
+  }
+  bool is_deepspeed_layer() const {
+    return graph_.shape().traits.deepspeed_engine && !graph_.shape().traits.megatron_core;
+  }
+
+  /// All-gathers `tokens` and their routing over the `ranks` ranks of the group `over`.
+  TensorId gather_tokens(const std::string& name, TensorId tokens, std::int64_t ranks,
+                         const std::string& over, OperatorRole role) {
+    const Travel all{.ranks = ranks, .kind = CollectiveKind::kAllGather, .over = over};
+    const std::int64_t chosen = tokens_ * experts_.per_token;
+    slots_ = exchange(name + ".slots", slots_, chosen, all);
+    weights_ = exchange(name + ".weights", weights_, chosen, all);
+    here_ = ranks * tokens_;
+    return exchange(name, tokens, tokens_ * width_, all, role);
+  }
+
+  /// DeepSpeed's MOELayer replicates the experts' outputs and the combined rows over
+  /// tensor-parallel ranks, at the cost of one more all-gather in each pass. This appends both
+  /// all-gathers, and returns a copy of this rank's `rows`. If `saves` is set, the gathered rows
+  /// are saved.
+  TensorId replicate(const std::string& name, TensorId rows, std::int64_t elements,
+                     std::int64_t ranks, const std::string& over, bool saves) {
+    if (ranks == 1 || !is_deepspeed_layer()) return rows;
+    const TensorId output = graph_.activation(name, elements);
+    const TensorId own = graph_.activation(name + ".own", elements);
+    const TensorId all = graph_.activation(name + ".all", ranks * elements);
+    const TensorId back = graph_.activation(name + ".all_back", ranks * elements);
+    Operator op{.name = name, .inputs = {rows}, .outputs = {output}};
+    op.inner = {own, back};
+    (saves ? op.outputs : op.inner).push_back(all);
+    if (saves) op.saved = {all};
+    const Layout flat = Layout::dense(1, elements);
+    const auto copies = [&](const OperandRef& from, const OperandRef& to) {
+      return std::vector{graph_.streaming(KernelKind::kCopy, elements, 0, {from, value(own, flat)}),
+                         graph_.streaming(KernelKind::kCopy, elements, 0, {value(own, flat), to})};
+    };
+    op.forward = copies(value(rows, flat), value(output, flat));
+    op.backward = copies(gradient(output, flat), gradient(rows, flat));
+    for (const auto& [when, to] : {std::pair{When::kAmidForward, all}, {When::kAmidBackward, back}})
+      op.exchanges.push_back({.when = when,
+                              .kind = CollectiveKind::kAllGather,
+                              .from = {own},
+                              .to = {to},
+                              .over = over,
+                              .begin = 1,
+                              .end = 1});
+    graph_.add(std::move(op));
+    return output;
   }
 
   /// Appends the MoE dispatch, the experts and the combine for the all-gather and DeepEP
@@ -136,13 +198,8 @@ class ExpertLayer {
           "mlp.combine", OperatorRole::kCombine,
           run_on_arrived(send_by_node("mlp.dispatch", OperatorRole::kDispatch, input)));
     using enum CollectiveKind;
-    const Travel all{.ranks = place_.ranks, .kind = kAllGather, .over = "experts"};
-    const std::int64_t chosen = tokens_ * experts_.per_token;
-    slots_ = exchange("mlp.dispatch.slots", slots_, chosen, all);
-    weights_ = exchange("mlp.dispatch.weights", weights_, chosen, all);
     const TensorId tokens =
-        exchange("mlp.dispatch", input, tokens_ * width_, all, OperatorRole::kDispatch);
-    here_ = place_.ranks * tokens_;
+        gather_tokens("mlp.dispatch", input, place_.ranks, "experts", OperatorRole::kDispatch);
     return exchange("mlp.combine", run_on_arrived(tokens), here_ * width_,
                     {.ranks = place_.ranks, .kind = kReduceScatter, .over = "experts"},
                     OperatorRole::kCombine);
@@ -163,7 +220,7 @@ class ExpertLayer {
   }
   /// Returns the number of tokens that each local expert processes, including those all-gathered
   /// from the other expert-tensor-parallel ranks.
-  std::int64_t expert_rows() const { return place_.tensor_ranks * received_rows(); }
+  std::int64_t expert_rows() const { return row_ranks_ * received_rows(); }
   /// Returns the number of rows in the output of this rank's permute operator. The operator
   /// normally permutes the rank's own tokens before dispatch. If the dispatcher sends unpermuted
   /// tokens, it permutes the received tokens instead.
@@ -440,7 +497,7 @@ class ExpertLayer {
   /// The collective is called with a list of tensors, which PyTorch copies to or from a flat
   /// buffer.
   TensorId stage(const std::string& name, TensorId rows) {
-    if (place_.tensor_ranks == 1 || place_.has_static_shapes()) return rows;
+    if (row_ranks_ == 1 || place_.has_static_shapes()) return rows;
     const std::int64_t elements = held_ * expert_rows() * width_;
     const Layout all = Layout::dense(1, elements);
     return add_pieces(graph_, name, elements, {Piece{rows, all, all}});
@@ -541,8 +598,8 @@ class ExpertLayer {
     const Layout inputs = stacked(held_, rows, in), outputs = stacked(held_, rows, out);
     Operator op{.name = name, .inputs = {x}, .outputs = {y}, .saved = {x}};
     op.projection = {.kind = projection, .routed = true};
-    op.filled =
-        static_cast<double>(tokens_ * experts_.per_token) / static_cast<double>(sent_rows());
+    op.filled = static_cast<double>(token_ranks_ * tokens_ * experts_.per_token) /
+                static_cast<double>(sent_rows());
     const auto add_weight = [&](const char* what, WeightShape of) {
       of.matrices = held_;
       const Layout layout = stacked(held_, of.rows, of.columns);
@@ -681,7 +738,10 @@ class ExpertLayer {
   /// includes the tokens of the other expert-parallel ranks.
   std::int64_t here_ = tokens_;
   std::int64_t hidden_;
-  std::int64_t width_;     ///< features per token in a routed expert's input and output
+  std::int64_t width_;  ///< features per token in a routed expert's input and output
+  /// The ranks that shard an expert all-gather either their tokens before the dispatch, or their
+  /// rows after it. These are the sizes of the two groups, of which one is 1.
+  std::int64_t token_ranks_, row_ranks_;
   std::int64_t capacity_;  ///< rows that each rank sends to one expert
   std::int64_t held_;      ///< number of local experts
   std::int64_t senders_;   ///< number of ranks that send tokens to this one

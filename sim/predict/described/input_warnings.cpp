@@ -273,10 +273,6 @@ void look_at_known_differences(const Scenario& scenario, std::vector<Problem>& w
   warn_if(traits.eager_ring && plan.cp > 1 && plan.cp_exchange == ContextExchange::kAllGather,
           "plan.cp_exchange",
           ": PyTorch's all-gather of keys and values moves up to two thirds more than predicted");
-  warn_if((is_torchtitan || traits.deepspeed_engine) && plan.experts.ranks > 1 &&
-              ExpertGrid(plan).tensor_ranks > 1,
-          "plan.etp",
-          ": with tensor-parallel experts, this framework sends more tokens than predicted; use 1");
   warn_if(is_torchtitan && titan_version_for(scenario) == TitanVersion::kMain &&
               plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode &&
               plan.experts.node_gpus <= 8,
