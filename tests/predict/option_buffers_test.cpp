@@ -365,6 +365,19 @@ TEST(OptionBuffers, DeepspeedReplicatesTheOutputsOfExpertShards) {
             4 * kRoutedBytes);
 }
 
+// Each of 32 microbatches and 4 layers has 2 x 1,024 keys and values per token. Both passes gather
+// them in bf16, and each of four ring steps sends a quarter of their gradients in fp32.
+TEST(OptionBuffers, PytorchGathersKeysButCirculatesTheirGradients) {
+  const Job job =
+      JobCase{.stack = "torchtitan",
+              .plan = R"("dp": 2, "cp": 4, "cp_exchange": "all_gather", "zero_stage": 3)"}
+          .job();
+  const double elements = 32 * 4 * kTokens * 2 * 1024;
+  EXPECT_EQ(sent_bytes(job, kAllGather, "context"), 2 * 2 * elements);
+  EXPECT_EQ(sent_bytes(job, kSendRecv, "context"), 4 * elements);
+  EXPECT_EQ(sent_bytes(job, kReduceScatter, "context"), 0);
+}
+
 TEST(OptionBuffers, EagerTorchaoSavesAsMuchAsBf16) {
   const JobCase eager{.stack = "torchtitan",
                       .switches = R"("compile": false)",

@@ -239,9 +239,12 @@ TensorId add_attention(GraphBuilder& graph, TensorId input) {
                       .head_dim = heads.dim,
                       .keeps_input = !copies_values});
   TensorId context = kNoTensor;
+  // PyTorch's SDPA runs a ring's steps even on all-gathered keys. It has no local attention.
+  const bool runs_ring = shape.traits.eager_ring && !shape.traits.flex_attention &&
+                         heads.window == 0 && graph.run().chunk == 0;
   if (shape.cp > 1)
-    context =
-        shape.gathers_keys ? add_context_parallel_core(graph, qkv) : add_exchanged_core(graph, qkv);
+    context = shape.gathers_keys && !runs_ring ? add_context_parallel_core(graph, qkv)
+                                               : add_exchanged_core(graph, qkv);
   else
     context = add_attention_core(graph, packed_core(graph, qkv, heads));
   // PyTorch's context_parallel returns its result with the heads first, so the model copies it.

@@ -10,6 +10,9 @@
 // and end at the rank that owns the keys, which doubles the traffic. The forward pass saves the
 // first keys that it receives, and the backward ring starts with them. Transformer Engine instead
 // saves the last keys and reverses the ring's direction.
+//
+// PyTorch's context_parallel can all-gather the keys in each pass instead. It runs the same steps,
+// and its gradients still circulate, in fp32.
 #include "sim/model/layers/heads.h"
 #include "sim/model/layers/layers.h"
 
@@ -49,10 +52,10 @@ class RingCore {
 
   TensorId add() {
     write_forward();
-    write_backward();
+    gathers() ? write_gathering_backward() : write_backward();
     op_.outputs = {context_, log_sum_};
     op_.saved = {op_.inputs.front(), context_, log_sum_};
-    if (graph_.shape().traits.ring_saves_one_block) {
+    if (gathers() || graph_.shape().traits.ring_saves_one_block) {
       op_.inner.push_back(kept_);
     } else {
       op_.outputs.push_back(kept_);
@@ -65,6 +68,7 @@ class RingCore {
  private:
   /// The query and key chunks that take part in one step of the ring.
   struct Seen {
+    std::int64_t rank = 0;  ///< the owner of the keys
     /// Whether the first of this rank's two query chunks is used. The second always is.
     bool first_queries = true;
     /// Whether the second of the two key chunks is used. The first always is.
@@ -72,10 +76,10 @@ class RingCore {
     bool masked = false;  ///< the keys are this rank's own, so the causal mask applies
   };
   Seen seen_of(std::int64_t rank) const {
-    if (!causal_) return {};
-    if (rank == ring_.index) return {.masked = true};
+    if (!causal_) return {.rank = rank};
+    if (rank == ring_.index) return {.rank = rank, .masked = true};
     const bool before = rank < ring_.index;
-    return {.first_queries = before, .second_keys = !before};
+    return {.rank = rank, .first_queries = before, .second_keys = !before};
   }
   std::int64_t rank_before(std::int64_t steps) const {
     return (ring_.index - steps % ring_.size + ring_.size) % ring_.size;
@@ -83,6 +87,7 @@ class RingCore {
   std::int64_t queries(const Seen& seen) const { return (seen.first_queries ? 2 : 1) * piece_; }
   std::int64_t keys(const Seen& seen) const { return (seen.second_keys ? 2 : 1) * piece_; }
 
+  bool gathers() const { return graph_.shape().gathers_keys; }
   std::int64_t if_eager(std::int64_t factor) const {
     return graph_.shape().traits.eager_ring ? factor : 1;
   }
@@ -125,6 +130,12 @@ class RingCore {
             .inner = {.count = heads_.query, .stride = side},
             .repeat = heads_.query / heads_.key};
   }
+  /// Returns the keys or the values of `seen` in `held`, which may have those of all ranks.
+  OperandRef keys_in(TensorId held, const Seen& seen, bool values) const {
+    Layout layout = of_keys(seen, values);
+    if (gathers() && seen.rank != ring_.index) layout.offset += seen.rank * rows_ * width_;
+    return value(held, layout);
+  }
   Layout of_sums(const Seen& seen) const {
     return Layout::dense(heads_.batch * heads_.query, queries(seen));
   }
@@ -161,7 +172,10 @@ class RingCore {
     for (std::int64_t step = 0; step < ring_.size; ++step) {
       const auto at = static_cast<std::uint32_t>(op_.forward.size());
       TensorId next = kNoTensor;
-      if (step + 1 < ring_.size) {
+      if (gathers()) {
+        if (step == 0) kept_ = gather(When::kAmidForward, at, held, "attention.keys.gathered");
+        next = kept_;
+      } else if (step + 1 < ring_.size) {
         const std::string name = "attention.keys.step" + std::to_string(step + 1);
         next = step == 0 ? kept_ = graph_.activation(name, rows_ * width_) : inner_keys(name);
         op_.exchanges.push_back(message(When::kAmidForward, at, at + 1, held, next));
@@ -183,6 +197,14 @@ class RingCore {
             .end = end};
   }
 
+  /// All-gathers `own` beside the kernel with the index `at`, and returns the result.
+  TensorId gather(When when, std::uint32_t at, TensorId own, const std::string& name) {
+    const TensorId all = graph_.activation(name, ring_.size * rows_ * width_);
+    op_.exchanges.push_back(message(when, at, at + 1, own, all));
+    op_.exchanges.back().kind = CollectiveKind::kAllGather;
+    return all;
+  }
+
   /// Appends the attention of one ring step. The first step writes the output directly; later steps
   /// write partial outputs that are merged at the end.
   void attend(std::int64_t step, TensorId keys, std::vector<KernelCall>& merges) {
@@ -199,8 +221,8 @@ class RingCore {
     op_.forward.push_back(
         {.kernel = attention(KernelKind::kFlashAttentionForward, seen),
          .operands = {value(op_.inputs.front(), of_queries(seen, heads_.projection())),
-                      value(keys, of_keys(seen, false)), value(keys, of_keys(seen, true)),
-                      value(result, own), value(sums, of_sums(seen))},
+                      keys_in(keys, seen, false), keys_in(keys, seen, true), value(result, own),
+                      value(sums, of_sums(seen))},
          .arguments = {.scale = heads_.scale()}});
     if (step == 0) return;
     OperandRef to = value(context_, of_results(seen, heads_.tokens));
@@ -216,14 +238,44 @@ class RingCore {
 
   // ---- backward ----
 
+  void begin_backward() {
+    query_gradient_ = inner("attention.queries.step_gradient", rows_ * heads_.query * heads_.dim);
+    key_gradient_ = inner_keys("attention.keys.step_gradient");
+    second_sums_ = copy_second_sums();
+  }
+
+  /// Begins with this rank's own keys, so their gradients return after a full circle
+  /// (_templated_ring_attention_backward).
+  void write_gathering_backward() {
+    const auto now = [&] { return static_cast<std::uint32_t>(op_.backward.size()); };
+    const auto copy = [&](const OperandRef& from, const OperandRef& to) {
+      op_.backward.push_back(graph_.streaming(KernelKind::kCopy, rows_ * width_, 0, {from, to}));
+    };
+    begin_backward();
+    const TensorId qkv = op_.inputs.front(), own = inner_keys("attention.keys.own_again");
+    copy(value(qkv, packed_keys()), value(own, all_keys()));
+    const TensorId all = gather(When::kAmidBackward, now(), own, "attention.keys.gathered_again");
+    TensorId sum = graph_.tensor("attention.keys.ring0.gradient", rows_ * width_, Dtype::kFp32);
+    TensorId sent = graph_.tensor("attention.keys.ring1.gradient", rows_ * width_, Dtype::kFp32);
+    op_.inner.insert(op_.inner.end(), {all, sum, sent});
+    for (std::int64_t step = 0; step < ring_.size; ++step) {
+      const std::uint32_t begin = now();
+      const Seen seen = seen_of(rank_before(step));
+      find_gradients(seen, step == 0 ? own : all);
+      if (step > 0) op_.exchanges.push_back(message(When::kAmidBackward, begin, now(), sent, sum));
+      add_key_gradient(seen, sum, step == 0);
+      std::swap(sum, sent);
+    }
+    op_.exchanges.push_back(message(When::kAmidBackward, now(), now(), sent, sum));
+    copy(value(sum, all_keys()), gradient(qkv, packed_keys()));
+  }
+
   void write_backward() {
     const TensorId ring_keys[] = {inner_keys("attention.keys.ring0"),
                                   inner_keys("attention.keys.ring1")};
     const TensorId ring_sums[] = {inner_keys("attention.keys.ring0.gradient"),
                                   inner_keys("attention.keys.ring1.gradient")};
-    query_gradient_ = inner("attention.queries.step_gradient", rows_ * heads_.query * heads_.dim);
-    key_gradient_ = inner_keys("attention.keys.step_gradient");
-    second_sums_ = copy_second_sums();
+    begin_backward();
     TensorId held = kept_;
     // Transformer Engine saves a received block in place of its own, and copies it into the ring's
     // buffer. This copy has the same size and time, but not the same values.
@@ -273,9 +325,8 @@ class RingCore {
     const Layout results = of_results(seen, heads_.tokens);
     op_.backward.push_back(
         {.kernel = attention(KernelKind::kFlashAttentionBackward, seen),
-         .operands = {value(qkv, of_queries(seen, heads_.projection())),
-                      value(keys, of_keys(seen, false)), value(keys, of_keys(seen, true)),
-                      value(context_, results),
+         .operands = {value(qkv, of_queries(seen, heads_.projection())), keys_in(keys, seen, false),
+                      keys_in(keys, seen, true), value(context_, results),
                       value(seen.first_queries ? log_sum_ : second_sums_, of_sums(seen)),
                       gradient(context_, results), value(query_gradient_, of_queries(seen, width)),
                       value(key_gradient_, of_keys(seen, false)),
@@ -331,7 +382,8 @@ class RingCore {
   bool causal_;
   Operator op_;
   TensorId context_ = kNoTensor, log_sum_ = kNoTensor;
-  /// The keys and values received in the first ring step. They are saved for the backward pass.
+  /// The keys and values received in the first ring step. Unless they are all-gathered, they are
+  /// saved for the backward pass.
   TensorId kept_ = kNoTensor;
   /// Temporaries for the query gradient and the key and value gradient of one ring step.
   TensorId query_gradient_ = kNoTensor, key_gradient_ = kNoTensor;

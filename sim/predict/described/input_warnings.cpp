@@ -270,9 +270,6 @@ void look_at_known_differences(const Scenario& scenario, std::vector<Problem>& w
           "plan.virtual_stages",
           ": PyTorch keeps only three virtual stages gathered, so it gathers more often than "
           "predicted; use at most 3");
-  warn_if(traits.eager_ring && plan.cp > 1 && plan.cp_exchange == ContextExchange::kAllGather,
-          "plan.cp_exchange",
-          ": PyTorch's all-gather of keys and values moves up to two thirds more than predicted");
   warn_if(is_torchtitan && titan_version_for(scenario) == TitanVersion::kMain &&
               plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode &&
               plan.experts.node_gpus <= 8,
