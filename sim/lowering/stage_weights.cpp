@@ -219,7 +219,7 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
   if (weights.gathered != kNone && step_.follows_deepspeed_gathers())
     writer_.program().facts().buffers[weights.gathered].takes_memory = false;
   if (step_.uses_fsdp2() && group.data.size > 1) {
-    weights.staged = declare(".parameters.staged", whole, group.read, pass);
+    weights.staged = declare(".parameters.staged", whole, group.read, held);
     writer_.program().facts().buffers[weights.staged].pool = Pool::kAllGather;
   }
   if (step_.quantizes_gathered_weights() && weights.placement->scaled > 0)

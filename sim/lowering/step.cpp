@@ -219,6 +219,12 @@ std::int64_t Step::update_bytes() const {
   return size_of(sum_dtype()) + 2 * state + size_of(weight_dtype()) * (has_master_copy() ? 1 : 2);
 }
 
+bool Step::schedule_gathers_weights() const {
+  return plan.virtual_stages > kGatheredChunks && traits.static_receive_buffers &&
+         pipelines_fsdp2(plan, traits) && uses_fsdp2() && keeps_weights_gathered() &&
+         sharers() > 1 && !keeps_on_host(Offload::kWeights) && tasks_of(model).empty();
+}
+
 bool Step::has_transient_gradients() const {
   const bool only_the_update_reads = plan.sites == 1 && !plan.gradient_compression.is_used() &&
                                      !keeps_on_host(Offload::kGradients);

@@ -200,6 +200,10 @@ struct Step {
     return splits_parameters() &&
            !plan.replicas.reshard_after_backward.value_or(!pipelines_fsdp2(plan, traits));
   }
+  /// PyTorch's schedules keep this many virtual stages of a rank gathered (_add_unshard_reshard).
+  static constexpr std::int64_t kGatheredChunks = 3;
+  /// Returns whether the schedule gathers and releases whole virtual stages between the passes.
+  bool schedule_gathers_weights() const;
   /// Backward passes gather weights from neighbours.
   bool has_second_copy() const { return splits_parameters() && plan.replicas.secondary_group > 0; }
   /// Whether so many gradients are enough for a bucket that is reduced beside the backward pass.

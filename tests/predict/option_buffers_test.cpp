@@ -378,6 +378,19 @@ TEST(OptionBuffers, PytorchGathersKeysButCirculatesTheirGradients) {
   EXPECT_EQ(sent_bytes(job, kReduceScatter, "context"), 0);
 }
 
+// With two microbatches, the first rank visits its virtual stages in the order 0 1 2 3 3 2 1 0.
+// Stage 3 displaces stage 0, whose embedding and two layers are therefore gathered twice.
+TEST(OptionBuffers, PytorchPipelinesKeepThreeVirtualStagesGathered) {
+  const JobCase input{.layers = 16,
+                      .stack = "torchtitan",
+                      .plan = R"("dp": 4, "pp": 2, "zero_stage": 3, "schedule": "interleaved",
+          "virtual_stages": 4)",
+                      .batch = 8};
+  EXPECT_NEAR(
+      sent_bytes(input.job(), kAllGather, "data") / (10 * kLayer + 2 * kVocabulary * kHidden), 2,
+      0.001);
+}
+
 TEST(OptionBuffers, EagerTorchaoSavesAsMuchAsBf16) {
   const JobCase eager{.stack = "torchtitan",
                       .switches = R"("compile": false)",
@@ -386,20 +399,6 @@ TEST(OptionBuffers, EagerTorchaoSavesAsMuchAsBf16) {
     EXPECT_EQ(saved_bytes(eager.with_plan(more).with_training(kInFp8)),
               saved_bytes(eager.with_plan(more)))
         << more;
-}
-
-TEST(OptionBuffers, AKnownDifferenceFromTheFrameworkHasAWarning) {
-  for (const std::string chunks : {"2", "4"}) {
-    const JobCase input{
-        .layers = 16,
-        .stack = "torchtitan",
-        .plan =
-            R"("dp": 4, "pp": 2, "zero_stage": 3, "schedule": "interleaved", "virtual_stages": )" +
-            chunks};
-    EXPECT_EQ(std::ranges::count(predict_memory(input.scenario()).coded_warnings,
-                                 "option_differs_in_framework", &Note::code),
-              chunks == "4" ? 1 : 0);
-  }
 }
 
 }  // namespace

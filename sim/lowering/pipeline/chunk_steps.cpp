@@ -79,10 +79,12 @@ class StepsOfPass {
            (weights_[graph].is_root && step_.keeps_root_gathered());
   }
   bool gathers(std::size_t graph) const {
+    if (step_.schedule_gathers_weights()) return false;
     if (stays_for_step(graph)) return pass_ == Pass::kForward && role_.first;
     return reads_weights(graph) && (pass_ == Pass::kForward || !stay_gathered(graph));
   }
   bool releases(std::size_t graph) const {
+    if (step_.schedule_gathers_weights()) return false;
     if (stays_for_step(graph)) return pass_ == Pass::kBackward && role_.last;
     return reads_weights(graph) && (pass_ != Pass::kForward || !stay_gathered(graph));
   }

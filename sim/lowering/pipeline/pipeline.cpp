@@ -128,6 +128,9 @@ void PipelineStage::write_blocks() {
     // Emit the virtual stages from last to first, which is the order of their backward passes.
     for (std::uint32_t chunk = at_.chunks; chunk-- > 0;) write_chunk(chunk);
   }
+  for (std::uint32_t chunk = 0; step_.schedule_gathers_weights() && chunk < at_.chunks; ++chunk)
+    chunk_weights_.push_back({sharded_weights_.write_chunk_blocks(
+        chunk_name("parameters", chunk, 0), buffers_.chunks()[chunk].graphs)});
   update_ = data_parallel_.write_update_blocks();
   sites_ = write_between_sites(writer_, step_, buffers_, groups_, update_.summed);
 }
@@ -146,6 +149,7 @@ Program PipelineStage::program(const StagePosition& at, const std::vector<Action
   }
   for (const BlockId block : sites_.before) writer_.program().call(block, 0);
   std::span<const Action> before, rest = actions;
+  end_of_actions_ = actions.data() + actions.size();
   while (!rest.empty()) {
     const std::span<const Action> meanwhile = weight_passes_at(rest);
     rest = rest.subspan(meanwhile.size());
@@ -156,6 +160,7 @@ Program PipelineStage::program(const StagePosition& at, const std::vector<Action
     rest = rest.subspan(round.size());
   }
   call_exchange(before, {}, {});
+  call_gathers({});
   if (update_.sum != kNone) writer_.program().call(update_.sum, at_.microbatches - 1);
   for (const auto* const blocks : {&sites_.amid, &update_.updates, &sites_.after})
     for (const BlockId block : *blocks) writer_.program().call(block, at_.microbatches - 1);
@@ -512,7 +517,31 @@ const PassParts& PipelineStage::parts_of(const Action& action) {
   return pass.usual;
 }
 
+void PipelineStage::call_gathers(std::span<const Action> now) {
+  if (chunk_weights_.empty()) return;
+  std::vector<std::uint32_t> next;
+  for (const Action* action = now.data(); !now.empty() && action != end_of_actions_; ++action) {
+    if (action > &now.back() && std::ssize(next) >= Step::kGatheredChunks) break;
+    if (std::ranges::count(next, action->chunk) == 0) next.push_back(action->chunk);
+  }
+  const auto call = [&](BlockId block) {
+    writer_.program().call(block, now.empty() ? at_.microbatches - 1 : now.front().microbatch);
+  };
+  for (std::uint32_t chunk = 0; chunk < at_.chunks; ++chunk)
+    if (std::ranges::count(next, chunk) == 0 && std::exchange(chunk_weights_[chunk].is_held, false))
+      call(chunk_weights_[chunk].blocks.release);
+  for (const std::uint32_t chunk : next)
+    if (ChunkWeights& weights = chunk_weights_[chunk]; !weights.is_held) {
+      weights.is_held = weights.is_in_flight = true;
+      call(weights.blocks.gather);
+    }
+  for (const Action& action : now)
+    if (std::exchange(chunk_weights_[action.chunk].is_in_flight, false))
+      call(chunk_weights_[action.chunk].blocks.wait);
+}
+
 void PipelineStage::call_pass(const Action& action) {
+  call_gathers({&action, 1});
   const PassParts parts = parts_of(action);
   for (std::uint32_t part = 0; part < parts.count; ++part)
     writer_.program().call(parts.first + part, action.microbatch);
@@ -524,6 +553,7 @@ void PipelineStage::call_round(std::span<const Action> round) {
   };
   const bool forward = std::ranges::find(round, Pass::kForward, &Action::pass) != round.end();
   if (round.size() > 1 && forward && step_.takes_turns()) {
+    call_gathers(round);
     std::vector<PassParts> parts;
     for (const Action& action : round) parts.push_back(parts_of(action));
     // Run the loss computation of the forward pass last, as Megatron-LM does. The forward and

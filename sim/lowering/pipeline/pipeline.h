@@ -122,6 +122,9 @@ class PipelineStage {
   /// Together they form one pass.
   PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
+  /// Prepares the weights of the consecutive passes `now`. It gathers the virtual stages that run
+  /// next, and releases all others. An empty `now` ends the step.
+  void call_gathers(std::span<const Action> now);
   void call_pass(const Action& action);
   void call_round(std::span<const Action> round);
   /// Sends the outputs of the passes `before` and receives the inputs of the passes `after`; either
@@ -162,6 +165,12 @@ class PipelineStage {
   /// In a multi-task model, the index of the task whose passes are being emitted.
   std::uint32_t task_ = 0;
   BlockId gather_ = kNone;
+  struct ChunkWeights {
+    ShardedWeights::ChunkBlocks blocks;
+    bool is_held = false, is_in_flight = false;
+  };
+  std::vector<ChunkWeights> chunk_weights_;  ///< empty unless the schedule gathers the weights
+  const Action* end_of_actions_ = nullptr;
   DataParallel::UpdateBlocks update_;
   BlocksBetweenSites sites_;
 };

@@ -101,6 +101,21 @@ void ShardedWeights::write(Pass pass, const ChunkStep& step,
   }
 }
 
+ShardedWeights::ChunkBlocks ShardedWeights::write_chunk_blocks(
+    const std::string& name, const std::vector<GraphInstance>& graphs) {
+  gathered_ = {writer_.program().event(name + ".gathered", Scope::kStep)};
+  const auto block = [&](const char* verb, ChunkStep::Kind kind) {
+    const BlockId id = writer_.begin_block(verb + name);
+    // As in a backward pass, each all-gather's output is freed as soon as it is copied out.
+    for (std::size_t i = 0; i < graphs.size(); ++i) write(Pass::kBackward, {kind, i}, graphs);
+    writer_.end_block();
+    return id;
+  };
+  using enum ChunkStep::Kind;
+  return {block("unshard.", kGatherWeights), block("copy_out.", kWaitForWeights),
+          block("reshard.", kReleaseWeights)};
+}
+
 // Autograd returns all 16-bit gradients of a module before FSDP2's hook adds them to their fp32
 // sums (FSDPParam.accumulate_unsharded_grad_if_needed()). DTensor has no row-sharded strategy for
 // embedding_dense_backward, so both copies of that gradient span the whole vocabulary until the

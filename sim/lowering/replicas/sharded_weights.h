@@ -31,6 +31,14 @@ class ShardedWeights {
   /// fp32 sums. Call it after the pass that computes the weight gradients of `graph`.
   void after_weight_gradients(const GraphInstance& graph, MicrobatchRole role);
 
+  /// The blocks that start the all-gathers of a virtual stage, wait for them, and free their
+  /// results.
+  struct ChunkBlocks {
+    BlockId gather = kNone, wait = kNone, release = kNone;
+  };
+  /// Emits these blocks for the modules `graphs`, if Step::schedule_gathers_weights() holds.
+  ChunkBlocks write_chunk_blocks(const std::string& name, const std::vector<GraphInstance>& graphs);
+
  private:
   using Graphs = std::span<const GraphInstance>;
   /// Returns the weights of the modules `graphs` whose gradients are reduced, in reverse order, as

@@ -263,13 +263,7 @@ void look_at_known_differences(const Scenario& scenario, std::vector<Problem>& w
       warnings.push_back({.path = path, .message = message, .code = "option_differs_in_framework"});
   };
   const Plan& plan = scenario.plan;
-  const Traits& traits = scenario.traits;
   const bool is_torchtitan = scenario.software.framework == Framework::kTorchtitan;
-  warn_if(traits.static_receive_buffers && pipelines_fsdp2(plan, traits) && plan.sharers() > 1 &&
-              plan.virtual_stages > 3,
-          "plan.virtual_stages",
-          ": PyTorch keeps only three virtual stages gathered, so it gathers more often than "
-          "predicted; use at most 3");
   warn_if(is_torchtitan && titan_version_for(scenario) == TitanVersion::kMain &&
               plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode &&
               plan.experts.node_gpus <= 8,
