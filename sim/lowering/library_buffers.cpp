@@ -34,6 +34,14 @@ std::int64_t deep_ep_bytes(std::int64_t ranks, std::int64_t row) {
          (rdma + kNvshmemBlock - 1) / kNvshmemBlock * kNvshmemBlock;
 }
 
+/// Returns the rows in DeepEP v2's buffer for each token of a rank. Dispatch and combine share the
+/// buffer (ElasticBuffer::calculate_buffer_size). The metadata of a row is ignored.
+std::int64_t deep_ep_v2_rows(std::int64_t ranks, std::int64_t nodes, std::int64_t top_k) {
+  if (nodes == 1) return ranks;
+  return nodes +
+         std::max(ranks + 1, nodes * std::min(ranks / nodes, top_k) + std::min(nodes, top_k));
+}
+
 /// HybridEP, which serves NVLink domains of more than eight GPUs, has space for all tokens of all
 /// ranks, with their FP8 scales and routing weights (allocate_dispatch_buffers and
 /// allocate_combine_buffers).
@@ -42,8 +50,14 @@ std::int64_t dispatcher_buffer_bytes(const Step& step) {
   if (plan.dispatcher != ExpertPlan::Dispatcher::kByNode || plan.ranks == 1) return 0;
   const std::int64_t ranks = step.experts.ranks * step.experts.tensor_ranks;
   const std::int64_t row = 2 * step.model.experts.row_width(step.model.hidden_size);
-  if (plan.node_gpus <= 8) return deep_ep_bytes(ranks, row);
   const std::int64_t domains = step.experts.ranks / step.experts.near;
+  if (plan.node_gpus <= 8) {
+    // Only torchtitan's main branch has a loss with a fixed number of chunks, and it uses DeepEP
+    // v2.
+    if (!step.shape.chunked_loss || step.traits.loss_chunks == 0) return deep_ep_bytes(ranks, row);
+    return step.shape.local_tokens() * row *
+           deep_ep_v2_rows(ranks, domains, step.model.experts.per_token);
+  }
   const std::int64_t between_domains = domains > 1 ? 3 * (domains - 1) + 1 : 0;
   return step.shape.local_tokens() * (ranks + between_domains) *
          (row + row / 64 + 4 * step.model.experts.count / domains);

@@ -391,6 +391,17 @@ TEST(OptionBuffers, PytorchPipelinesKeepThreeVirtualStagesGathered) {
       0.001);
 }
 
+// In one node, the buffer has the tokens of 8 ranks. With two nodes, the combine needs more than
+// the dispatch: 2 x 8 rows per token within the node, 2 to send and 2 to receive.
+TEST(OptionBuffers, DeepEpV2HasRoomForAllTokens) {
+  const JobCase input{.model = "qwen3-30b-a3b",
+                      .stack = "torchtitan",
+                      .plan = R"("dp": 16, "zero_stage": 3, "dispatcher": "by_node")",
+                      .training = R"("loss": "chunked")"};
+  EXPECT_EQ(library_bytes(input.with_plan(R"("ep": 8)")), 8 * kTokens * 2048 * 2);
+  EXPECT_EQ(library_bytes(input.with_plan(R"("ep": 16)")), 20 * kTokens * 2048 * 2);
+}
+
 TEST(OptionBuffers, EagerTorchaoSavesAsMuchAsBf16) {
   const JobCase eager{.stack = "torchtitan",
                       .switches = R"("compile": false)",

@@ -11,10 +11,8 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
-#include "sim/frameworks/torchtitan_rules.h"
 #include "sim/model/vision_tower.h"
 #include "sim/plan/compressors.h"
-#include "sim/plan/expert_grid.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/scenario/setting_names.h"
 
@@ -255,23 +253,6 @@ void look_at_attention_dropout(const Scenario& scenario, std::vector<Problem>& w
                       .code = "attention_dropout_on_amd"});
 }
 
-/// Warns about the options that the framework is known to run differently from the prediction.
-/// tests/validation/frameworks/options.csv names the sources.
-void look_at_known_differences(const Scenario& scenario, std::vector<Problem>& warnings) {
-  const auto warn_if = [&](bool condition, const char* path, const char* message) {
-    if (condition)
-      warnings.push_back({.path = path, .message = message, .code = "option_differs_in_framework"});
-  };
-  const Plan& plan = scenario.plan;
-  const bool is_torchtitan = scenario.software.framework == Framework::kTorchtitan;
-  warn_if(is_torchtitan && titan_version_for(scenario) == TitanVersion::kMain &&
-              plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode &&
-              plan.experts.node_gpus <= 8,
-          "plan.dispatcher",
-          ": torchtitan's main branch uses DeepEP v2, whose buffer of 2 bytes x ep x tokens x "
-          "hidden size can exceed the predicted one");
-}
-
 /// Warns about each plan setting that the scenario's training framework does not support. These are
 /// only warnings, because the prediction is still valid for software that supports the setting.
 void look_at_framework(const Scenario& scenario, std::vector<Problem>& warnings) {
@@ -356,7 +337,6 @@ std::vector<Problem> input_warnings(const Scenario& scenario) {
   look_at_expert_hooks(scenario, all);
   look_at_unsloth(scenario, all);
   look_at_framework(scenario, all);
-  look_at_known_differences(scenario, all);
   if (!scenario.ignored_settings.empty())
     all.push_back({.path = "ignored_settings",
                    .message = ": the imported run also has " + scenario.ignored_settings +
