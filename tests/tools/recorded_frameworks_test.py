@@ -23,15 +23,8 @@ SIZE = r"([\d.,]+) ([KMGT]iB|B)\b"
 COLLECTIVE = re.compile(r"\d+\s+\S+\s+(all_reduce|all_gather|reduce_scatter|all_to_all|broadcast|send) [^\[]*?" + SIZE)
 # These differences are understood. Each has patterns for cases and figures, and the range of their errors.
 KNOWN_DIFFERENCES = [
-    # stepcast holds whole modules' gradients and weights, where DeepSpeed holds single tensors. It also counts what
-    # the last rank holds early in the backward pass, and the recorded rank 0 late. That adds at most 1.3 GiB.
-    (r"deepspeed/zero(2|2-not?-.*|2-offload|3-no-reuse.*)|.*deepspeed-mix-1", "peak_bytes", 0, 0.28),
-    (r"deepspeed/zero3-(recompute|latent|no-live.*)|.*deepspeed-mix-2", "peak_bytes", 0, 0.06),
-    # stepcast reuses exactly max_live_parameters. DeepSpeed decides by tensors and by their reuse distance.
-    (r"deepspeed/zero3-(.*recompute|moe|small-sub-groups|no-reduce-scatter)|.*deepspeed-mix-2",
-     "all_gather|bytes_sent", -0.21, 0.15),
-    # DeepSpeed still reduce-scatters tensors that exceed its bucket. The figure "reductions" compares the sum.
-    (r"deepspeed/zero3-no-reduce-scatter", "all_reduce|reduce_scatter", -1, 7),
+    # DeepSpeed gathers this model's MoE block as one leaf module, and keeps it longer (__params_to_release).
+    (r"deepspeed/zero3-moe", "all_gather|bytes_sent", 0, 0.1),
     # stepcast holds all prefetched weights and queued gradients for a layer's entire pass.
     (r"megatron_fsdp/zero3-70b-full", "peak_bytes", 0, 0.05),
     # The gathered embedding and head, and the inputs of recomputed MoE layers, count only during the step.

@@ -62,10 +62,10 @@ DeepspeedBuffers::DeepspeedBuffers(StageWriter& writer, const Step& step,
     resident("deepspeed.offloaded_gradient", largest_trained_tensor(writer) * size_of(dtype));
 }
 
-std::int64_t DeepspeedBuffers::bucket_elements() const {
-  if (step_.traits.reduce_bucket_size > 0) return step_.traits.reduce_bucket_size;
-  if (step_.plan.zero_stage == 3) return step_.model.hidden_size * step_.model.hidden_size;
-  const std::int64_t of_plan = step_.plan.replicas.bucket_elements;
+std::int64_t deepspeed_bucket_elements(const Step& step) {
+  if (step.traits.reduce_bucket_size > 0) return step.traits.reduce_bucket_size;
+  if (step.plan.zero_stage == 3) return step.model.hidden_size * step.model.hidden_size;
+  const std::int64_t of_plan = step.plan.replicas.bucket_elements;
   return of_plan > 0 ? of_plan : kDefaultBucket;
 }
 

@@ -1,7 +1,7 @@
 // Models the memory that DeepSpeed's ZeRO optimizers allocate in addition to weights, gradients and
 // optimizer state. These buffers only count toward memory usage; no kernel accesses them. Their
 // sizes follow DeepSpeed 0.19 (stage_1_and_2.py and stage3.py in deepspeed/runtime/zero), and are
-// checked against recorded runs in tests/validation/pytorch.
+// checked against recorded runs in tests/validation.
 #pragma once
 
 #include <vector>
@@ -10,6 +10,9 @@
 #include "sim/lowering/stage_buffers.h"
 
 namespace stepcast {
+
+/// Returns DeepSpeed's `reduce_bucket_size`.
+std::int64_t deepspeed_bucket_elements(const Step& step);
 
 class DeepspeedBuffers {
  public:
@@ -32,7 +35,7 @@ class DeepspeedBuffers {
 
  private:
   bool offloads() const { return step_.keeps_on_host(Offload::kOptimizer); }
-  std::int64_t bucket_elements() const;
+  std::int64_t bucket_elements() const { return deepspeed_bucket_elements(step_); }
   std::int64_t bucket_bytes() const;
   void hold_bucket();
   void hold_reduced_gradients();

@@ -5,6 +5,8 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/lowering/replicas/deepspeed_buffers.h"
+
 namespace stepcast {
 namespace {
 
@@ -47,6 +49,22 @@ void run_parameter_hooks(StageWriter& writer, const Step& step, const GraphInsta
   if (step.uses_fsdp2()) tensors += kTensorsOfAUnit * units;
   writer.host_work(step.uses_fsdp2() ? HostTask::kFsdp : HostTask::kShard,
                    static_cast<std::uint32_t>(tensors));
+}
+
+/// Returns the gradients of `graphs` that DeepSpeed's stage 3 reduce-scatters even if it is told to
+/// all-reduce, because they are not in its bucket.
+std::int64_t elements_outside_bucket(const Step& step, std::span<const GraphInstance> graphs) {
+  const std::int64_t bucket =
+      step.traits.contiguous_gradients ? deepspeed_bucket_elements(step) : 0;
+  std::int64_t outside = 0;
+  for (const GraphInstance& graph : graphs)
+    for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::reduces))
+      for (const Weight& weight : graph.graph().weights)
+        if (const ParameterGroup& group = weights->group();
+            group.trained() && group.is_dense() && group.holds(weight))
+          for (const std::int64_t elements : step.parameter_sizes(weight.shape))
+            outside += elements > bucket ? elements : 0;
+  return outside;
 }
 
 }  // namespace
@@ -357,8 +375,17 @@ void ShardedWeights::reduce(Graphs graphs) {
   }
   summed_ = kNone;
   if (dense.parts.empty() && experts.parts.empty()) return;
-  for (CollectiveOp* const op : {&experts, &dense})
-    if (!op->parts.empty()) writer_.collective(std::move(*op), reduced_);
+  CollectiveOp large{.size = Bytes(0)};
+  if (!dense.parts.empty() && dense.kind == CollectiveKind::kAllReduce &&
+      step_.follows_deepspeed_gathers()) {
+    large = dense;
+    large.kind = CollectiveKind::kReduceScatter;
+    const std::int64_t shard = elements_outside_bucket(step_, graphs) / step_.sharers();
+    large.size = Bytes(shard * step_.sharers() * size_of(large.dtype));
+    dense.size -= large.size;
+  }
+  for (CollectiveOp* const op : {&experts, &large, &dense})
+    if (op->size > Bytes(0)) writer_.collective(std::move(*op), reduced_);
   for (const GraphInstance& graph : graphs) run_parameter_hooks(writer_, step_, graph);
   summed_ = reduced_;
   for (const auto& [views, elements] : shards)
