@@ -83,16 +83,16 @@ class AccelerateCheck : public FrameworkCheck {
               "does not quantize experts with bitsandbytes; set on_experts to false");
     reject_if(adapters.quantized_experts, "training.adapters",
               "does not quantize experts with bitsandbytes; remove quantized_experts");
+    // Of the quantized formats, only bitsandbytes' 4 bits can be stored in floating-point tensors.
+    reject_if(adapters.base_weights == BaseWeights::kGptqInt4 && plan_.zero_stage == 3,
+              "plan.zero_stage",
+              "cannot shard a GPTQ or AWQ checkpoint; use 0, or the unquantized checkpoint with "
+              "base_weights \"nf4\"");
     reject_if(adapters.base_weights == BaseWeights::kInt8 && plan_.zero_stage == 3,
               "plan.zero_stage", "cannot shard 8-bit base weights; use 0, or base_weights \"nf4\"");
   }
 
   void check_dpo() {
-    reject_if(
-        dpo_reference(training_) == DpoReference::kCopy && plan_.zero_stage == 3 && uses_deepspeed_,
-        "training.reference",
-        "is not exported with a reference model under DeepSpeed's ZeRO-3; use \"adapters_off\" or "
-        "\"precomputed\"");
     reject_if(has_lengths(training_) && training_.lengths->batching != Batching::kPadded &&
                   training_.lengths->batching != Batching::kPaddedToMax,
               "training.batching", "is exported for DPO with padding only; use \"padded\"");
@@ -104,8 +104,8 @@ class AccelerateCheck : public FrameworkCheck {
     check_data_parallel_only(
         "is exported with data parallelism only; use 1. It also runs cp with cp_exchange \"ring\" "
         "under FSDP2, or \"ulysses\" under DeepSpeed");
-    reject_if(replicas_.offload_activations, "plan.offload_activations",
-              "is exported without the activation offload of TRL and axolotl; remove it");
+    reject_if(!replicas_.offload_modules.empty(), "plan.offload_modules",
+              "offloads all saved activations or none; remove it");
   }
 
   void check_ddp_and_fsdp() {
@@ -132,27 +132,17 @@ class AccelerateCheck : public FrameworkCheck {
     reject_if(training_.loss == Loss::kFused, "training.loss",
               "has no Liger kernels for CPUs; use \"plain\" or \"chunked\"");
     if (plan_.zero_stage != 3) return;
-    reject_if(scenario_.traits.fused_norm, "stack.compile",
-              "is exported for FSDP on CPUs without torch.compile; turn it off");
+    reject_if(scenario_.traits.fused_norm, "plan.zero_stage",
+              "is exported for FSDP on CPUs without torch.compile; use 0, or turn the stack's "
+              "compile off");
     reject_if(plan_.sharers() < plan_.dp, "plan.shard_group",
               "is exported for CPUs without HSDP; remove it");
   }
 
   void check_deepspeed() {
-    const std::int64_t stage = plan_.zero_stage;
-    reject_if(stage == 0 && plan_.overlap_grad_reduce, "plan.overlap_grad_reduce",
-              "cannot overlap the gradient all-reduce with DeepSpeed's ZeRO stage 0; remove it, or "
-              "use zero_stage 1");
+    check_deepspeed_zero();
     reject_if(replicas_.shard_group > 0 && replicas_.shard_group < plan_.dp, "plan.shard_group",
               "has HSDP only with FSDP; set the stack's sharding to \"fsdp2\"");
-    reject_if(replicas_.offload == Offload::kOptimizer && stage != 1, "plan.offload",
-              "supports offload \"optimizer\" only with zero_stage 1; use zero_stage 1, or offload "
-              "\"gradients\" with zero_stage 2 or 3");
-    constexpr std::string_view kAlwaysReshards = "always reshards under ZeRO-3; remove it";
-    reject_if(!replicas_.reshard_after_forward, "plan.reshard_after_forward", kAlwaysReshards);
-    reject_if(!replicas_.reshard_root, "plan.reshard_root", kAlwaysReshards);
-    reject_if(replicas_.defer_grad_sync == true, "plan.defer_grad_sync",
-              "reduces DeepSpeed's sharded gradients in every microbatch; remove it");
   }
 
   const Scenario& scenario_;

@@ -1,5 +1,6 @@
 #include "sim/frameworks/framework_check.h"
 
+#include <algorithm>
 #include <string>
 
 #include "sim/base/fields/assignment_text.h"
@@ -43,8 +44,15 @@ bool FrameworkCheck::check_common_features(bool under_deepspeed) {
     reject_if(weights->sparse, "training.sparsity", kNotExported);
   }
   reject_if(training.formats.fp8_activation_input, "training.fp8_activation_input", kNotExported);
-  reject_if(training.formats.transpose_cache == false && plan_.zero_stage < 3,
-            "training.fp8_transpose_cache", kNotExported);
+  if (training.formats.transpose_cache == false && plan_.zero_stage < 3) {
+    // AMD's fork of Megatron-LM can drop the cache with any plan.
+    if (scenario_.topology.device.generation.starts_with("cdna"))
+      reject("training.fp8_transpose_cache", kNotExported);
+    else
+      reject("plan.zero_stage",
+             "drops the FP8 transpose cache only with FSDP; use 3, or remove "
+             "training.fp8_transpose_cache");
+  }
   reject_if(training.formats.master_remainders, "training.master_remainders", kNotExported);
   reject_if(plan_.experts.fp8_dispatch, "plan.fp8_dispatch", kNotExported);
   if (const StagePlan* const stages = plan_.stages.get()) {
@@ -113,6 +121,65 @@ void FrameworkCheck::check_common_replicas(bool under_deepspeed) {
             "plan.reshard_after_backward", kNotExported);
 }
 
+void FrameworkCheck::check_peer_memory() {
+  const Node& node = scenario_.topology.node;
+  reject_if(node.gpus % plan_.tp != 0, "plan.tp_overlap",
+            "overlaps only tensor-parallel groups that are inside a node; remove it");
+  const bool is_bridged = plan_.tp == 2 && !node.mesh.empty();
+  reject_if(node.intra == IntraNode::kPcie && !is_bridged &&
+                !scenario_.topology.device.cuda_features().peer_to_peer,
+            "plan.tp_overlap",
+            "needs peer access for this overlap, which these GPUs lack; remove it");
+}
+
+void FrameworkCheck::check_deepep(bool is_first_version) {
+  const auto require = [&](bool holds, std::string_view what) {
+    if (!holds)
+      reject("plan.dispatcher",
+             "runs it with DeepEP, which needs " + std::string(what) + "; use \"all_to_all\"");
+  };
+  const Topology& topology = scenario_.topology;
+  const std::int64_t ranks = plan_.experts.ranks;
+  const bool leaves_node = ranks > topology.node.gpus;
+  const Dtype precision = scenario_.training.precision;
+  require(precision == Dtype::kBf16 || size_of(precision) == 1, "activations in bf16");
+  require(topology.node.intra != IntraNode::kPcie || (ranks == 2 && !topology.node.mesh.empty()),
+          "NVLink between the GPUs of a node");
+  require(!leaves_node || !uses_sockets(topology), "RDMA between nodes");
+  // AMD's GPUs have a port of DeepEP, and no compute capability.
+  const std::int64_t capability = find_generation(topology.device.generation).lowest_capability;
+  require(capability == 0 || capability >= (is_first_version && !leaves_node ? 80 : 90),
+          "Hopper or later, or in its first version a single node of Ampere");
+  if (!is_first_version) return;
+  // Buffer.get_dispatch_config() has a row for each of these sizes.
+  constexpr std::int64_t kRanks[] = {2, 4, 8, 16, 24, 32, 64, 128, 144, 160};
+  require(std::ranges::binary_search(kRanks, ranks),
+          "an ep of 2, 4, 8, 16, 24, 32, 64, 128, 144 or 160");
+  require(has_deepep_hosts(scenario_, plan_), "8 GPUs on each host");
+  const Experts& experts = scenario_.model.experts;
+  require(experts.per_token <= 32, "at most 32 experts per token");
+  // A token is copied as two halves of 16-byte vectors, and between nodes by whole warps.
+  const std::int64_t width =
+      experts.latent_size > 0 ? experts.latent_size : scenario_.model.hidden_size;
+  require(width % (leaves_node ? 256 : 16) == 0,
+          "a hidden size that is a multiple of 16, and of 256 between nodes");
+}
+
+void FrameworkCheck::check_deepspeed_zero() {
+  const ReplicaPlan& replicas = plan_.replicas;
+  reject_if(plan_.zero_stage == 0 && plan_.overlap_grad_reduce, "plan.overlap_grad_reduce",
+            "cannot overlap the gradient all-reduce with DeepSpeed's ZeRO stage 0; remove it, or "
+            "use zero_stage 1");
+  reject_if(replicas.offload == Offload::kOptimizer && plan_.zero_stage != 1, "plan.offload",
+            "supports offload \"optimizer\" only with zero_stage 1; use zero_stage 1, or offload "
+            "\"gradients\" with zero_stage 2 or 3");
+  constexpr std::string_view kAlwaysReshards = "always reshards under ZeRO-3; remove it";
+  reject_if(!replicas.reshard_after_forward, "plan.reshard_after_forward", kAlwaysReshards);
+  reject_if(!replicas.reshard_root, "plan.reshard_root", kAlwaysReshards);
+  reject_if(replicas.defer_grad_sync == true, "plan.defer_grad_sync",
+            "reduces DeepSpeed's sharded gradients in every microbatch; remove it");
+}
+
 void FrameworkCheck::check_pretraining_layers() {
   const Model& model = scenario_.model;
   reject_if(model.embedding_norm, "model.embedding_norm", kNoSuchLayers);
@@ -153,6 +220,12 @@ void FrameworkCheck::check_llama_like_layers() {
   reject_if(model.logit_softcapping, "model.logit_softcapping", kNoSuchLayers);
   reject_if(model.attention_sinks, "model.attention_sinks", kNoSuchLayers);
   reject_if(model.more_predictions > 0, "model.mtp_num_layers", kNoSuchLayers);
+}
+
+bool has_deepep_hosts(const Scenario& scenario, const Plan& plan) {
+  const Node& node = scenario.topology.node;
+  const std::int64_t gpus = spans_hosts(node) ? kGpusOfTray : node.gpus;
+  return gpus % 8 == 0 || gpus % plan.experts.ranks == 0;
 }
 
 const Model& text_model_of(const Model& model) {

@@ -48,6 +48,17 @@ class FrameworkCheck {
   /// DPO. Call it for frameworks whose export supports only pretraining.
   void check_pretraining_only();
 
+  /// Records an error if the ranks of a tensor-parallel group cannot write into each other's
+  /// memory, as Transformer Engine's userbuffers and PyTorch's async TP do.
+  void check_peer_memory();
+
+  /// Records the reasons why DeepEP cannot run the dispatcher "by_node". `is_first_version` selects
+  /// the kernels of DeepEP 1, as opposed to those of DeepEP 2 and HybridEP.
+  void check_deepep(bool is_first_version);
+
+  /// Records an error for each data-parallel setting that DeepSpeed's ZeRO does not have.
+  void check_deepspeed_zero();
+
   std::vector<Problem> take() && { return std::move(problems_); }
 
  private:
@@ -59,6 +70,18 @@ class FrameworkCheck {
   const Plan& plan_;
   std::vector<Problem> problems_;
 };
+
+/// Returns whether DeepEP 1, which assumes 8 ranks on each host, can connect an expert group.
+bool has_deepep_hosts(const Scenario& scenario, const Plan& plan);
+
+/// The number of GPUs per compute tray. An NVSwitch node of the topology with more than 16 GPUs
+/// (the size of a DGX-2) is assumed to be a rack of such trays, and each tray is a separate host.
+inline constexpr std::int64_t kGpusOfTray = 4;
+
+/// Returns whether the hosts of `topology` communicate through sockets, without RDMA.
+inline bool uses_sockets(const Topology& topology) {
+  return topology.network_profile.starts_with("nccl-tcp");
+}
 
 inline BaseWeights base_weights_of(const Training& training) {
   return training.adapters ? training.adapters->base_weights : BaseWeights::kUnquantized;

@@ -6,16 +6,40 @@
 #include "sim/frameworks/megatron_rules.h"
 #include "sim/frameworks/torchtitan_rules.h"
 #include "sim/model/composition.h"
+#include "sim/plan/schedules/schedules.h"
 
 namespace stepcast {
 namespace {
 
-std::vector<Problem> check_deepspeed_pipeline(const Scenario& scenario, const Plan& plan) {
+/// Returns the reasons why DeepSpeed's engine, with the layers of Megatron-DeepSpeed, cannot run
+/// `plan`.
+std::vector<Problem> check_deepspeed_engine(const Scenario& scenario, const Plan& plan) {
+  constexpr std::string_view kNoOverlap = "does not have this overlap; remove it";
   FrameworkCheck check("DeepSpeed 0.19", scenario, plan);
-  check.reject_if(plan.zero_stage > 1, "plan.zero_stage",
+  check.check_deepspeed_zero();
+  check.reject_if(plan.pp > 1 && plan.zero_stage > 1, "plan.zero_stage",
                   "has no ZeRO-2 or ZeRO-3 in a pipeline; use zero_stage 1, or pp 1");
-  check.reject_if(plan.schedule != Plan().schedule, "plan.schedule",
+  check.reject_if(plan.schedule != kDefaultSchedule, "plan.schedule",
                   "does not have this schedule; use \"one_f_one_b\"");
+  check.reject_if(plan.pp > 1 && plan.zero_stage == 1 && plan.overlap_grad_reduce,
+                  "plan.overlap_grad_reduce", "turns this overlap off in a pipeline; remove it");
+  check.reject_if(plan.replicas.overlap_param_gather, "plan.overlap_param_gather", kNoOverlap);
+  check.reject_if(plan.tp_overlap == TensorOverlap::kRing, "plan.tp_overlap", kNoOverlap);
+  check.reject_if(plan.recompute == Recompute::kModules || plan.recompute == Recompute::kByOperator,
+                  "plan.recompute", "does not have this mode; use \"selective\" or \"full\"");
+  check.reject_if(plan.cp > 1 && plan.cp_exchange != ContextExchange::kUlysses, "plan.cp_exchange",
+                  "splits sequences only by all-to-all; use \"ulysses\"");
+  check.reject_if(plan.cp > 1 && plan.tp * plan.pp > 1, "plan.cp",
+                  "cannot combine Ulysses with tp or pp; use 1");
+  const ExpertPlan& experts = plan.experts;
+  check.reject_if(
+      experts.ranks > 1 && plan.zero_stage > (scenario.traits.contiguous_gradients ? 2 : 1),
+      "plan.zero_stage",
+      "runs its MoE layer only up to ZeRO-2, which needs contiguous_gradients; use 1");
+  check.reject_if(experts.dispatcher != ExpertPlan::Dispatcher::kAllToAll, "plan.dispatcher",
+                  "does not have this dispatcher; use \"all_to_all\"");
+  check.reject_if(experts.overlap, "plan.ep_overlap", kNoOverlap);
+  check.reject_if(experts.shared_overlap, "plan.shared_expert_overlap", kNoOverlap);
   return std::move(check).take();
 }
 
@@ -35,9 +59,8 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
     case Framework::kUnsloth:
       return check_unsloth(scenario, plan);
     case Framework::kAny:
-      if (scenario.software.framework == framework && scenario.traits.deepspeed_engine &&
-          plan.pp > 1)
-        return check_deepspeed_pipeline(scenario, plan);
+      if (scenario.software.framework == framework && scenario.traits.deepspeed_engine)
+        return check_deepspeed_engine(scenario, plan);
   }
   return {};
 }
@@ -49,9 +72,6 @@ std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& sce
     return reasons_not_to_run(framework, with_text_model(scenario), plan);
   std::vector<Problem> problems = check_framework(framework, scenario, plan);
   std::erase_if(problems, [&](const Problem& problem) {
-    // The Trainer itself has no activation offloading, but TRL and axolotl add it, so allow it.
-    if (framework == Framework::kAccelerate && problem.path == "plan.offload_activations")
-      return true;
     // Allow context parallelism in the two forms that Accelerate supports: ring attention with
     // FSDP2, and Ulysses with DeepSpeed.
     if (framework == Framework::kAccelerate && problem.path == "plan.cp")
@@ -60,13 +80,6 @@ std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& sce
                  : plan.cp_exchange == ContextExchange::kUlysses;
     return !problem.path.starts_with("plan") && problem.path != "training.base_weights";
   });
-  // Such a plan can be exported, but does not run as it says.
-  FrameworkCheck ignored(kMegatronVersion, scenario, plan);
-  ignored.reject_if(
-      framework == Framework::kMegatron && plan.tp > 1 && plan.tp_overlap == TensorOverlap::kRing &&
-          scenario.model.latent_attention.is_used(),
-      "plan.tp_overlap", "turns this overlap off for a model with latent attention; remove it");
-  for (Problem& problem : std::move(ignored).take()) problems.push_back(std::move(problem));
   return problems;
 }
 

@@ -48,6 +48,7 @@ class MegatronCheck : public FrameworkCheck {
     check_recurrent_layers();
     check_training();
     check_parallelism();
+    if (plan_.cp > 1) check_context();
     check_sharding();
     check_offload();
     check_recompute();
@@ -155,16 +156,51 @@ class MegatronCheck : public FrameworkCheck {
           "supports only \"tp-cp-dp-pp\" or, without cp, ep and etp, \"tp-cp-pp-dp\"; remove it");
     }
     if (plan_.tp == 1) return;
-    reject_if(!scenario_.traits.loss_parallel, "stack.loss_parallel",
-              "has no flag to gather the logits; remove it");
+    reject_if(!scenario_.traits.loss_parallel, "plan.tp",
+              "has no flag to gather the logits; use 1, or remove the stack's loss_parallel");
     reject_if(
         plan_.tp_overlap == TensorOverlap::kNone || plan_.tp_overlap == TensorOverlap::kPipelined,
         "plan.tp_overlap", "supports only \"bulk\" and \"ring\"; use one of them");
     if (plan_.tp_overlap != TensorOverlap::kRing) return;
-    reject_if(scenario_.topology.node.gpus % plan_.tp != 0, "plan.tp_overlap",
-              "overlaps only tensor-parallel groups that are inside a node; remove it");
+    check_peer_memory();
     reject_if(size_of(training_.precision) == 4, "plan.tp_overlap",
               "has no buffers for overlap in fp32; remove it");
+    reject_if(model_.latent_attention.is_used(), "plan.tp_overlap",
+              "turns this overlap off for a model with latent attention; remove it");
+    if (size_of(training_.precision) > 1) return;
+    const ScaleRecipe recipe = training_.formats.recipe;
+    reject_if(recipe == ScaleRecipe::kBlockwise || training_.precision == Dtype::kFp4,
+              "plan.tp_overlap",
+              "has no buffers for overlap in blockwise FP8 or in FP4; remove it");
+    reject_if(recipe == ScaleRecipe::kMxfp8 &&
+                  plan_.micro_batch_size * training_.seq_len % (128 * plan_.tp * plan_.cp) != 0,
+              "plan.tp_overlap",
+              "overlaps MXFP8 only with a multiple of 128 tokens on each rank; remove it");
+  }
+
+  /// Mirrors get_attention_backend() and attn_forward_func_with_cp() of Transformer Engine 2.17.
+  void check_context() {
+    using enum ContextExchange;
+    const ContextExchange exchange = plan_.cp_exchange;
+    reject_if(!scenario_.traits.flash_attention || size_of(training_.precision) == 4, "plan.cp",
+              "has context parallelism only with fused attention in 16 bits; use 1");
+    reject_if(model_.attention_sinks && exchange != kUlysses, "plan.cp_exchange",
+              "supports attention sinks only with \"ulysses\"; use that, or cp 1");
+    reject_if((exchange == kRing || exchange == kTwoLevel) &&
+                  std::ranges::any_of(model_.layer_runs,
+                                      [](const LayerRun& run) { return run.window > 0; }),
+              "plan.cp_exchange",
+              "has no sliding window in a ring, even if it covers the sequence; use \"all_gather\" "
+              "or \"ulysses\"");
+    if (exchange != kUlysses && exchange != kTwoLevel) return;
+    const std::int64_t heads = std::max<std::int64_t>(model_.num_kv_heads / plan_.tp, 1);
+    reject_if(heads % (exchange == kUlysses ? plan_.cp : plan_.cp_heads) != 0, "plan.cp_exchange",
+              "does not repeat key-value heads, so the ranks of the all-to-all must divide "
+              "num_kv_heads / tp; use fewer ranks, or another cp_exchange");
+    reject_if(
+        heads > 1 && heads % 2 != 0 && scenario_.stack.attention_implementation == "cuDNN",
+        "plan.cp_exchange",
+        "needs an even num_kv_heads / tp for an all-to-all with cuDNN; use another cp_exchange");
   }
 
   void check_sharding() {
@@ -184,12 +220,27 @@ class MegatronCheck : public FrameworkCheck {
         plan_.pp > 1, "plan.zero_stage",
         "cannot be exported with both FSDP and pipeline parallelism; use zero_stage 1, or pp 1");
     reject_if(training_.optimizer == "muon", "plan.zero_stage", "has no FSDP for Muon; use 1");
-    reject_if(!replicas_.reshard_after_forward, "plan.reshard_after_forward",
+    const bool uses_fsdp2 = megatron_uses_fsdp2(scenario_, plan_);
+    if (uses_fsdp2) check_fsdp2();
+    reject_if(!replicas_.reshard_after_forward && !uses_fsdp2, "plan.reshard_after_forward",
               "always reshards with zero_stage 3; use zero_stage 2");
     reject_if(replicas_.defer_grad_sync == true, "plan.defer_grad_sync",
               "reduces sharded gradients in every microbatch; remove it");
     reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
               "always reduces sharded gradients layer by layer, not in buckets; remove it");
+  }
+
+  void check_fsdp2() {
+    const NumberFormats& formats = training_.formats;
+    reject_if(plan_.experts.ranks > 1, "plan.ep",
+              "has no expert parallelism with PyTorch's FSDP2; use 1");
+    reject_if(plan_.sharers() < plan_.dp * plan_.cp, "plan.shard_group",
+              "has no HSDP with PyTorch's FSDP2; remove it");
+    reject_if(model_.tied_embeddings || training_.precision == Dtype::kFp16 ||
+                  formats.has_half_moments() || formats.low_precision_gather,
+              "plan.zero_stage",
+              "runs PyTorch's FSDP2 only without tied embeddings, fp16, 16-bit moments and "
+              "low_precision_gather; use 1");
   }
 
   void check_offload() {
@@ -246,6 +297,8 @@ class MegatronCheck : public FrameworkCheck {
     const ExpertPlan& experts = plan_.experts;
     reject_if(experts.dispatcher == kByNode && experts.has_static_shapes(), "plan.dispatcher",
               "does not pad experts to their capacity with DeepEP; use \"all_to_all\"");
+    if (experts.dispatcher == kByNode)
+      check_deepep(/*is_first_version=*/!megatron_uses_hybrid_ep(scenario_, plan_));
     reject_if(experts.dispatcher == kAllGather && experts.shared_overlap,
               "plan.shared_expert_overlap",
               "does not overlap the all-gather dispatcher; use dispatcher \"all_to_all\"");
@@ -278,11 +331,16 @@ class MegatronCheck : public FrameworkCheck {
     reject_if(replicas_.offload_activations, "plan.offload_activations",
               "is not exported with both offload and CUDA graphs; set the stack's launch to "
               "\"eager\"");
-    reject_if(of_step && model_.experts.are_used() && !plan_.experts.has_static_shapes(),
-              "stack.launch",
-              "cannot capture a whole step with dropless MoE in a CUDA graph; use "
-              "\"captured_layers\", or set "
-              "plan.capacity_factor");
+    if (!captures_dropless_experts(scenario_, plan_)) return;
+    const bool has_fused_experts =
+        scenario_.stack.grouped_gemm &&
+        (model_.gated_mlp || model_.activation == Activation::kSquaredRelu);
+    reject_if(
+        plan_.experts.dispatcher != ExpertPlan::Dispatcher::kByNode ||
+            plan_.experts.capacity_factor > 0 || !has_fused_experts,
+        "plan.dispatcher",
+        "captures a whole step with dropless MoE only with \"by_node\", grouped GEMMs, and a gated "
+        "MLP or squared ReLU; use those, or set the stack's launch to \"captured_layers\"");
   }
 
   const Scenario& scenario_;
@@ -293,6 +351,21 @@ class MegatronCheck : public FrameworkCheck {
 };
 
 }  // namespace
+
+bool megatron_uses_fsdp2(const Scenario& scenario, const Plan& plan) {
+  return scenario.software.framework == Framework::kMegatron && scenario.traits.fsdp2 &&
+         plan.zero_stage == 3;
+}
+
+bool captures_dropless_experts(const Scenario& scenario, const Plan& plan) {
+  return scenario.stack.captured && scenario.model.experts.are_used() &&
+         !plan.experts.has_static_shapes();
+}
+
+bool megatron_uses_hybrid_ep(const Scenario& scenario, const Plan& plan) {
+  return scenario.topology.node.gpus > 8 || !has_deepep_hosts(scenario, plan) ||
+         captures_dropless_experts(scenario, plan);
+}
 
 std::vector<Problem> check_megatron(const Scenario& scenario, const Plan& plan) {
   MegatronCheck check(scenario, plan);

@@ -156,8 +156,9 @@ class TorchtitanCheck : public FrameworkCheck {
     reject_if(formats.moments.value_or(state) != state, "training.moment_dtype", kOneDtype);
     reject_if(training_.loss == Loss::kChunkedNll, "training.loss",
               "does not have TRL's loss; use \"chunked\"");
-    reject_if(is_main_ && plan_.tp > 1 && !scenario_.traits.loss_parallel, "stack.loss_parallel",
-              "has no setting to gather the logits; remove it, or export torchtitan");
+    reject_if(is_main_ && plan_.tp > 1 && !scenario_.traits.loss_parallel, "plan.tp",
+              "has no setting to gather the logits; use 1, remove the stack's loss_parallel, or "
+              "export torchtitan");
     reject_if(!is_main_ && training_.loss == Loss::kChunked, "training.loss",
               "has no chunked loss; use \"fused\", or export torchtitan-main");
     reject_if(is_main_ && titan_model_ && titan_model_->flavor != kCustomTitanFlavor &&
@@ -260,8 +261,7 @@ class TorchtitanCheck : public FrameworkCheck {
     if (plan_.tp_overlap != TensorOverlap::kRing) return;
     reject_if(!scenario_.traits.fused_norm, "plan.tp_overlap",
               "needs torch.compile for async TP; turn the stack's compile on");
-    reject_if(scenario_.topology.node.gpus % plan_.tp != 0, "plan.tp_overlap",
-              "overlaps only tensor-parallel groups that are inside a node; remove it");
+    check_peer_memory();
   }
 
   bool has_empty_stage() const {
@@ -335,6 +335,7 @@ class TorchtitanCheck : public FrameworkCheck {
               "has no all-gather dispatcher; use \"all_to_all\"");
     reject_if(experts.dispatcher == kByNode && !is_main_ && is_family("qwen3"), "plan.dispatcher",
               "has no DeepEP for Qwen3; use \"all_to_all\", or export torchtitan-main");
+    if (experts.dispatcher == kByNode) check_deepep(/*is_first_version=*/!is_main_);
     reject_if(experts.capacity_factor > 0, "plan.capacity_factor", "drops no tokens; remove it");
     reject_if(experts.shared_overlap, "plan.shared_expert_overlap",
               "has no equivalent option; remove this field from the scenario");

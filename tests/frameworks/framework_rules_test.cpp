@@ -55,7 +55,8 @@ TEST(FrameworkRules, NameTheFineTuningThatAnExportCannotExpress) {
        {"plan.zero_stage", {m, fsdp, lora + R"(, "base_weights": "int8")"}},
        {"training.adapters",
         {"qwen3-30b-a3b", fsdp, R"("adapters": {"rank": 8, "targets": "all_linear"})"}},
-       {"training.reference", {m, fsdp, dpo, R"("sharding": "deepspeed")"}}});
+       {"training.adapters plan.zero_stage", {m, fsdp, lora + R"(, "base_weights": "gptq_int4")"}},
+       {"", {m, fsdp, dpo, R"("sharding": "deepspeed")"}}});
 }
 
 TEST(FrameworkRules, OfMegatronForDenseModels) {
@@ -103,6 +104,54 @@ TEST(FrameworkRules, OfMegatronForExperts) {
         {m,
          ep +
              R"("recompute": "moe", "offload_activations": true, "offload_modules": ["moe_act"])"}}});
+}
+
+TEST(FrameworkRules, OfTransformerEngine) {
+  const std::string m = "llama3-8b", ulysses = R"("cp_exchange": "ulysses", )";
+  const std::string ring = R"("tp": 2, "sequence_parallel": true, "tp_overlap": "ring")";
+  expect_broken_rules(
+      "megatron-core",
+      {{"", {m, ulysses + R"("cp": 8)"}},
+       {"plan.cp_exchange", {m, ulysses + R"("cp": 16)"}},
+       {"plan.cp_exchange", {m, ulysses + R"("cp": 8, "tp": 2)"}},
+       {"plan.cp_exchange", {"gpt-oss-20b", R"("cp": 2)"}},
+       {"", {"gpt-oss-20b", ulysses + R"("cp": 2)"}},
+       {"plan.cp_exchange", {"gemma3-27b", R"("cp": 2, "cp_exchange": "ring")"}},
+       {"plan.tp_overlap", {m, ring, "", "", "rtx5090-8", 8}},
+       {"plan.tp_overlap", {m, ring, R"("precision": "fp8", "fp8_recipe": "blockwise")"}},
+       {"plan.tp_overlap", {"deepseek-v2-lite", ring}},
+       {"", {m, ring, R"("precision": "mxfp8")", "", "dgx-b200"}}});
+}
+
+TEST(FrameworkRules, OfDeepEp) {
+  const std::string m = "deepseek-v3", ep = R"("zero_stage": 3, "dispatcher": "by_node", "ep": )";
+  for (const char* stack : {"megatron-core", "torchtitan"})
+    expect_broken_rules(stack, {{"", {m, ep + "64"}},
+                                {"plan.dispatcher",
+                                 {m, ep + R"(256, "etp": 1, "tp": 2, "sequence_parallel": true)",
+                                  "", "", "dgx-h100", 256}},
+                                {"plan.dispatcher", {m, ep + "8", "", "", "rtx5090-8", 8}},
+                                {"", {m, ep + "8", "", "", "dgx-a100-80g"}},
+                                {"plan.dispatcher", {m, ep + "16", "", "", "dgx-a100-80g"}}});
+  const ExportCase rack{m, ep + "64", "", "", "gb200-nvl72"};
+  expect_broken_rules("torchtitan", {{"plan.dispatcher", rack}});
+  expect_broken_rules("megatron-core",
+                      {{"", rack},
+                       {"plan.dispatcher", {"gpt-oss-20b", ep + "16"}},
+                       {"plan.dispatcher", {m, ep + "8", R"("precision": "fp16")"}},
+                       {"plan.dispatcher", {m, R"("ep": 8)", "", R"("launch": "captured")"}}});
+}
+
+TEST(FrameworkRules, OfDeepspeedsEngine) {
+  const std::string m = "llama3-8b", moe = "qwen3-30b-a3b";
+  expect_broken_rules("deepspeed",
+                      {{"plan.offload", {m, R"("zero_stage": 3, "offload": "optimizer")"}},
+                       {"", {m, R"("zero_stage": 3, "offload": "gradients")"}},
+                       {"plan.overlap_grad_reduce",
+                        {m, R"("pp": 2, "zero_stage": 1, "overlap_grad_reduce": true)"}},
+                       {"plan.cp_exchange plan.cp", {m, R"("cp": 2, "tp": 2)"}},
+                       {"plan.zero_stage", {moe, R"("ep": 8, "zero_stage": 3)"}},
+                       {"plan.dispatcher", {moe, R"("ep": 8, "dispatcher": "by_node")"}}});
 }
 
 TEST(FrameworkRules, OfTorchtitan) {
@@ -204,6 +253,7 @@ Plan random_searched_plan(std::mt19937& random, const Scenario& scenario) {
   plan.replicas.reshard_after_forward = !one_in(4);
   plan.replicas.reshard_root = !one_in(4);
   plan.replicas.offload = static_cast<Offload>(pick({0, 0, 0, 0, 0, 1, 2, 3}));
+  plan.replicas.offload_activations = one_in(8);
   constexpr const char* kModes[] = {"selective", "full",    "mlp+layernorm", "moe_act",
                                     "first 2",   "every 2", "by_operator",   "none"};
   const RecomputeChoice choice = *read_recompute(kModes[pick({0, 1, 1, 2, 3, 4, 5, 6, 7, 7, 7})]);
@@ -223,14 +273,18 @@ Plan random_searched_plan(std::mt19937& random, const Scenario& scenario) {
 TEST(FrameworkRules, PassOnlyPlansThatCanBeExported) {
   std::mt19937 random(33);
   for (const auto& [stack, switches] :
-       {std::pair("megatron-core", ""), std::pair("torchtitan", ""), std::pair("transformers", ""),
-        std::pair("transformers", R"("sharding": "deepspeed")")}) {
+       {std::pair("megatron-core", ""), std::pair("megatron-core", R"("launch": "captured")"),
+        std::pair("megatron-core", R"("traits": {"fsdp2": true})"), std::pair("torchtitan", ""),
+        std::pair("transformers", ""), std::pair("transformers", R"("sharding": "deepspeed")")}) {
     int exported = 0;
     for (const char* model : {"llama3-8b", "qwen3-30b-a3b", "deepseek-v3"}) {
       const Scenario base = ExportCase{model, R"("dp": 64)", "", switches}.under(stack);
       for (int i = 0; i < 600; ++i) {
         const Plan plan = random_searched_plan(random, base);
-        if (!check_framework(base.software.framework, base, plan).empty()) continue;
+        const std::vector<Problem> problems = check_framework(base.software.framework, base, plan);
+        for (const Problem& problem : problems)
+          EXPECT_TRUE(problem.path.starts_with("plan.")) << problem.text();
+        if (!problems.empty()) continue;
         Scenario scenario = base;
         scenario.plan = plan;
         scenario.traits.stage_balance = plan.stage_balance.value_or(base.traits.stage_balance);
