@@ -402,7 +402,7 @@ class Scripts(Case):
     def test_a_refusal_names_the_file_and_a_command(self) -> None:
         for name, text, message in (
                 ("a.sh", "python -m verl.trainer.main_ppo data.seed=8", "a.sh.*PPO with a critic"),
-                ("a.sh", "megatron sft --model Qwen/Qwen3-8B", "Megatron-SWIFT.*--stack megatron-bridge"),
+                ("a.sh", "megatron sft --model Qwen/Qwen3-8B", "Megatron-SWIFT.*--stack megatron-bridge.*--etp 1"),
                 ("a.sh", "accelerate launch train_dreambooth.py --resolution 512", "diffusion.*stepcast capture"),
                 ("a.py", "parser.add_argument('--num-layers')", "Python program.*stepcast predict.*stepcast capture")):
             self.write(name, text + "\n")

@@ -44,7 +44,9 @@ std::string advice_for(ForeignKind kind) {
     case ForeignKind::kMegatron:
       return ", whose scripts are not read; " +
              predict_advice(" --stack megatron-bridge --seq-len N --global-batch-size N") +
-             ", and add --tp, --pp, --ep and --lora as the script has them";
+             ", and add --tp, --pp, --ep and --lora as the script has them; for an MoE model also "
+             "add --etp 1, which is ms-swift's default, or the script's "
+             "expert_tensor_parallel_size";
     case ForeignKind::kDiffusion:
       break;
   }
