@@ -6,6 +6,7 @@
 #include "sim/apps/interop/exporters/torchtitan_config.h"
 #include "sim/apps/interop/importers/megatron/megatron_flags.h"
 #include "sim/apps/interop/importers/run_import.h"
+#include "sim/stepcast.h"
 #include "tests/frameworks/exported_scenario.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"
@@ -18,7 +19,7 @@ std::string started_by(const std::string& script) {
   const ScratchFolder folder;
   const std::string mocks = R"sh(cd "${0%/*}"
 torchrun() {
-  env | grep -E '^(CUDA_DEVICE|NVTE)' || true
+  env | grep -E '^(CUDA_DEVICE|NVTE|OMP|FSDP)' || true
   echo "$@ "
   [ -z "${RUN_DIR:-}" ] || cat "$RUN_DIR"/*
 }
@@ -259,6 +260,64 @@ TEST(Launch, SlurmStartsOneTorchrunOnEachNode) {
   expect_parts(started_by(script),
                {"--node-rank 1 --nproc-per-node 8 --nnodes 8 --master-addr first ",
                 "/stepcast-7/job.toml "});
+}
+
+TEST(Launch, SlurmGetsATimeLimitAndWholeRacks) {
+  const Scenario scenario =
+      ExportCase{"llama3-8b", R"("zero_stage": 1)", "", "", "gb200-nvl72"}.under("megatron-core");
+  // 20 steps take a few minutes at most, after 30 minutes for the start.
+  expect_parts(launch_script(scenario, Launcher::kSlurm),
+               {"--segment=16\n", "--mem=0\n", "--output=", "--time=0-00:3"}, {"--requeue"});
+  // 24 hours and a quarter more are 30 hours.
+  const auto steps =
+      static_cast<std::int64_t>(Seconds(86400) / predict(scenario).report.step_time_high);
+  expect_parts(
+      launch_script(scenario, {.launcher = Launcher::kSlurm, .steps = steps, .dataset = "d"}),
+      {"--time=1-06:30:00\n", "--requeue\n"});
+}
+
+TEST(Launch, ScriptsRunWhatWasPredicted) {
+  const std::string m = "llama3-8b", fsdp = R"("zero_stage": 3)";
+  const Scenario offloaded =
+      ExportCase{m, R"("zero_stage": 1, "offload": "optimizer")"}.under("megatron-core");
+  expect_parts(
+      started_by("env() { [ $# = 0 ] && command env || echo 112; }\n" + launch_script(offloaded)),
+      {"OMP_NUM_THREADS=14\n"});
+  expect_parts(started_under("megatron-core", {m, fsdp, "", R"("traits": {"fsdp2": true})"}),
+               {"--use-torch-fsdp2 ", "--no-gradient-accumulation-fusion "},
+               {"megatron-fsdp", "--use-distributed-optimizer"});
+  expect_parts(started_under("megatron-core", {"deepseek-v3", R"("ep": 8, "dispatcher": "by_node")",
+                                               "", R"("launch": "captured")"}),
+               {"backend hybridep ", "--moe-paged-stash ", "NVTE_CUTEDSL_FUSED_GROUPED_MLP=1\n"});
+  expect_parts(started_under("torchtitan", {"deepseek-v3", fsdp}), {"attn_mask_type = \"causal\""});
+  expect_parts(started_under("torchtitan", {m, fsdp, R"("loss": "chunked")"}),
+               {"get_causal_mask_mod()"});
+  expect_parts(started_under("transformers", {"llama3-70b", fsdp + R"(, "offload": "weights")"}),
+               {"FSDP_OFFLOAD_PARAMS=true\n", "return pooled_model(options)"});
+  expect_parts(launch_script(ExportCase{m, R"("dp": 64)"}.under("nemo")), {"recipes of NeMo"});
+}
+
+TEST(Launch, RealRunsLoadAndSaveTheirWeights) {
+  const auto script = [](const char* stack, const char* switches = "") {
+    return launch_script(ExportCase{"llama3-70b", R"("zero_stage": 3)", "", switches}.under(stack),
+                         {.checkpoint = "c", .dataset = "d"});
+  };
+  expect_parts(script("megatron-core"), {"convert-torch-dist-to-fsdp-dtensor"},
+               {"--use-checkpoint-args"});
+  expect_parts(script("transformers"),
+               {"return load_once(options)", "add_callback(SendWeights())"});
+  expect_parts(script("transformers", R"("sharding": "deepspeed")"),
+               {"stage3_gather_16bit_weights_on_model_save"}, {"load_once"});
+}
+
+TEST(Launch, TheSetupNamesDevicesAndPackages) {
+  const ExportCase moe{"deepseek-v3", R"("zero_stage": 3, "ep": 8, "dispatcher": "by_node")",
+                       R"("precision": "fp8")"};
+  expect_parts(launch_script(moe.under("torchtitan")),
+               {"--device /dev/infiniband --ulimit memlock=-1 ", "DeepEP@v1.2.1", "'torchao'"});
+  const ExportCase delta{.model = "qwen3.5-9b", .plan = R"("dp": 8)", .num_gpus = 8};
+  expect_parts(launch_script(delta.under("transformers")), {"'flash-linear-attention'"},
+               {"infiniband"});
 }
 
 TEST(Launch, CountsTheGpusOfEachHost) {

@@ -55,6 +55,15 @@ def run_program(script: str) -> dict[str, Any]:
         return runpy.run_path(f"{folder}/train.py")
 
 
+def run_script(script: str) -> subprocess.CompletedProcess[str]:
+    with socket.socket() as unused, tempfile.TemporaryDirectory() as folder:
+        unused.bind(("localhost", 0))
+        environment = {**os.environ, "MASTER_PORT": str(unused.getsockname()[1]), "TMPDIR": folder,
+                       "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"}
+        unused.close()
+        return subprocess.run(["bash", "-c", script], env=environment, capture_output=True, text=True, check=False)
+
+
 def train_one_step(training: dict[str, Any], **fields: Any) -> dict[str, Any]:
     return run_program(exported_script(training, "--steps", "1", **fields))
 
@@ -104,15 +113,25 @@ class ExportedFineTuning(unittest.TestCase):
     def test_the_script_trains_with_fsdp_on_two_processes(self) -> None:
         script = exported_script({**LORA, **LENGTHS, "objective": "dpo", "global_batch_size": 8}, "--steps", "2",
                                  num_gpus=2, plan={"dp": 2, "micro_batch_size": 2, "zero_stage": 3})
-        with socket.socket() as unused, tempfile.TemporaryDirectory() as folder:
-            unused.bind(("localhost", 0))
-            environment = {**os.environ, "MASTER_PORT": str(unused.getsockname()[1]), "TMPDIR": folder,
-                           "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"}
-            unused.close()
-            run = subprocess.run(["bash", "-c", script], env=environment, capture_output=True, text=True, check=False)
+        run = run_script(script)
         self.assertEqual(run.returncode, 0, run.stderr)
         self.assertIn("{'step': 2, 'step_seconds': ", run.stdout)
         self.assertNotIn("Warning: this run trains", run.stdout)
+
+    def test_weights_that_one_rank_reads_reach_all_shards(self) -> None:
+        fsdp: dict[str, Any] = {"num_gpus": 2, "plan": {"zero_stage": 3}}
+        model = {**MODEL, "vocab_size": 2**14}  # The embedding is large enough for the pool.
+        with tempfile.TemporaryDirectory() as folder:
+            save_checkpoint(folder, model)
+            plain = exported_script({}, "--steps", "1", "--checkpoint", folder, model=model, **fsdp)
+            # Only large models on GPUs are loaded once, so that code is moved into the script for CPUs.
+            large = exported_script({}, "--checkpoint", folder, model="llama3-70b", topology="h100", **fsdp)
+            loading = large[large.index("def pooled_model"):large.index("model = new_model")]
+            once = plain.replace("model = new_model", loading + "model = new_model").replace(
+                "[StepReport()]", "[StepReport(), SendWeights()]")
+            losses = [re.findall(r"'loss': \S+ 'grad_norm': \S+", run_script(text).stdout) for text in (plain, once)]
+        self.assertTrue(losses[0])
+        self.assertEqual(*losses)
 
     def test_the_checkpoint_of_the_model_is_trained_on_the_data_set_and_saved(self) -> None:
         rows = [{"text": "w5 w6"}, {"prompt": "w5 ", "completion": "w6"},

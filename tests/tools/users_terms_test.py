@@ -203,6 +203,16 @@ class LaunchScripts(Case):
         self.assertIn("- --rotary-base", script)
         self.stepcast("memory job.json --set model.rope_scaling=8", code=3)
 
+    def test_slurm_works_with_every_launch(self) -> None:
+        self.write_job()
+        rl = "--model qwen3-4b --rl --rl-steps 5 --response-length 200 --prompts 32 --topology h100 --gpus 16"
+        for line in ("predict job.json", f"search {SMALL_JOB} --topology h100 --gpus 1",
+                     f"search {SMALL_JOB} --samples 1000", f"predict {rl}"):
+            script = self.stepcast(f"{line} --launch --slurm").stdout
+            self.assertIn("#SBATCH --time=", script)
+        self.assertIn('ray symmetric-run --address "$MASTER_ADDR:6379" --min-nodes 2 --', script)
+        self.stepcast("predict job.json --slurm", code=2)
+
     def test_srun_starts_the_container_that_the_set_up_names(self) -> None:
         self.write_job()
         self.stepcast("export launch job.json --slurm -o job.sh")

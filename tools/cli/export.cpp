@@ -32,7 +32,6 @@ struct ExportArguments {
   std::string name;
   std::string output;
   std::int64_t gpus = 0;  // 0: all
-  bool slurm = false;
   LaunchArguments script;
 };
 
@@ -63,9 +62,8 @@ void script_for(const ExportArguments& arguments) {
   const Library library = find_library();
   Framework framework = arguments.format == "accelerate" ? Framework::kAccelerate : Framework::kAny;
   if (arguments.format == "launch") framework = scenario.software.framework;
-  LaunchOptions options = arguments.script.options(
+  const LaunchOptions options = arguments.script.options(
       changed_source(arguments.name, library, arguments.changes), library, framework);
-  if (arguments.slurm) options.launcher = Launcher::kSlurm;
   write_output(arguments.output, script(scenario, options));
 }
 
@@ -76,8 +74,8 @@ void verl_overrides(const ExportArguments& arguments) {
     throw Error(
         ErrorKind::kUnsupported,
         "export verl needs a scenario with \"rl\"; `stepcast search --rl -o FILE` writes one");
-  LaunchOptions options = arguments.script.options(workload.source(), library, Framework::kAny);
-  if (arguments.slurm) options.launcher = Launcher::kSlurm;
+  const LaunchOptions options =
+      arguments.script.options(workload.source(), library, Framework::kAny);
   write_output(arguments.output, workload.launch_script(options));
 }
 
@@ -139,13 +137,11 @@ int export_command(const ExportArguments& arguments) {
     throw Error(ErrorKind::kUsage,
                 "export " + arguments.format + ": unknown format; known: " + known);
   }
-  if (arguments.slurm && !format->is_job)
-    throw Error(ErrorKind::kUsage, "--slurm applies only to training jobs, not to " +
-                                       arguments.format + "; remove it");
   if (arguments.script.any() && !format->is_job)
-    throw Error(ErrorKind::kUsage,
-                "--checkpoint, --dataset and --steps apply only to training jobs, not to " +
-                    arguments.format + "; remove them");
+    throw Error(
+        ErrorKind::kUsage,
+        "--slurm, --checkpoint, --dataset and --steps apply only to training jobs, not to " +
+            arguments.format + "; remove them");
   // The output of chakra is a prefix of file names, which export_chakra() checks.
   if (format->write != chakra_traces) check_can_write(arguments.output);
   format->write(arguments);
@@ -174,7 +170,6 @@ void add_export(Options& options, std::function<int()>& run) {
       .add("--gpus", arguments->gpus,
            "simgrid-platform: export only the first N GPUs (default: all)")
       .between(1, 1 << 24);
-  options.add("--slurm", arguments->slurm, "write a training job as a script for sbatch");
   arguments->script.declare(options);
   declare_set(options, arguments->changes);
   options.introduce(

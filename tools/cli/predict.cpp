@@ -174,7 +174,7 @@ std::optional<Prediction>& latest_prediction() {
 constexpr Mode kRlStep = {
     .name = "an RL step",
     .reads = {kScenarioFlags, "--json --verbose --report --tokens --ignore-memory",
-              "--output --launch --checkpoint --dataset --steps --fail-if --tolerance"},
+              "--output --launch --slurm --checkpoint --dataset --steps --fail-if --tolerance"},
     .ignores = {"--memory --fidelity --no-fold"},
     .advice = "--report shows its phases",
     .rejection = ErrorKind::kUnsupported};

@@ -81,6 +81,7 @@ void use_model_file(const ScenarioSource& source, const Library& library, Launch
 }  // namespace
 
 void LaunchArguments::declare(Options& options) {
+  options.add("--slurm", slurm_, "write a training job as a script for sbatch");
   options.add("--checkpoint", given_.checkpoint,
               "the script starts from these weights: a folder or a name on the Hugging Face Hub "
               "(default: those beside the model's config.json, or random ones)");
@@ -97,6 +98,7 @@ LaunchOptions LaunchArguments::options(const ScenarioSource& source, const Libra
   note_script_input(given_.checkpoint, kCheckpointFiles);
   note_script_input(given_.dataset, kDataFiles);
   LaunchOptions options = given_;
+  if (slurm_) options.launcher = Launcher::kSlurm;
   options.checkpoint = absolute_if_local(given_.checkpoint);
   options.dataset = absolute_if_local(given_.dataset);
   if (framework != Framework::kAccelerate) {

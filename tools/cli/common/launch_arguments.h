@@ -11,12 +11,12 @@ namespace stepcast::cli {
 
 class LaunchArguments {
  public:
-  /// Declares --checkpoint, --dataset and --steps.
+  /// Declares --slurm, --checkpoint, --dataset and --steps.
   void declare(Options& options);
 
-  /// Returns whether --checkpoint, --dataset or --steps was given.
+  /// Returns whether --slurm, --checkpoint, --dataset or --steps was given.
   bool any() const {
-    return !given_.checkpoint.empty() || !given_.dataset.empty() || given_.steps > 0;
+    return slurm_ || !given_.checkpoint.empty() || !given_.dataset.empty() || given_.steps > 0;
   }
 
   /// Returns the options for exporting a training script for `framework`. Without --checkpoint, a
@@ -31,6 +31,7 @@ class LaunchArguments {
 
  private:
   LaunchOptions given_;
+  bool slurm_ = false;
 };
 
 }  // namespace stepcast::cli

@@ -61,13 +61,13 @@ void OutputArguments::declare_outputs(Options& options) {
       .writes_file();
   script.declare(options);
   options.group(kOutputGroup, "--report --output --csv --memory --trace* --tensorboard --freeze");
-  options.group(kLaunchGroup, "--launch --checkpoint --dataset --steps");
+  options.group(kLaunchGroup, "--launch --slurm --checkpoint --dataset --steps");
 }
 
 void OutputArguments::require_launch_for_script() const {
   if (script.any() && !launch)
     throw Error(ErrorKind::kUsage,
-                "--checkpoint, --dataset and --steps apply to the script; add --launch");
+                "--slurm, --checkpoint, --dataset and --steps apply to the script; add --launch");
 }
 
 LaunchOptions OutputArguments::launch_options(const Workload& workload,

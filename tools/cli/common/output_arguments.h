@@ -29,7 +29,7 @@ struct OutputArguments : FormatArguments {
 
   void declare_outputs(Options& options);
 
-  /// Throws Error(kUsage) if --checkpoint, --dataset or --steps is given without --launch.
+  /// Throws Error(kUsage) if --slurm, --checkpoint, --dataset or --steps is given without --launch.
   void require_launch_for_script() const;
   /// Returns the options for generating the launch script, or default options without --launch.
   /// Throws if the workload cannot be exported as a script.

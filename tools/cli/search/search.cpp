@@ -16,7 +16,7 @@ struct SearchMode {
 };
 
 constexpr std::string_view kResult =
-    "--json --verbose --report --output --row --launch --checkpoint --dataset --steps";
+    "--json --verbose --report --output --row --launch --slurm --checkpoint --dataset --steps";
 constexpr std::string_view kStepFiles = "--memory --trace --trace-all --tensorboard --freeze";
 constexpr std::string_view kPurchase =
     "--deadline --budget --confidence --offers --topologies --today --value-per-day --gpus "
@@ -82,7 +82,7 @@ constexpr SearchMode kScriptArguments = {
                "--vary --goal --within --headroom --json --verbose --report --csv --output --row"},
      .ignores = {kPlanSpace,
                  "--tokens --value-per-day --today --time-limit --exhaustive --variants "
-                 "--top --why --launch --checkpoint --dataset --steps"},
+                 "--top --why --launch --slurm --checkpoint --dataset --steps"},
      .advice = "ask that of a capture with the best arguments, which -o saves"},
     search_script_arguments};
 constexpr SearchMode kStudy = {

@@ -61,7 +61,7 @@ void write_zero_buffers(JsonWriter& json, const Scenario& scenario) {
   if (plan.replicas.quantized_weights) json.member("zero_quantized_weights", true);
 }
 
-std::string deepspeed_config(const Scenario& scenario) {
+std::string deepspeed_config(const Scenario& scenario, const LaunchOptions& options) {
   const Plan& plan = scenario.plan;
   const Training& training = scenario.training;
   JsonWriter json;
@@ -95,6 +95,9 @@ std::string deepspeed_config(const Scenario& scenario) {
   json.begin_object();
   json.member("stage", plan.zero_stage);
   write_zero_buffers(json, scenario);
+  // Without this, the Trainer saves ZeRO-3's shards instead of a model.
+  if (plan.zero_stage == 3 && !options.dataset.empty())
+    json.member("stage3_gather_16bit_weights_on_model_save", true);
   for (const auto& [name, from] : {std::pair("offload_optimizer", Offload::kOptimizer),
                                    std::pair("offload_param", Offload::kWeights)}) {
     if (plan.replicas.offload < from) continue;
@@ -196,8 +199,8 @@ std::vector<std::string> trainer_settings_to_set(const Scenario& scenario,
         !trainer_balances_experts(scenario, options))
       entries.emplace_back("The load of the experts: LoRA and DPO get no load-balancing loss.");
   }
-  if (trainer_attention(scenario) == "flash_attention_3")
-    entries.emplace_back("FlashAttention-3: build it in the folder hopper of flash-attn's source.");
+  if (std::string entry = trainer_loading_remark(scenario, options); !entry.empty())
+    entries.push_back(std::move(entry));
   return entries;
 }
 
@@ -243,11 +246,12 @@ void check_trainer_read_back(const Scenario& scenario) {
   imported.plan = scenario.plan;
   imported.training = scenario.training;
   if (!scenario.traits.fsdp2) {
-    FlagList settings = read_settings(deepspeed_config(scenario), "deepspeed.json", {});
+    FlagList settings = read_settings(deepspeed_config(scenario, {}), "deepspeed.json", {});
     imported.plan =
         read_deepspeed_run(settings, {.model = "config.json", .seq_len = scenario.training.seq_len})
             .plan;
     imported.plan.recompute = scenario.plan.recompute;
+    imported.plan.replicas.offload_activations = scenario.plan.replicas.offload_activations;
     imported.plan.rank_order = scenario.plan.rank_order;
     if (scenario.traits.max_live_parameters == 0)
       imported.plan.replicas.prefetch = scenario.plan.replicas.prefetch;
@@ -294,18 +298,20 @@ std::string accelerate_script(const Scenario& scenario, const LaunchOptions& opt
       .framework = Framework::kAccelerate,
       .comments = {what_is_trained(options) + " under " + std::string(kAccelerateVersion) +
                    (deepspeed ? " and DeepSpeed 0.19." : ".")},
-      .environment = {runs_on_cpus(scenario) ? "OMP_NUM_THREADS=1"
-                                             : "PYTORCH_ALLOC_CONF=expandable_segments:True"},
       .files = {{"arguments.json", trainer_arguments(scenario, options)}},
       .arguments = {"\"$RUN_DIR/train.py\""},
-      .to_set = trainer_settings_to_set(scenario, options)};
-  if (scenario.traits.omp_num_threads > 0 && !runs_on_cpus(scenario))
-    job.environment.push_back("OMP_NUM_THREADS=" + std::to_string(scenario.traits.omp_num_threads));
+      .to_set = trainer_settings_to_set(scenario, options),
+      .resumes = trainer_resumes(scenario, options)};
+  if (!runs_on_cpus(scenario)) job.environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"};
+  // Clipping offloaded gradients needs Gloo beside NCCL, which Accelerate adds only for this pair.
+  if (!deepspeed && scenario.plan.replicas.offload == Offload::kWeights && !runs_on_cpus(scenario))
+    job.environment.insert(job.environment.end(),
+                           {"ACCELERATE_USE_FSDP=true", "FSDP_OFFLOAD_PARAMS=true"});
   if (options.checkpoint.empty())
     job.files.push_back({"config.json", trainer_config(scenario, options)});
-  if (deepspeed) job.files.push_back({"deepspeed.json", deepspeed_config(scenario)});
+  if (deepspeed) job.files.push_back({"deepspeed.json", deepspeed_config(scenario, options)});
   job.files.push_back({"train.py", trainer_program(scenario, options)});
-  return job_script(scenario, job, options.launcher);
+  return job_script(scenario, job, options);
 }
 
 }  // namespace stepcast

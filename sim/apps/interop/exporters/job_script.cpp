@@ -2,20 +2,21 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 
 #include "sim/apps/interop/exporters/node_setup.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/text_wrap.h"
+#include "sim/frameworks/accelerate_rules.h"
+#include "sim/frameworks/framework_check.h"
+#include "sim/stepcast.h"
 #include "sim/topology/faults.h"
 
 namespace stepcast {
 namespace {
-
-/// The number of GPUs per compute tray. An NVSwitch node of the topology with more than 16 GPUs
-/// (the size of a DGX-2) is assumed to be a rack of such trays, and each tray is a separate host.
-constexpr std::int64_t kGpusOfTray = 4;
 
 /// The machines on which torchrun is started.
 struct JobHosts {
@@ -83,11 +84,25 @@ std::string job_heading(const Scenario& scenario, const TrainingJob& job, const 
   return text;
 }
 
+/// Returns the value of OMP_NUM_THREADS that the prediction assumes, or "" if it is torchrun's own.
+std::string exported_threads(const Scenario& scenario) {
+  if (runs_on_cpus(scenario)) return "1";
+  if (scenario.traits.omp_num_threads > 0) return std::to_string(scenario.traits.omp_num_threads);
+  const std::int64_t ranks = hosts_of_job(scenario).max_gpus();
+  if (scenario.plan.replicas.offload == Offload::kNone || optimizer_threads(scenario) > 0 ||
+      ranks == 1)
+    return "";
+  // nproc would report an inherited OMP_NUM_THREADS instead of the cores.
+  return "$(( ($(env -u OMP_NUM_THREADS nproc) - 1) / " + std::to_string(ranks) + " + 1 ))";
+}
+
 std::string job_environment(const Scenario& scenario, const TrainingJob& job) {
   std::string text;
   for (const auto& [name, value] : network_environment(scenario.topology))
     text.append("export ").append(name).append("=").append(value).append("\n");
   for (const std::string& assignment : job.environment) text += "export " + assignment + "\n";
+  if (const std::string threads = exported_threads(scenario); !threads.empty())
+    text += "export OMP_NUM_THREADS=" + threads + "\n";
   return text;
 }
 
@@ -114,13 +129,48 @@ std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Laun
   return text + "\n";
 }
 
-std::string sbatch_options(const JobHosts& hosts) {
-  return "#SBATCH --job-name=stepcast\n#SBATCH --nodes=" + std::to_string(hosts.gpus.size()) +
-         "\n#SBATCH --ntasks-per-node=1\n#SBATCH --gpus-per-node=" +
-         std::to_string(hosts.max_gpus()) + "\n#SBATCH --exclusive\n";
+/// Returns the upper end of the predicted time of all steps, or 0 if their number is unknown.
+Seconds time_of_job(const Scenario& scenario, const TrainingJob& job,
+                    const LaunchOptions& options) {
+  // The Trainer then runs whole epochs of a data set of unknown size.
+  if (job.framework == Framework::kAccelerate && !options.dataset.empty() && options.steps == 0 &&
+      !scenario.run.has_length())
+    return Seconds(0);
+  return predict(scenario).report.step_time_high *
+         static_cast<double>(exported_steps(scenario, options));
+}
+
+std::string sbatch_time_limit(Seconds run_time) {
+  if (run_time == Seconds(0))
+    return "# The length of the run is unknown, so pass --time to sbatch.\n";
+  constexpr double kStartMinutes = 30, kMargin = 1.25, kMinutesOfYear = 365 * 24 * 60;
+  const int minutes = static_cast<int>(
+      std::min(std::ceil(kStartMinutes + kMargin * run_time.value() / 60), kMinutesOfYear));
+  return printed("#SBATCH --time=%d-%02d:%02d:00\n", minutes / (24 * 60), minutes / 60 % 24,
+                 minutes % 60) +
+         "# The time limit is the prediction with a margin; `sbatch --time` overrides it.\n";
 }
 
 }  // namespace
+
+std::string sbatch_options(const Scenario& scenario, Seconds run_time, bool resumes) {
+  const JobHosts hosts = hosts_of_job(scenario);
+  const std::int64_t nodes = std::ssize(hosts.gpus);
+  std::string text;
+  const auto add = [&](const std::string& option) { text += "#SBATCH --" + option + "\n"; };
+  add("job-name=stepcast");
+  add("nodes=" + std::to_string(nodes));
+  // Slurm keeps each segment inside one rack, and allocates only whole segments.
+  if (hosts.trays_per_rack > 1)
+    add("segment=" + std::to_string(std::gcd(nodes, hosts.trays_per_rack)));
+  add("ntasks-per-node=1");
+  add((runs_on_cpus(scenario) ? "cpus-per-task=" : "gpus-per-node=") +
+      std::to_string(hosts.max_gpus()));
+  for (const char* option : {"exclusive", "mem=0", "output=%x-%j.log"}) add(option);
+  if (resumes)
+    for (const char* option : {"requeue", "open-mode=append"}) add(option);
+  return text + sbatch_time_limit(run_time);
+}
 
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options) {
   constexpr std::int64_t kStepsToCheckAPrediction = 20;
@@ -170,12 +220,17 @@ std::vector<std::int64_t> gpus_of_hosts(const Scenario& scenario) {
   return hosts_of_job(scenario).gpus;
 }
 
-std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher) {
+std::string job_script(const Scenario& scenario, const TrainingJob& job,
+                       const LaunchOptions& options) {
+  const Launcher launcher = options.launcher;
   const JobHosts hosts = hosts_of_job(scenario);
   const bool slurm = launcher == Launcher::kSlurm;
-  std::string text = "#!/bin/bash\n" + (slurm ? sbatch_options(hosts) : "") +
-                     job_heading(scenario, job, hosts, launcher) + "set -euo pipefail\n";
-  if (slurm) text += "MASTER_ADDR=$(scontrol show hostnames \"$SLURM_JOB_NODELIST\" | sed -n 1p)\n";
+  std::string text = "#!/bin/bash\n";
+  if (slurm)
+    text += sbatch_options(scenario, time_of_job(scenario, job, options),
+                           job.resumes && !options.dataset.empty());
+  text += job_heading(scenario, job, hosts, launcher) + "set -euo pipefail\n";
+  if (slurm) text += kSlurmMasterAddress;
   if (!job.files.empty())
     text += slurm ? "RUN_DIR=$PWD/stepcast-$SLURM_JOB_ID\nmkdir -p \"$RUN_DIR\"\n"
                   : "RUN_DIR=$(mktemp -d)\n";

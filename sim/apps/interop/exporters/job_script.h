@@ -74,13 +74,25 @@ struct TrainingJob {
   /// header comment.
   std::vector<std::string> to_set = {};
   bool uses_main_branch = false;  ///< The job is written for torchtitan's main branch.
+  bool resumes = true;            ///< A job on a data set continues from its last checkpoint.
 };
 
 /// Returns the number of GPUs that the exported job uses on each host, indexed by node rank.
 std::vector<std::int64_t> gpus_of_hosts(const Scenario& scenario);
 
-/// Returns the bash script that runs `job` on the scenario's GPUs.
-std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher);
+/// Returns the bash script that runs `job` on the scenario's GPUs. For Slurm, it predicts the step
+/// to set a time limit.
+std::string job_script(const Scenario& scenario, const TrainingJob& job,
+                       const LaunchOptions& options);
+
+/// Returns the #SBATCH lines that allocate the scenario's hosts. The time limit is derived from
+/// `run_time`, the predicted time of all steps, and is omitted if that is 0. Slurm may restart a
+/// job that `resumes`.
+std::string sbatch_options(const Scenario& scenario, Seconds run_time, bool resumes);
+
+/// The line of a batch script that sets MASTER_ADDR to the job's first host.
+inline constexpr const char* kSlurmMasterAddress =
+    "MASTER_ADDR=$(scontrol show hostnames \"$SLURM_JOB_NODELIST\" | sed -n 1p)\n";
 
 /// Returns the launch instructions for `job` as "#" comment lines: the header, the environment
 /// variables, the job's files and the torchrun command. They are placed in a configuration file

@@ -10,6 +10,7 @@
 #include "sim/apps/interop/exporters/megatron_stack.h"
 #include "sim/apps/interop/exporters/read_back.h"
 #include "sim/apps/interop/importers/megatron/megatron_flags.h"
+#include "sim/base/words.h"
 #include "sim/frameworks/megatron_rules.h"
 #include "sim/model/operators.h"
 #include "sim/plan/layout_text.h"
@@ -136,6 +137,11 @@ void add_recompute(Flags& flags, const Model& model, const Plan& plan) {
 
 void add_sharding(Flags& flags, const Scenario& scenario) {
   const Plan& plan = scenario.plan;
+  if (megatron_uses_fsdp2(scenario, plan)) {
+    flags.add("--use-torch-fsdp2 --init-model-with-meta-device");
+    return flags.add_if(!plan.replicas.reshard_after_forward,
+                        "--torch-fsdp2-no-reshard-after-forward");
+  }
   flags.add_if(plan.zero_stage > 0, "--use-distributed-optimizer");
   if (plan.zero_stage > 1) {
     flags.add("--use-megatron-fsdp --ckpt-format fsdp_dtensor --init-model-with-meta-device");
@@ -250,12 +256,17 @@ std::string megatron_command(const Scenario& scenario, const LaunchOptions& opti
                                std::string(kMegatronVersion) + ", from the root of its checkout."},
                   .environment = megatron_environment(scenario),
                   .arguments = std::move(flags).take()};
-  if (scenario.traits.fsdp2 && scenario.plan.zero_stage == 3)
-    job.comments.emplace_back(
-        "This script uses Megatron-FSDP, but the prediction was for PyTorch's FSDP2.");
+  if (const Software& software = scenario.software;
+      software.framework == job.framework &&
+      is_one_of(software.name, {"NeMo", "Megatron Bridge", "Primus"}))
+    job.comments.insert(job.comments.end(),
+                        {"The prediction is for the recipes of " + software.name +
+                             ". This script has their switches, but not their",
+                         "tuning for each GPU, so it may be slower. `stepcast import auto` of it "
+                         "gives its own scenario."});
   add_megatron_run(scenario, options, job);
   add_megatron_layer_spec(model, job);
-  return job_script(scenario, job, options.launcher);
+  return job_script(scenario, job, options);
 }
 
 }  // namespace stepcast

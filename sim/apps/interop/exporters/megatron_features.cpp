@@ -4,6 +4,7 @@
 
 #include "sim/apps/interop/importers/megatron/megatron_experts.h"
 #include "sim/base/printed.h"
+#include "sim/frameworks/megatron_rules.h"
 
 namespace stepcast {
 
@@ -59,10 +60,9 @@ std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
       "--moe-token-dispatcher-type " +
       std::string(kMegatronDispatchers.at(static_cast<std::size_t>(plan.experts.dispatcher))));
   if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode) {
-    // DeepEP accepts only fp32 router probabilities. It also supports at most 8 GPUs per NVLink
-    // domain, so use the HybridEP backend on larger nodes.
+    // DeepEP accepts only fp32 router probabilities.
     flags.emplace_back("--moe-router-dtype fp32");
-    if (scenario.topology.node.gpus > 8)
+    if (megatron_uses_hybrid_ep(scenario, plan))
       flags.emplace_back("--moe-flex-dispatcher-backend hybridep");
   }
   if (plan.experts.capacity_factor > 0)
@@ -88,7 +88,7 @@ std::vector<std::string> megatron_memory_flags(const Scenario& scenario) {
     flags.emplace_back("--grad-reduce-in-bf16");
   }
   // Megatron-FSDP ignores those flags, and has gradients of the weights' dtype by default.
-  if (plan.zero_stage > 1 && traits.fp32_gradients)
+  if (plan.zero_stage > 1 && traits.fp32_gradients && !megatron_uses_fsdp2(scenario, plan))
     flags.emplace_back("--megatron-fsdp-main-grads-dtype fp32");
   const bool half_moments = training.formats.has_half_moments();
   const bool offloads = plan.replicas.offload == Offload::kOptimizer;

@@ -4,6 +4,7 @@
 #include "sim/apps/interop/exporters/real_run.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/frameworks/megatron_rules.h"
 
 namespace stepcast {
 namespace {
@@ -84,6 +85,23 @@ void add_megatron_data_set(const Scenario& scenario, const LaunchOptions& option
   job.to_set.insert(job.to_set.begin(), first.begin(), first.end());
 }
 
+/// Omits --use-checkpoint-args, which would replace the predicted dropout, kernels and layer spec.
+void add_megatron_checkpoint(const Scenario& scenario, const LaunchOptions& options,
+                             TrainingJob& job) {
+  job.arguments.push_back("--pretrained-checkpoint " + shell_word(options.checkpoint));
+  job.to_set.emplace_back(
+      "The arguments saved in the checkpoint, which are not read: compare those of RoPE, the norms "
+      "and any MoE router with the flags below.");
+  if (scenario.plan.zero_stage > 1 && !megatron_uses_fsdp2(scenario, scenario.plan))
+    job.to_set.emplace_back(
+        "The checkpoint's format: Megatron-FSDP reads only fsdp_dtensor. Convert it with "
+        "tools/checkpoint/checkpoint_inspector.py convert-torch-dist-to-fsdp-dtensor.");
+  if (captures_dropless_experts(scenario, scenario.plan) && scenario.model.gated_mlp)
+    job.to_set.emplace_back(
+        "The layout of the checkpoint's experts, which must be that of "
+        "--moe-mlp-glu-interleave-size.");
+}
+
 }  // namespace
 
 void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, TrainingJob& job) {
@@ -102,9 +120,7 @@ void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, Tr
   // untrained router is far from balanced.
   if (model.experts.are_used() && is_mock && !scenario.training.expert_load)
     job.arguments.emplace_back("--moe-router-force-load-balancing");
-  if (!options.checkpoint.empty())
-    job.arguments.push_back("--use-checkpoint-args --pretrained-checkpoint " +
-                            shell_word(options.checkpoint));
+  if (!options.checkpoint.empty()) add_megatron_checkpoint(scenario, options, job);
   if (is_mock)
     job.arguments.emplace_back("--mock-data --no-create-attention-mask-in-dataloader");
   else

@@ -1,5 +1,6 @@
 #include "sim/apps/interop/exporters/megatron_stack.h"
 
+#include "sim/frameworks/megatron_rules.h"
 #include "sim/lowering/pipeline/host_in_step.h"
 #include "sim/model/operators.h"
 
@@ -69,13 +70,23 @@ std::vector<std::string> megatron_stack_flags(const Scenario& scenario) {
   else
     add_if(has_clamped_experts(model), "--no-bias-dropout-fusion");
   add_if(scenario.stack.rotary_traffic > 1, "--no-rope-fusion");
-  add_if(traits.autograd_accumulation, "--no-gradient-accumulation-fusion");
+  add_if(traits.autograd_accumulation || megatron_uses_fsdp2(scenario, plan),
+         "--no-gradient-accumulation-fusion");
   // Disable the point-to-point overlap only if pp > 2, because Megatron-LM requires the overlap for
   // an interleaved schedule with pp = 2.
   add_if(plan.virtual_stages > 1 && plan.pp > 2 && !overlaps_pipeline_messages(scenario),
          "--no-overlap-p2p-communication");
   add_if(scenario.stack.captured,
          "--cuda-graph-impl full_iteration --no-check-for-nan-in-loss-and-grad");
+  // A graph needs fixed shapes, so each rank gets a budget of tokens, as in Megatron Bridge's
+  // recipes. Megatron-LM repeats a step that exceeds it.
+  if (captures_dropless_experts(scenario, plan)) {
+    flags.emplace_back(
+        "--use-transformer-engine-op-fuser --moe-expert-rank-capacity-factor 1.5 "
+        "--moe-paged-stash");
+    flags.emplace_back(model.gated_mlp ? "--moe-mlp-glu-interleave-size 32"
+                                       : "--use-fused-weighted-squared-relu");
+  }
   add_if(traits.layer_graphs, "--cuda-graph-impl transformer_engine");
   add_if(traits.layer_graphs && scenario.model.experts.are_used(),
          "--cuda-graph-modules " + graphed_moe_modules(plan));
@@ -99,6 +110,8 @@ std::vector<std::string> megatron_environment(const Scenario& scenario) {
   if (plan.tp_overlap == TensorOverlap::kRing && !has_multicast)
     environment.emplace_back("UB_SKIPMC=1");
   if (scenario.traits.layer_graphs) environment.emplace_back("NCCL_GRAPH_REGISTER=0");
+  if (captures_dropless_experts(scenario, plan))
+    environment.emplace_back("NVTE_CUTEDSL_FUSED_GROUPED_MLP=1");
   return environment;
 }
 

@@ -3,6 +3,8 @@
 #include "sim/apps/interop/exporters/trainer_program.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/frameworks/torchtitan_rules.h"
+#include "sim/topology/network_kinds.h"
 
 namespace stepcast {
 namespace {
@@ -11,12 +13,35 @@ bool needs_rocm(const Scenario& scenario) {
   return scenario.topology.device.generation.starts_with("cdna");
 }
 
-void add_megatron_packages(std::vector<PythonPackage>& packages, const Model& model) {
-  packages.push_back({"transformer_engine", "transformer-engine[pytorch]", true});
-  if (model.mamba.is_used())
-    packages.insert(packages.end(),
-                    {{"mamba_ssm", "mamba-ssm"}, {"causal_conv1d", "causal-conv1d"}});
-  if (model.delta_rule.is_used()) packages.push_back({"fla", "flash-linear-attention"});
+bool needs_deepep(const Scenario& scenario) {
+  return scenario.plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode;
+}
+
+PythonPackage compiled_package(std::string_view module, std::string_view requirement) {
+  return {.module = module, .requirement = requirement, .is_compiled = true};
+}
+
+void add_recurrent_packages(std::vector<PythonPackage>& packages, const Scenario& scenario,
+                            Framework framework) {
+  const Model& model = text_model_of(scenario.model);
+  const bool is_trainer = framework == Framework::kAccelerate;
+  const bool has_fla =
+      model.delta_rule.is_used() && !(is_trainer && scenario.traits.torch_delta_rule);
+  if (model.mamba.is_used()) packages.push_back(compiled_package("mamba_ssm", "mamba-ssm"));
+  if (has_fla) packages.push_back({"fla", "flash-linear-attention"});
+  if (model.mamba.is_used() || (has_fla && is_trainer))
+    packages.push_back(compiled_package("causal_conv1d", "causal-conv1d"));
+}
+
+/// Returns the revision of DeepEP with the interface that the framework imports. Megatron-LM's is
+/// that of its own image.
+std::string_view deepep_requirement(const Scenario& scenario, const TrainingJob& job) {
+  if (job.framework == Framework::kMegatron)
+    return "git+https://github.com/deepseek-ai/DeepEP@de0dd1185142c727b9c118aeb4cc4702e34deeba";
+  if (!job.uses_main_branch) return "git+https://github.com/deepseek-ai/DeepEP@v1.2.1";
+  return scenario.training.precision == Dtype::kFp8
+             ? "git+https://github.com/deepseek-ai/DeepEP@hybrid-ep"
+             : "git+https://github.com/deepseek-ai/DeepEP@main";
 }
 
 void add_trainer_packages(std::vector<PythonPackage>& packages, const Scenario& scenario) {
@@ -32,7 +57,59 @@ void add_trainer_packages(std::vector<PythonPackage>& packages, const Scenario& 
       base_weights_of(training) != BaseWeights::kUnquantized || training.optimizer == "adam_8bit",
       {"bitsandbytes", "bitsandbytes"});
   add_if(uses_liger(scenario), {"liger_kernel", "liger-kernel"});
-  add_if(trainer_attention(scenario) == "flash_attention_2", {"flash_attn", "flash-attn"});
+  add_if(trainer_attention(scenario) == "flash_attention_2",
+         compiled_package("flash_attn", "flash-attn"));
+  add_if(scenario.plan.replicas.offload_activations, {"trl", "trl"});
+}
+
+std::vector<PythonPackage> packages_of_job(const Scenario& scenario, const TrainingJob& job) {
+  std::vector<PythonPackage> packages = {{"torch", "torch", true}};
+  if (job.framework == Framework::kMegatron) {
+    packages.push_back({"transformer_engine", "transformer-engine[pytorch]", true});
+    if (scenario.training.optimizer == "muon")
+      packages.push_back(
+          {"emerging_optimizers", "git+https://github.com/NVIDIA-NeMo/Emerging-Optimizers@v0.2.0"});
+  }
+  if (job.framework == Framework::kTorchtitan) {
+    packages.push_back({"torchtitan", "torchtitan"});
+    if (scenario.training.precision == Dtype::kFp8) packages.push_back({"torchao", "torchao"});
+  }
+  if (job.framework == Framework::kAccelerate) add_trainer_packages(packages, scenario);
+  if (!runs_on_cpus(scenario)) add_recurrent_packages(packages, scenario, job.framework);
+  if (needs_deepep(scenario) && !needs_rocm(scenario))
+    packages.push_back(compiled_package("deep_ep", deepep_requirement(scenario, job)));
+  return packages;
+}
+
+/// Returns sentences about the software that the setup commands cannot install by themselves.
+std::vector<std::string> setup_remarks(const Scenario& scenario, Framework framework) {
+  std::vector<std::string> lines;
+  const auto add_if = [&](bool condition, const char* line) {
+    if (condition) lines.emplace_back(line);
+  };
+  const bool is_megatron = framework == Framework::kMegatron;
+  add_if(is_megatron ? scenario.stack.attention_implementation == "FA3"
+                     : framework == Framework::kAccelerate &&
+                           trainer_attention(scenario) == "flash_attention_3",
+         "Build FlashAttention-3 in the folder hopper of flash-attn's source.");
+  add_if(scenario.stack.flash_qla && text_model_of(scenario.model).delta_rule.is_used(),
+         "Install FlashQLA, which the prediction assumes for the gated delta rule.");
+  if (!needs_deepep(scenario)) return lines;
+  const Topology& topology = scenario.topology;
+  const bool leaves_node = scenario.plan.experts.ranks > topology.node.gpus;
+  const bool needs_port =
+      needs_rocm(scenario) || (leaves_node && !has_catalog_switches(topology.network_profile));
+  add_if(needs_port,
+         "DeepEP supports only NVIDIA's GPUs, InfiniBand and RoCE; install a port of it for this "
+         "cluster.");
+  if (needs_port) return lines;
+  add_if(leaves_node,
+         "Between nodes, DeepEP needs GPU-initiated RDMA (IBGDA) and the libraries in its README.");
+  add_if(topology.device.generation == "ampere", "Build DeepEP with DISABLE_SM90_FEATURES=1.");
+  add_if(is_megatron,
+         "Megatron-LM's docker/Dockerfile.ci.dev has the patch and the variables to build DeepEP "
+         "and HybridEP.");
+  return lines;
 }
 
 /// Returns the name of the container image. `separator` goes between the registry and the image
@@ -43,10 +120,16 @@ std::string container_image(const Scenario& scenario, Framework framework, char 
 }
 
 std::string container_command(const Scenario& scenario, Framework framework) {
+  // Without the RDMA devices and locked memory, NCCL silently falls back to sockets.
+  const bool has_peers = gpus_of_hosts(scenario).size() > 1;
+  std::string network;
+  if (has_peers && !uses_sockets(scenario.topology)) network = " --device /dev/infiniband";
+  if (has_peers && spans_hosts(scenario.topology.node) && !needs_rocm(scenario))
+    network += " --device /dev/nvidia-caps-imex-channels";
   return std::string("docker run -it ") +
          (needs_rocm(scenario) ? "--device /dev/kfd --device /dev/dri --group-add video"
                                : "--gpus all") +
-         " --ipc host --network host -v \"$PWD:$PWD\" -w \"$PWD\" " +
+         network + " --ulimit memlock=-1 --ipc host --network host -v \"$PWD:$PWD\" -w \"$PWD\" " +
          container_image(scenario, framework, '/');
 }
 
@@ -79,25 +162,26 @@ std::vector<std::string> pyxis_commands(const std::string& image, const std::str
           "  --container-workdir=\"$PWD\" " + pip};
 }
 
-std::string pip_command(const Scenario& scenario, Framework framework) {
+std::string pip_command(const Scenario& scenario, const TrainingJob& job) {
   std::string words;
-  for (const PythonPackage& package : required_packages(scenario, framework)) {
+  bool compiles = false;
+  for (const PythonPackage& package : packages_of_job(scenario, job)) {
+    compiles |= package.is_compiled;
     if (package.is_in_container && !runs_on_cpus(scenario)) continue;
     // Skip torchtitan here, because "-e ." below installs it from its checkout.
     if (package.module != "torchtitan") words += " '" + std::string(package.requirement) + "'";
   }
-  if (framework == Framework::kTorchtitan) words += " -e .";
+  if (job.framework == Framework::kTorchtitan) words += " -e .";
+  if (compiles) words += " --no-build-isolation";
   return words.empty() ? "" : "pip install" + words;
 }
 
 }  // namespace
 
 std::vector<PythonPackage> required_packages(const Scenario& scenario, Framework framework) {
-  std::vector<PythonPackage> packages = {{"torch", "torch", true}};
-  if (framework == Framework::kMegatron) add_megatron_packages(packages, scenario.model);
-  if (framework == Framework::kTorchtitan) packages.push_back({"torchtitan", "torchtitan"});
-  if (framework == Framework::kAccelerate) add_trainer_packages(packages, scenario);
-  return packages;
+  return packages_of_job(scenario,
+                         {.framework = framework,
+                          .uses_main_branch = titan_version_for(scenario) == TitanVersion::kMain});
 }
 
 std::vector<std::string> node_setup(const Scenario& scenario, const TrainingJob& job,
@@ -111,7 +195,7 @@ std::vector<std::string> node_setup(const Scenario& scenario, const TrainingJob&
     if (framework == Framework::kMegatron) title += " and Transformer Engine";
   }
   std::vector<std::string> commands = checkout_commands(scenario, job);
-  const std::string pip = pip_command(scenario, framework);
+  const std::string pip = pip_command(scenario, job);
   if (uses_pyxis) {
     for (std::string& command : pyxis_commands(container_image(scenario, framework, '#'), pip))
       commands.push_back(std::move(command));
@@ -121,6 +205,7 @@ std::vector<std::string> node_setup(const Scenario& scenario, const TrainingJob&
   }
   std::vector<std::string> lines = {title + ":"};
   for (const std::string& command : commands) lines.push_back("  " + command);
+  for (std::string& line : setup_remarks(scenario, framework)) lines.push_back(std::move(line));
   if (uses_pyxis)
     lines.insert(
         lines.end(),

@@ -14,6 +14,7 @@ struct PythonPackage {
   std::string_view module;       ///< the name that a program imports
   std::string_view requirement;  ///< the argument of pip install
   bool is_in_container = false;  ///< true if the package is preinstalled in the container image
+  bool is_compiled = false;      ///< true if pip builds the package against the installed PyTorch
 };
 
 /// Returns the packages that the scenario's script for `framework` imports.

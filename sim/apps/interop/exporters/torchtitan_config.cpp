@@ -1,6 +1,7 @@
 #include "sim/apps/interop/exporters/torchtitan_config.h"
 
 #include "sim/apps/interop/exporters/model_constants.h"
+#include "sim/apps/interop/exporters/python_parts.h"
 #include "sim/apps/interop/exporters/read_back.h"
 #include "sim/apps/interop/exporters/real_run.h"
 #include "sim/apps/interop/exporters/torchtitan_constants.h"
@@ -78,6 +79,8 @@ void add_release_command(TrainingJob& job, const Scenario& scenario, const Launc
         R"(--job.dump_folder "$OUTPUT_DIR" --checkpoint.interval "$SAVE_INTERVAL" --optimizer.lr "$LR")");
   std::string module = custom_titan_flavor(scenario, TitanVersion::kRelease) +
                        titan_constants(scenario, TitanVersion::kRelease, options).code;
+  if (scenario.model.latent_attention.is_used())
+    module += python_part("torchtitan_flavor:causal_deepseek");
   if (!options.dataset.empty())
     module +=
         "\nfrom datasets import load_dataset\nfrom torchtitan.hf_datasets.text_datasets import "
@@ -170,6 +173,7 @@ std::string titan_python_module(const Scenario& scenario, const LaunchOptions& o
          " import model_registry\n"
          "from torchtitan.trainer import Trainer\n" +
          custom_titan_flavor(scenario, TitanVersion::kMain) +
+         python_part("torchtitan_flavor:causal_main") +
          "\n\ndef job() -> Trainer.Config:\n"
          "    config = Trainer.Config()\n"
          "    config.model_spec = model_registry(" +
@@ -217,7 +221,7 @@ std::string torchtitan_script(const Scenario& scenario, TitanVersion version,
     job.files = {{"stepcast_job.py", titan_python_module(scenario, options)}};
     job.arguments = {"-m torchtitan.train --module stepcast_job --config job"};
   }
-  return job_script(scenario, job, options.launcher);
+  return job_script(scenario, job, options);
 }
 
 }  // namespace stepcast

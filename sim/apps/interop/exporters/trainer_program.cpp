@@ -38,10 +38,12 @@ std::string program_start(const Scenario& scenario, const LaunchOptions& options
   std::string text;
   for (const char* module : {"copy", "json", "math", "os", "random", "re", "time"})
     text.append("import ").append(module).append("\n");
-  text += "from pathlib import Path\n\n";
+  text += "from pathlib import Path\nfrom typing import Any\n\n";
   if (plan.dp == 1 && scenario.traits.fsdp2 && (plan.zero_stage == 0 || runs_on_cpus(scenario)))
     text += python_part("trainer:single_process");
   if (trainer_uses_hsdp(scenario)) text += "import accelerate\n";
+  if (!scenario.traits.fsdp2 && is_dpo(scenario.training)) text += "import deepspeed\n";
+  if (plan.replicas.offload_activations) text += "import trl.models\n";
   if (scenario.training.adapters) text += "import peft\n";
   text +=
       "import torch\nimport transformers\nfrom transformers import Trainer\n\nHERE = "
@@ -110,21 +112,64 @@ std::string lora_config(const Scenario& scenario) {
          (saved.empty() ? "" : ", modules_to_save=" + json_list(saved, true)) + ")";
 }
 
+/// Returns the size of the whole model at `bytes_per_weight`.
+Bytes unsharded_size(const Scenario& scenario, double bytes_per_weight) {
+  return Bytes(static_cast<std::int64_t>(
+      static_cast<double>(count_parameters(scenario.model).total) * bytes_per_weight));
+}
+
+/// Returns whether a whole model in each rank's host memory is too large, or too slow to initialize
+/// on one thread. DeepSpeed's ZeRO-3 shards a model while it is built.
+bool is_large_for_host(const Scenario& scenario) {
+  constexpr std::int64_t kSlowToInitialize = 10'000'000'000;
+  if (runs_on_cpus(scenario) || (!scenario.traits.fsdp2 && scenario.plan.zero_stage == 3))
+    return false;
+  const Bytes memory = scenario.topology.node.host_memory;
+  const std::int64_t parameters = count_parameters(scenario.model).total;
+  return parameters > kSlowToInitialize ||
+         (memory > Bytes(0) &&
+          4 * parameters * gpus_of_hosts(scenario).front() > memory.value() / 2);
+}
+
+/// Returns whether only the first rank reads the checkpoint. That matters if the weights are cast
+/// to fp32; otherwise the ranks of a host share the pages of the mapped files.
+bool loads_on_first_rank(const Scenario& scenario, const LaunchOptions& options) {
+  return !options.checkpoint.empty() && trainer_uses_fsdp(scenario) && scenario.plan.dp > 1 &&
+         !scenario.training.adapters && scenario.training.formats.master_weights &&
+         is_large_for_host(scenario);
+}
+
+/// The bytes per weight of a 4-bit model, with its scales and its embeddings in 16 bits.
+constexpr double kBytesPerQuantizedWeight = 0.6;
+
+/// Returns whether the quantized model exceeds the GPU, to which Transformers would load all of it
+/// before FSDP shards it.
+bool quantizes_on_host(const Scenario& scenario) {
+  return is_quantized(scenario.training) && trainer_uses_fsdp(scenario) &&
+         unsharded_size(scenario, kBytesPerQuantizedWeight) >
+             scenario.topology.device.memory_capacity;
+}
+
 /// Returns the source of the Python function new_model(), which builds or loads the model without
 /// LoRA adapters.
 std::string program_new_model(const Scenario& scenario, const LaunchOptions& options) {
-  std::string text =
+  const bool has_checkpoint = !options.checkpoint.empty();
+  const bool loads_once = loads_on_first_rank(scenario, options);
+  const std::string random = is_large_for_host(scenario) ? "pooled_model" : "random_model";
+  std::string text;
+  if (!has_checkpoint || loads_once) text = python_part("trainer:" + random);
+  if (loads_once) text += python_part("trainer:loading_once");
+  text +=
       "\n\ndef new_model(dtype: torch.dtype) -> transformers.PreTrainedModel:\n"
       "    options = {\"attn_implementation\": \"" +
       trainer_attention(scenario) + "\", \"dtype\": dtype}\n";
   const bool quantizes = is_quantized(scenario.training);
-  const bool has_checkpoint = !options.checkpoint.empty();
-  if (!quantizes && !has_checkpoint)
-    return text +
-           "    torch.manual_seed(0)\n    return "
-           "AutoModel.from_config(copy.deepcopy(config), **options)\n\n\n";
-  if (!has_checkpoint) text += python_part("trainer:saved_random_weights");
+  if (loads_once) return text + "    return load_once(options)\n\n\n";
+  if (!quantizes && !has_checkpoint) return text + "    return " + random + "(options)\n\n\n";
+  if (!has_checkpoint)
+    text += python_part("trainer:saved_random_weights", {{"__RANDOM_MODEL__", random}});
   if (quantizes) text += "    options[\"quantization_config\"] = quantization\n";
+  if (quantizes_on_host(scenario)) text += "    options[\"device_map\"] = \"cpu\"\n";
   return text + "    return AutoModel.from_pretrained(" +
          (has_checkpoint ? "CHECKPOINT" : "weights") + ", config=config, **options)\n\n\n" +
          (quantizes ? "quantization = " + bitsandbytes_config(scenario) + "\n" : "");
@@ -188,11 +233,14 @@ std::string program_reference(const Scenario& scenario) {
   constexpr const char* kHead =
       "\n\ndef reference_margins(policy: torch.nn.Module, inputs: dict[str, torch.Tensor]):\n";
   const Training& training = scenario.training;
+  std::string placement =
+      is_sharded(scenario) ? "shard(frozen)\n" : "frozen.to(arguments.device)\n";
+  if (!scenario.traits.fsdp2 && scenario.plan.zero_stage == 3)
+    placement = python_part("trainer:frozen_engine");
   if (has_frozen_copy(training))
     return "\n\nfrozen = new_model(" +
            (scenario.traits.trl_dpo ? loaded_dtype(training) : torch_dtype(training.precision)) +
-           ").eval().requires_grad_(False)\n" +
-           (is_sharded(scenario) ? "shard(frozen)\n" : "frozen.to(arguments.device)\n") + kHead +
+           ").eval().requires_grad_(False)\n" + placement + kHead +
            "    with trainer.accelerator.autocast():\n        return margins(frozen, inputs)\n";
   if (dpo_reference(training) == DpoReference::kAdaptersOff)
     return kHead +
@@ -300,6 +348,18 @@ std::string trainer_attention(const Scenario& scenario) {
                                                                       : "sdpa";
 }
 
+std::string trainer_loading_remark(const Scenario& scenario, const LaunchOptions& options) {
+  Bytes size(0);
+  if (loads_on_first_rank(scenario, options))
+    size = unsharded_size(scenario, has_frozen_copy(scenario.training) ? 8 : 4);
+  if (quantizes_on_host(scenario))
+    size = unsharded_size(
+        scenario, kBytesPerQuantizedWeight * static_cast<double>(gpus_of_hosts(scenario).front()));
+  if (2 * size.value() <= scenario.topology.node.host_memory.value()) return "";
+  return "The host's memory: loading the model takes about " + to_text(size) +
+         " before FSDP shards it.";
+}
+
 std::string trainer_program(const Scenario& scenario, const LaunchOptions& options) {
   const Training& training = scenario.training;
   std::string text = program_start(scenario, options) + trainer_data(scenario, options) +
@@ -318,6 +378,8 @@ std::string trainer_program(const Scenario& scenario, const LaunchOptions& optio
   if (runs_on_cpus(scenario) ? is_sharded(scenario) : trainer_uses_fsdp(scenario))
     text += program_fsdp(scenario);
   if (trainer_balances_experts(scenario, options)) text += python_part("trainer:balancing_loss");
+  if (loads_on_first_rank(scenario, options)) text += "trainer.add_callback(SendWeights())\n";
+  if (scenario.plan.replicas.offload_activations) text += python_part("trainer:activation_offload");
   text += program_training(scenario, options);
   if (!options.dataset.empty()) text += program_saving(scenario);
   text +=

@@ -34,6 +34,10 @@ bool uses_liger(const Scenario& scenario);
 /// Returns the model's `attn_implementation`.
 std::string trainer_attention(const Scenario& scenario);
 
+/// Returns an entry for TrainingJob::to_set if the program may lack host memory while it loads the
+/// model, and "" otherwise.
+std::string trainer_loading_remark(const Scenario& scenario, const LaunchOptions& options);
+
 /// Returns the source of train.py, which builds and trains the model and any LoRA adapters. The
 /// program reads arguments.json from its own folder, and also config.json if no checkpoint is
 /// given. The scenario must pass check_accelerate().

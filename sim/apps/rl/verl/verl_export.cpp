@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "sim/apps/interop/exporters/node_setup.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/verl/verl_trainers.h"
 #include "sim/base/plain_text.h"
@@ -288,15 +289,37 @@ std::string unexpressed_fields(const RlScenario& scenario, const std::string& co
   return lines.empty() ? "" : "# verl has no setting for all that was predicted:\n" + lines;
 }
 
+std::string verl_sbatch_heading(const RlScenario& scenario, const LaunchOptions& options) {
+  const auto steps = static_cast<double>(options.steps > 0 ? options.steps : scenario.rl.steps);
+  const Seconds time = steps > 0 ? predict_rl(scenario).report.step_time_high * steps : Seconds(0);
+  return sbatch_options(billed_scenario(scenario), time, /*resumes=*/true) +
+         "# Submit it with sbatch from a folder that all nodes share. It starts Ray itself, on "
+         "several\n"
+         "# nodes with `ray symmetric-run`. CONTAINER_IMAGE and CONTAINER_MOUNTS select a Pyxis "
+         "container.\n";
+}
+
+/// Returns the beginning of a command that starts Ray on all hosts of `cluster`, and runs the rest
+/// of the command on the first one.
+std::string ray_under_slurm(const Scenario& cluster) {
+  // Slurm can set this variable beside CUDA_VISIBLE_DEVICES, and verl's workers reject the pair.
+  const std::string srun =
+      "srun " + std::string(kSrunContainerOptions) + " \\\n  env -u ROCR_VISIBLE_DEVICES ";
+  const std::size_t hosts = gpus_of_hosts(cluster).size();
+  if (hosts == 1) return srun;
+  return kSlurmMasterAddress + srun +
+         "RAY_SYMMETRIC_RUN_CLUSTER_WAIT_TIMEOUT=600 \\\n  ray symmetric-run --address "
+         "\"$MASTER_ADDR:6379\" --min-nodes " +
+         std::to_string(hosts) + " -- \\\n  ";
+}
+
 }  // namespace
 
 std::string verl_script(const RlScenario& scenario, const LaunchOptions& options) {
   require_runnable(scenario);
-  if (options.launcher == Launcher::kSlurm)
-    throw Error(ErrorKind::kUsage,
-                "--slurm does not apply to verl, which runs on a Ray cluster; remove it");
+  const bool slurm = options.launcher == Launcher::kSlurm;
   const std::string command = VerlOverrides(scenario, options).command();
-  return "#!/bin/bash\n"
+  return "#!/bin/bash\n" + (slurm ? verl_sbatch_heading(scenario, options) : "") +
          "# Runs an RL job in verl 0.7.1, on the head node of a Ray cluster. It resumes from its "
          "last checkpoint.\n"
          "# Container: verlai/verl, with vLLM.\n"
@@ -309,7 +332,8 @@ std::string verl_script(const RlScenario& scenario, const LaunchOptions& options
          "#   VAL_FILES    the prompts for validation\n"
          "#   the reward function, the learning rate and the KL term's form, as further "
          "arguments\n" +
-         unexpressed_fields(scenario, command) + "set -euo pipefail\n" + command;
+         unexpressed_fields(scenario, command) + "set -euo pipefail\n" +
+         (slurm ? ray_under_slurm(billed_scenario(scenario)) : "") + command;
 }
 
 }  // namespace stepcast

@@ -6,6 +6,8 @@ names that the rest of the program defines.
 """
 # mypy: allow-untyped-defs
 # flake8: noqa: E501
+import copy
+import json
 import os
 import time
 from pathlib import Path
@@ -18,6 +20,7 @@ from transformers import AutoModel, Trainer
 DEFINED_ELSEWHERE: Any = None
 __PARAMETERS__ = __DTYPE__ = __REDUCE_DTYPE__ = __RESHARD__ = __BETA__ = DEFINED_ELSEWHERE
 HERE = arguments = collate = config = model = output = reference_margins = tokenizer = trainer = DEFINED_ELSEWHERE
+__RANDOM_MODEL__ = CHECKPOINT = deepspeed = frozen = trl = DEFINED_ELSEWHERE
 
 #: single_process
 # DDP would keep a second copy of the gradients even in one process, and DataParallel would use every GPU.
@@ -25,6 +28,58 @@ for name in ("LOCAL_RANK", "RANK", "WORLD_SIZE"):
     os.environ.pop(name, None)
 os.environ["CUDA_VISIBLE_DEVICES"] = os.environ.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]
 
+#: random_model
+
+
+def random_model(options: dict[str, Any]) -> transformers.PreTrainedModel:
+    torch.manual_seed(0)
+    return AutoModel.from_config(copy.deepcopy(config), **options)
+#: pooled_model
+
+
+def pooled_model(options: dict[str, Any]) -> transformers.PreTrainedModel:
+    """Returns a random model whose large weights overlap in host memory. Moving them to the GPU separates them."""
+    torch.manual_seed(0)
+    with transformers.initialization.no_init_weights():
+        model = AutoModel.from_config(copy.deepcopy(config), **options)
+    large = [weight for weight in model.parameters() if weight.numel() >= 2**20]
+    shift = 64  # Accelerate tells weights apart by their addresses.
+    size = max((weight.numel() for weight in large), default=0) + shift * len(large)
+    pool = torch.empty(size, dtype=options["dtype"]).uniform_(-0.03, 0.03)
+    for index, weight in enumerate(large):
+        weight.data = pool[shift * index:][:weight.numel()].view_as(weight)
+        weight._is_hf_initialized = True
+    model.init_weights()
+    return model
+#: loading_once
+
+
+unsent = []
+
+
+def load_once(options: dict[str, Any]) -> transformers.PreTrainedModel:
+    """Reads the checkpoint in fp32 only on the first rank, to save host memory. SendWeights fills the other shards."""
+    is_cast = options["dtype"] == torch.float32
+    reads = arguments.process_index == 0 or not is_cast
+    model = AutoModel.from_pretrained(CHECKPOINT, config=config, **options) if reads else pooled_model(options)
+    if is_cast:
+        unsent.append((model, model.state_dict()))
+    return model
+
+
+class SendWeights(transformers.TrainerCallback):
+    def on_train_begin(self, args, state, control, **kwargs):
+        while unsent:
+            sharded, weights = unsent.pop()
+            if sharded is model and state.global_step > 0:
+                continue  # The Trainer has restored these weights.
+            for name, target in sorted(sharded.state_dict().items()):
+                value = weights.pop(name).to(args.device, copy=True).contiguous()
+                torch.distributed.broadcast(value, 0)
+                if hasattr(target, "placements"):
+                    value = torch.distributed.tensor.distribute_tensor(value, target.device_mesh, target.placements)
+                    target, value = target.to_local(), value.to_local()
+                target.copy_(value)
 #:
 
 
@@ -35,7 +90,11 @@ def new_model(options: dict[str, Any]) -> None:
     weights = HERE / f"weights-{os.environ.get('GROUP_RANK', 0)}"
     with arguments.main_process_first(local=True):
         if not weights.exists():
-            AutoModel.from_config(config, **options).save_pretrained(weights)
+            unquantized = __RANDOM_MODEL__(options)
+            for weight in unquantized.parameters():
+                weight.data = torch.from_dlpack(weight.data)  # Views of one storage cannot be saved.
+            unquantized.save_pretrained(weights, max_shard_size="5GB")
+            del unquantized
 #:
 
 
@@ -91,6 +150,12 @@ def margins(model: torch.nn.Module, inputs: dict[str, torch.Tensor]) -> torch.Te
     losses = torch.nn.functional.cross_entropy(logits.flatten(0, 1).float(), labels.flatten(), reduction="none")
     chosen, rejected = losses.view_as(labels).sum(1).chunk(2)
     return rejected - chosen
+#: frozen_engine
+# ZeRO-3 has sharded the reference model too, so it needs an engine that gathers its weights.
+zero = json.loads((HERE / "deepspeed.json").read_text())
+zero = {key: value for key, value in zero.items() if key not in ("optimizer", "gradient_clipping")}
+frozen = deepspeed.initialize(model=frozen, config=zero)[0]
+frozen.eval()
 #: dpo_trainer
 
 
@@ -135,6 +200,16 @@ if hasattr(model, "router_aux_loss_coef"):
     trainer.data_collator = lambda batch: {**collate(batch), "output_router_logits": True}
 if not getattr(model, "router_aux_loss_coef", 0) and arguments.process_index == 0:
     print("Warning: Transformers has no load-balancing loss for this model, so its experts may become unbalanced.")
+#: activation_offload
+offload, training_step = trl.models.get_act_offloading_ctx_manager(model), trainer.training_step
+
+
+def offloaded_step(*args, **kwargs):
+    with offload:
+        return training_step(*args, **kwargs)
+
+
+trainer.training_step = offloaded_step
 #: loading_on_cpus
 # The Trainer loads the optimizer's state to the device "cpu:0", which torch.load does not know.
 torch.serialization.register_package(0, lambda _: None, lambda storage, device: storage if device == "cpu:0" else None)
