@@ -115,6 +115,8 @@ struct Scenario {
   double loader_samples_per_s = 0;
   /// The unknown settings of the run that its import ignored; empty: none.
   std::string ignored_settings;
+  /// The framework whose keys the imported file has, such as "axolotl". It only words advice.
+  std::string imported_from;
   CaptureSettings capture;
   /// The step if it was recorded (workload/recorded_step.h). `model`, `plan` and `training` then
   /// have no meaning.

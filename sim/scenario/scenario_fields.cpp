@@ -78,6 +78,10 @@ constexpr FieldRow<Scenario> kScenarioFields[] = {
         "ignored_settings",
         "Unknown settings that an [import](import-and-export.md) "
         "accepted; reports repeat them as a warning, and widen their intervals"),
+    field<&Scenario::imported_from>(
+        "imported_from",
+        "The framework in whose keys advice is worded; an [import](import-and-export.md) writes it")
+        .affects(kBesideTheRun),
     section("other_releases",
             "How the run would differ under [other releases](import-and-export.md#versions) of its "
             "software: a list of objects with a `release` and the `set` of its overrides",

@@ -58,6 +58,7 @@ void write_other_releases(JsonWriter& json, FrameworkRun run, const FrameworkOpt
   const auto parsed = [&](FrameworkRun described) {
     described.measured = {};
     described.unknown.clear();
+    described.imported_from.clear();
     return parse_json(scenario_text(std::move(described), options), "scenario").root();
   };
   const JsonValue assumed = parsed(std::move(run));
@@ -163,6 +164,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     json.member("epochs", run.epochs);
     json.end_object();
   }
+  if (!run.imported_from.empty()) json.member("imported_from", run.imported_from);
   if (!run.unknown.empty()) json.member("ignored_settings", listed_names(run.unknown));
   write_other_releases(json, run, options);
   if (!run.measured.source.empty()) write_measurements(json, run.measured);

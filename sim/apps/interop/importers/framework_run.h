@@ -70,6 +70,7 @@ struct FrameworkRun {
   /// 1.7".
   std::vector<FrameworkRun> other_releases;
   std::string release;
+  std::string imported_from;  ///< see Scenario::imported_from
 };
 
 /// Import options: what the user specifies in addition to a framework's config files.

@@ -28,6 +28,7 @@ std::vector<KeyRow> read_key_rows(Fields& file, std::string_view list, Problems&
       row.keys += (row.keys.empty() ? "" : " ") + line.as_string().value_or("");
     row.what = fields.text("what", "");
     row.neutral = fields.text("neutral", row.neutral);
+    row.when = fields.text("when", "");
     fields.finish();
   }
   return rows;
@@ -37,8 +38,8 @@ KeyTables read_key_tables(const EmbeddedFile& embedded) {
   Problems problems;
   Fields file(embedded.parsed(), problems);
   const auto rows = [&](std::string_view list) { return read_key_rows(file, list, problems); };
-  KeyTables tables{rows("rejected"), rows("left_out"),  rows("harmless"),     rows("renamed"),
-                   rows("sources"),  rows("dependent"), rows("always_logged")};
+  KeyTables tables{rows("rejected"), rows("left_out"),  rows("harmless"),      rows("renamed"),
+                   rows("sources"),  rows("dependent"), rows("always_logged"), rows("advice")};
   file.finish();
   problems.raise_if_any();
   return tables;

@@ -17,6 +17,7 @@ struct KeyRow {
   std::string keys = {};  ///< space-separated patterns; see is_listed()
   std::string what = {};
   std::string neutral = "false no off none";  ///< lowercase values that turn a key off
+  std::string when = {};                      ///< the conditions of a row of KeyTables::advice
 
   bool applies_to(const Flag& flag) const;
 };
@@ -34,6 +35,8 @@ struct KeyTables {
   /// enables their feature. `always_logged` lists the flags that appear in a log even if the user
   /// did not set them.
   std::vector<KeyRow> dependent, always_logged;
+  /// The edits that give the scenario setting `what`; see in_imported_keys().
+  std::vector<KeyRow> advice;
 
   /// Returns whether `key` appears in `rejected`, `left_out` or `harmless`.
   bool lists(std::string_view key) const;

@@ -18,6 +18,7 @@
 #include "sim/apps/interop/importers/model_identity.h"
 #include "sim/apps/interop/importers/nanotron/nanotron.h"
 #include "sim/apps/interop/importers/nemo/nemo.h"
+#include "sim/apps/interop/importers/own_keys.h"
 #include "sim/apps/interop/importers/recognise.h"
 #include "sim/apps/interop/importers/run_folders.h"
 #include "sim/apps/interop/importers/torchtitan/exported_script.h"
@@ -28,6 +29,7 @@
 #include "sim/apps/interop/settings/settings.h"
 #include "sim/base/file_io.h"
 #include "sim/base/file_pieces.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/words.h"
 #include "sim/predict/load/load_scenario.h"
@@ -435,8 +437,17 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
     return parse_scenario(scenario_text(run, input.options), *input.options.library, name);
   } catch (const Error& error) {
     const bool is_infeasible = error.kind() == ErrorKind::kInfeasible;
-    throw with_unknown_causes(in_terms_of_settings(error, name, input.file, run.sources),
-                              is_infeasible ? run.unknown : std::vector<UnknownSetting>());
+    std::vector<Problem> problems = error.problems();
+    for (Problem& problem : problems) {
+      if (problem.code != problem_code::kNearestPlan || problem.remedies.empty()) continue;
+      const Scenario asked = read_scenario_files(
+          parse_json(scenario_text(run, input.options), name).root(), *input.options.library);
+      const std::string keys = in_imported_keys(asked, problem.remedies.front().settings);
+      if (!keys.empty()) problem.message += "; " + keys;
+    }
+    throw with_unknown_causes(
+        in_terms_of_settings({error.kind(), std::move(problems)}, name, input.file, run.sources),
+        is_infeasible ? run.unknown : std::vector<UnknownSetting>());
   }
 }
 
@@ -542,6 +553,7 @@ ImportedRun import_run(RunInput input, const Library& library, const std::string
   const FrameworkOptions given_options = input.options;
   complete_inferred_config(input);
   FrameworkRun run = format->read(input);
+  if (run.imported_from.empty()) run.imported_from = input.format;
   choose_attention_for_precision(run);
   const TrainingLog* const log = input.log();
   if (log && run.num_gpus == 0) run.num_gpus = log->stated(RunFact::kGpus);

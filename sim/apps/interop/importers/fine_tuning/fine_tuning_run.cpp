@@ -443,6 +443,9 @@ FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
     return finished_run(settings, copy, data_set);
   };
   FrameworkRun run = run_with(releases);
+  run.imported_from = is_listed(training.format, "axolotl llama-factory ms-swift trl torchtune")
+                          ? training.format
+                          : "trainer";
   if (training.format == "torchtune") return run;
   for (const Releases& other : releases.alternatives()) {
     try {
