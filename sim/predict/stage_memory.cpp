@@ -291,7 +291,18 @@ std::optional<std::int64_t> memory_cp_rank(const Plan& plan) {
   return plan.cp > 1 ? std::optional(plan.cp - 1) : std::nullopt;
 }
 
+double memory_risk(const std::vector<StageMemory>& stages) {
+  double chance = 0;
+  for (const StageMemory& stage : stages)
+    chance = std::max({chance, stage.out_of_memory_chance, host_out_of_memory_chance(stage)});
+  return chance;
+}
+
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget) {
+  return memory_risk(scenario, plan, budget).has_value();
+}
+
+std::optional<double> memory_risk(const Scenario& scenario, const Plan& plan, Bytes budget) {
   Bytes capacity = memory_of_rank(scenario, 0);
   for (std::uint32_t device = 1; device <= scenario.further_devices.size(); ++device)
     capacity = std::min(capacity, memory_of_rank(scenario, device));
@@ -303,12 +314,15 @@ bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget) {
   if (plan.recompute == Recompute::kToFit) tried.recompute = Recompute::kFull;
   const Job job = lower(scenario.model, tried, scenario.training, scenario.traits, rows);
   const Regime regime = workload_regime(scenario, plan);
-  return std::ranges::none_of(job.programs, [&](const Program& program) {
+  std::vector<StageMemory> stages;
+  for (const Program& program : job.programs) {
     const StageMemory stage =
         assess_memory(program, scenario.stack, capacity, host_memory_of_rank(scenario.topology),
                       plan, nvlink_gpus_of(scenario.topology));
-    return with_evidence(stage, regime, scenario.software).fit == Fit::kDoesNotFit;
-  });
+    stages.push_back(with_evidence(stage, regime, scenario.software));
+    if (stages.back().fit == Fit::kDoesNotFit) return std::nullopt;
+  }
+  return memory_risk(stages);
 }
 
 }  // namespace stepcast

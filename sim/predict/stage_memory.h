@@ -89,6 +89,12 @@ inline constexpr double kDoesNotFitFrom = 1.0;
 /// excess is within the prediction's error.
 inline constexpr double kUncertainExcess = 0.01;
 
+/// Advice counts a plan as safe if its chance of running out of memory is below this.
+inline constexpr double kSafeChance = 0.05;
+
+/// Returns the chance that any of `stages` runs out of memory, on its GPU or on the host.
+double memory_risk(const std::vector<StageMemory>& stages);
+
 /// Returns the memory use of `program`. `capacity` and `host_capacity` are the device and host
 /// memory available to one rank. `plan` determines the NCCL buffers and the extra fragmentation
 /// from MoE routing. `nvlink_gpus` is the number of GPUs in the NVLink domain, or 0 without an
@@ -129,5 +135,8 @@ std::optional<std::int64_t> memory_cp_rank(const Plan& plan);
 /// types, uses the smallest GPU memory. A nonzero `budget` further limits the memory per rank.
 /// `plan` must pass check_plan(). Throws the errors of lower().
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget = Bytes(0));
+/// Like fits_in_memory(), but returns the chance of running out, or nothing if `plan` does not fit.
+std::optional<double> memory_risk(const Scenario& scenario, const Plan& plan,
+                                  Bytes budget = Bytes(0));
 
 }  // namespace stepcast

@@ -218,10 +218,7 @@ void write_memory(JsonWriter& json, const Report& report) {
   json.member("reserved_memory_high_bytes", fullest.reserved_high.value());
   json.member("memory_capacity_bytes", report.memory_capacity.value());
   json.member("fit", name_of(report.fit));
-  double chance = out_of_memory_chance(report);
-  for (const StageMemory& stage : report.memory)
-    chance = std::max(chance, host_out_of_memory_chance(stage));
-  json.member("out_of_memory_chance", chance);
+  json.member("out_of_memory_chance", memory_risk(report.memory));
   if (!report.memory_savings.empty()) {
     json.key("memory_not_modelled");
     json.begin_array(JsonWriter::Layout::kOneLine);

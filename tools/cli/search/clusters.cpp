@@ -384,6 +384,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
     throw Error(ErrorKind::kUsage, "--goal compares plans on one cluster; add --topology");
   const auto today = date_of(arguments);
   OfferQuestion question = arguments.offer_question();
+  question.avoids_risk = true;
   std::vector<Listing> listings;
   const Workloads workloads =
       complete_question(question, arguments, names_cluster, listings, library);

@@ -83,6 +83,10 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, b
   if (depth_ == Depth::kRough) options.mix_detail = MixDetail::kCoarse;
   options.top = 1;
   options.within = 0;
+  if (question_.avoids_risk) options.caution = Caution::kMemory;
+  const auto allowance = [&](const FoundPlan& plan) {
+    return question_.avoids_risk ? risk_allowance(plan.risk) : 1;
+  };
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
   // When trying only a shortlist of plans, do not use up the memory safety margin, and do not
@@ -90,7 +94,8 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, b
   // only a full search can show that no plan fits without them.
   if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
   options.relaxes &= !is_screening;
-  if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();
+  if (is_screening && answer.best)
+    options.to_beat = answer.best->step_time.value() * allowance(*answer.best);
   try {
     SearchResult result =
         stepcast::search({{.scenario = *answer.scenario, .has_plan = false}}, options);
@@ -103,7 +108,8 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist, b
     }
     FoundPlan& found = result.plans.front();
     if (!is_screening) add_winner(found.plan);
-    if (!answer.best || found.figure < answer.best->figure) {
+    if (!answer.best ||
+        found.figure * allowance(found) < answer.best->figure * allowance(*answer.best)) {
       answer.best = std::move(found);
       answer.economies = std::move(result.economies.front());
     }

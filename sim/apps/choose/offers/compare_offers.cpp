@@ -125,6 +125,7 @@ FoundPlan found_plan(const Plan& plan, Report report) {
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
   found.figure = report.expected_step_time.value();
+  found.risk = memory_risk(report.memory);
   found.report = std::move(report);
   return found;
 }

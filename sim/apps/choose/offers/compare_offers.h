@@ -93,7 +93,7 @@ struct PricedPlan {
   double lateness = 0, overspending = 0;
   /// The safety margin for uncertain speed, ln(pessimistic cost / expected cost). The pessimistic
   /// cost assumes the 75th percentile of the duration, or the 90th for a GPU with few measured
-  /// runs.
+  /// runs. It includes risk_allowance(), since a plan that runs out of memory needs a slower one.
   double speed_uncertainty = 0;
   /// The largest GPU count that the offer allows. It is set only on the best PricedPlan of each
   /// offer.
@@ -207,6 +207,9 @@ struct OfferQuestion {
   /// Whether the user specified topologies instead of offers. If so, their cost of ownership is
   /// compared too.
   bool names_topologies = false;
+  /// Whether a safe plan is preferred to a slightly faster one. That is off for networks, whose
+  /// differences can be as small.
+  bool avoids_risk = false;
   RunLimits limits = {};
   std::optional<double> tokens = {};  ///< tokens to train on; default: the scenario's
   /// How much the user would pay to finish one day earlier.

@@ -301,7 +301,8 @@ std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison)
   if (!first) return {};
   Report report = report_of(comparison, *first);
   report.run = first->bill.run;
-  return weak_grounds(*comparison.answers[first->answer].scenario, report);
+  const ClusterAnswer& answer = comparison.answers[first->answer];
+  return weak_grounds(with_economies(*answer.scenario, answer.economies), report);
 }
 
 std::vector<std::string> weak_ground_lines(const OfferComparison& comparison) {

@@ -82,7 +82,8 @@ class BillOdds {
       plan.lateness =
           std::max(plan.lateness, expected_.run.time / Seconds(3600 * offer_.max_hours));
     const Bill pessimistic = at(few_runs_on_gpu(report_) ? kUpperDecile : kUpperQuartile);
-    const double ratio = pessimistic.money / expected_.money;
+    const double ratio =
+        pessimistic.money / expected_.money * risk_allowance(memory_risk(report_.memory));
     if (ratio > 1 && std::isfinite(ratio)) plan.speed_uncertainty = natural_log(ratio);
     return plan;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <utility>
 
 #include "sim/plan/schedules/schedules.h"
@@ -80,14 +81,24 @@ Candidate CandidateQueue::pop() {
 
 std::optional<Candidate> CandidateQueue::pop_lowest_bound(
     const std::function<bool(const Candidate&)>& suits) {
-  const auto key = [&](const Key& of) {
-    return std::pair(entries_[of.second].candidate.likely, of.second);
-  };
+  return pop_lowest([&](const Key& key) { return entries_[key.second].candidate.likely; },
+                    std::numeric_limits<double>::infinity(), memory_limit_, suits);
+}
+
+std::optional<Candidate> CandidateQueue::pop_best(
+    const std::function<bool(const Candidate&)>& suits, double most, double memory_share) {
+  return pop_lowest(&Key::first, most, memory_share, suits);
+}
+
+std::optional<Candidate> CandidateQueue::pop_lowest(
+    const std::function<double(const Key&)>& value, double most, double memory_share,
+    const std::function<bool(const Candidate&)>& suits) {
+  const auto key = [&](const Key& of) { return std::pair(value(of), of.second); };
   auto lowest = heap_.end();
   for (auto at = heap_.begin(); at != heap_.end(); ++at)
     if (const Entry& entry = entries_[at->second];
-        (lowest == heap_.end() || key(*at) < key(*lowest)) &&
-        entry.candidate.bound.likely_memory_share() + entry.memory.mean() <= memory_limit_ &&
+        (lowest == heap_.end() ? value(*at) <= most : key(*at) < key(*lowest)) &&
+        entry.candidate.bound.likely_memory_share() + entry.memory.mean() <= memory_share &&
         suits(entry.candidate))
       lowest = at;
   if (lowest == heap_.end()) return std::nullopt;

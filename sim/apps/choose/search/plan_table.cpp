@@ -1,6 +1,7 @@
 #include "sim/apps/choose/search/plan_table.h"
 
 #include <algorithm>
+#include <cmath>
 #include <functional>
 #include <set>
 
@@ -136,6 +137,7 @@ std::string settings_cell(const PlanRow& row, Seconds measured, bool is_full) {
   };
   add(row.is_own, measured > Seconds(0) ? "yours, measured " + to_text(measured) : "yours");
   add(row.is_safer, "safer");
+  add(!row.plan->is_safe(), printed("%.0f %% risk", 5 * std::round(20 * row.plan->risk)));
   add(is_full && row.plan->tied && !row.is_recommended, "tied");
   return text;
 }
@@ -151,6 +153,7 @@ std::vector<PlanRow> shown_plans(const SearchResult& result) {
   rows.front().is_recommended = true;
   for (const std::optional<FoundPlan>& best : result.best_of_question)
     if (best && best->report) row_for(rows, *best).need = Need::kHigh;
+  if (result.riskier) row_for(rows, *result.riskier).need = Need::kHigh;
   if (result.supported) row_for(rows, *result.supported).is_safer = true;
   if (result.own && result.own->found && result.own->found->report)
     row_for(rows, *result.own->found).is_own = true;

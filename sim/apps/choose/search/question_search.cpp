@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/apps/choose/search/family_walk.h"
+#include "sim/apps/choose/search/ranking.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/schedules/schedules.h"
@@ -67,6 +68,8 @@ constexpr double kMemoryBoundGap = 0.02;
 /// The number of additional plans to try if the time limit or work budget runs out before any plan
 /// has fit in memory.
 constexpr int kLastTries = 5;
+/// The most plans of each kind that try_cautious_plans() simulates.
+constexpr int kCautiousTrials = 4;
 
 /// Returns one DeviceUse per device type, with that type's GPU count and with `compute` as its
 /// kernel time per step.
@@ -175,10 +178,17 @@ bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
 /// ranked by expected time (simulated time times a correction factor), but the bounds apply to
 /// simulated time. The best result is therefore divided by the smallest correction factor seen so
 /// far.
-double QuestionSearch::limit() const {
+double QuestionSearch::limit(double within) const {
   if (options_.exhaustive) return kInfinity;
   if (!best_) return options_.to_beat.value_or(kInfinity);
-  return result_.plans[*best_].figure / least_correction_ * (1 + options_.within) * kRounding;
+  return result_.plans[*best_].figure / least_correction_ * (1 + within) * kRounding;
+}
+
+void QuestionSearch::reject_for_memory(const Candidate& candidate, double memory_share) {
+  ++result_.counts.too_large;
+  least_memory_ = std::min(least_memory_, memory_share);
+  if (options_.finds_supported && options_.top > 1 && memory_share <= kDoesNotFitFrom)
+    crowded_.push_back(candidate);
 }
 
 Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
@@ -204,12 +214,10 @@ double QuestionSearch::bound_plan(const Plan& plan) {
   const double score = candidate.bound.step_time == Seconds(0) && !candidate.bound.may_fit()
                            ? kWithoutTime * memory
                            : candidate.likely * (1 + 2 * std::max(memory - memory_limit_, 0.0));
-  if (candidate.bound.memory_share <= memory_limit_) {
+  if (candidate.bound.memory_share <= memory_limit_)
     queue_.push(std::move(candidate));
-  } else {
-    ++result_.counts.too_large;
-    least_memory_ = std::min(least_memory_, candidate.bound.memory_share);
-  }
+  else
+    reject_for_memory(candidate, candidate.bound.memory_share);
   return score;
 }
 
@@ -321,7 +329,8 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   Trial trial{known_memory_[key] = memory_of_plan(job, memory)};
   work_ += trial.memory.work;
   if (!trial.memory.fits(memory_limit)) return trial;
-  if (is_unrivaled(trial.memory.work + work_of_simulating(job, job.programs.size()))) {
+  if (memory_risk(memory.memory) < kSafeChance &&
+      is_unrivaled(trial.memory.work + work_of_simulating(job, job.programs.size()))) {
     result_.unrivaled = plan;
     return trial;
   }
@@ -329,6 +338,7 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.question = index_;
   found.plan = plan;
   found.memory_share = trial.memory.fullest.share();
+  found.risk = memory_risk(memory.memory);
   const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
@@ -357,7 +367,7 @@ void QuestionSearch::simulate(const Candidate& candidate) {
                    trial.found ? std::optional(simulated_figure(*trial.found)) : std::nullopt,
                    trial.memory.occupied_share);
     if (!trial.found) {
-      ++result_.counts.too_large;
+      reject_for_memory(candidate, trial.memory.fullest.share());
       return retry_with_more_recomputed(candidate);
     }
     ++result_.counts.simulated;
@@ -436,8 +446,7 @@ bool QuestionSearch::sharpen(Candidate& candidate) {
   candidate = candidate_of(candidate.plan, bound, candidate.order);
   candidate.is_sharp = true;
   if (bound.memory_share <= memory_limit_) return true;
-  ++result_.counts.too_large;
-  least_memory_ = std::min(least_memory_, bound.memory_share);
+  reject_for_memory(candidate, bound.memory_share);
   return false;
 }
 
@@ -446,13 +455,17 @@ void QuestionSearch::simulate_candidates() {
   const std::int64_t begin = work();
   int last_tries = 0;
   for (std::size_t done = 0;
-       const std::optional<double> estimate = queue_.best_estimate(limit());) {
+       const std::optional<double> estimate = queue_.best_estimate(queue_limit());) {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMaxSimulationWork, begin);
     result_.complete &= !is_late;
     if (result_.unrivaled || (best_ && options_.aim == SearchAim::kFirstFit)) break;
     if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
     Candidate candidate = queue_.pop();
+    if (candidate.least > limit(options_.within)) {  // Only try_cautious_plans() may need it.
+      skipped.push_back(std::move(candidate));
+      continue;
+    }
     if (!candidate.is_sharp) {
       if (!sharpen(candidate)) continue;
       if (!is_over && !options_.exhaustive) {
@@ -477,7 +490,7 @@ void QuestionSearch::simulate_candidates() {
     ++done;
     last_tries += is_over ? 1 : 0;
     simulate(candidate);
-    if (!options_.exhaustive) queue_.prune(limit());
+    if (!options_.exhaustive) queue_.prune(queue_limit());
   }
   for (Candidate& candidate : skipped) queue_.push(std::move(candidate));
 }
@@ -564,6 +577,74 @@ void QuestionSearch::try_even_stages() {
   }
 }
 
+/// Simulates the most promising plans that `suits`, as long as they might come within the margin of
+/// caution, and beat the plans of that kind that are known.
+void QuestionSearch::try_near_best(bool must_be_safe, const PlanSpace::PlanTest& suits) {
+  const std::int64_t begin = work();
+  for (int trials = 0; trials < kCautiousTrials && !deadline_.has_passed() &&
+                       (trials == 0 || !has_spent(kMaxSimulationWork / 2, begin));) {
+    const FoundPlan& best = result_.plans[*best_];
+    const double margin = best.figure * (1 + options_.caution_within());
+    double most = limit(options_.caution_within() + kMaxEstimateSlack);
+    for (const FoundPlan& found : result_.plans)
+      if (found.figure <= margin && (found.is_safe() || !must_be_safe) && suits(found.plan))
+        most = std::min(most, simulated_figure(found) * (1 - kLeastGainNearBest));
+    // A plan is safe if the upper end of its memory's 90 % interval fits.
+    const StageMemory& stage = best.report->memory[best.report->fullest_stage];
+    const double safe_share = (stage.reserved + stage.releasable) / stage.reserved_high;
+    std::optional<Candidate> candidate = queue_.pop_best(
+        [&](const Candidate& queued) {
+          return queued.least <= queue_limit() && suits(queued.plan) &&
+                 !tried_.contains(to_text(queued.plan));
+        },
+        most, must_be_safe ? std::min(safe_share, memory_limit_) : memory_limit_);
+    if (!candidate) return;
+    trials += candidate->is_sharp ? 1 : 0;
+    if (candidate->is_sharp)
+      simulate(*candidate);
+    else if (sharpen(*candidate))
+      queue_.push(std::move(*candidate));
+  }
+}
+
+/// The search so far has aimed at the fastest plan. This adds those that the ranking prefers to it:
+/// a safe one, one without unmeasured options, and one that does not split the dense layers.
+void QuestionSearch::try_cautious_plans() {
+  if (!result_.plans[*best_].is_safe()) try_near_best(true, [](const Plan&) { return true; });
+  if (options_.caution == Caution::kMemory || exceeds_short_budget(work_of_best_)) return;
+  const bool has_safe = std::ranges::any_of(result_.plans, [&](const FoundPlan& found) {
+    return found.is_safe() &&
+           found.figure <= result_.plans[*best_].figure * (1 + options_.caution_within());
+  });
+  const auto is_measured = [&](const Plan& plan) { return options_.unmeasured(plan) == 0; };
+  try_near_best(has_safe, is_measured);
+  try_near_best(has_safe, [&](const Plan& plan) {
+    return plan.dp == plan.world_size() && is_measured(plan);
+  });
+}
+
+/// Looks for a clearly faster plan among those that lack the headroom, as tuned recipes often do.
+void QuestionSearch::try_without_headroom() {
+  const FoundPlan& best = result_.plans[*best_];
+  const double to_beat = candidate_of(best.plan, best.bound, 0).likely / (1 + kEqualWithin);
+  std::erase_if(crowded_, [&](const Candidate& candidate) {
+    return candidate.likely > to_beat || candidate.bound.likely_memory_share() > kDoesNotFitFrom;
+  });
+  std::ranges::stable_sort(crowded_, {}, &Candidate::likely);
+  int trials = 0;
+  for (const Candidate& candidate : crowded_) {
+    if (result_.riskier || ++trials > kLastTries || deadline_.has_passed()) return;
+    // The rules were not checked if the plan's weights alone seemed too large.
+    if (!space_.resized(candidate.plan)) continue;
+    try {
+      result_.riskier = run_trial(candidate.plan, kDoesNotFitFrom).found;
+    } catch (const Error& error) {
+      if (error.kind() != ErrorKind::kUnsupported) throw;
+    }
+    if (result_.riskier) result_.riskier->bound = candidate.bound;
+  }
+}
+
 SearchResult QuestionSearch::run(KnownMemory known) {
   known_memory_ = std::move(known);
   const bool is_open = options_.shortlist.empty();
@@ -581,17 +662,21 @@ SearchResult QuestionSearch::run(KnownMemory known) {
     if (options_.effort >= 1) try_larger_shard_groups(likely * (1 - kLeastGainOfVariant));
   }
   if (is_open && options_.finds_supported) try_even_stages();
+  if (best_ && options_.aim != SearchAim::kFirstFit && options_.caution_within() > 0)
+    try_cautious_plans();
+  if (best_) try_without_headroom();
   result_.work += work();
   for (const auto& [gpus, on] : placed_)
     result_.uses_one_route_draw |= on->timer.uses_one_route_draw();
-  const std::optional<double> least_left = queue_.prune(limit());
+  const std::optional<double> least_left = queue_.prune(limit(options_.within));
   result_.counts.bounded = queue_.num_discarded();
   (result_.complete ? result_.counts.estimated : result_.counts.left) =
       static_cast<std::int64_t>(queue_.size());
   // Report a lower bound for the unsimulated plans only if all plan families were visited
   // (is_exact), because an unvisited family has no bound.
   if (!result_.complete && result_.is_exact)
-    result_.least_left = least_left.value_or(limit()) * (best_ ? least_correction_ : 1);
+    result_.least_left =
+        least_left.value_or(limit(options_.within)) * (best_ ? least_correction_ : 1);
   result_.is_exact &= !least_left;
   return std::move(result_);
 }

@@ -93,7 +93,9 @@ class QuestionSearch {
   Placed& placed(const Plan& plan);
   std::int64_t work() const;
   bool has_spent(std::int64_t budget, std::int64_t since = 0) const;
-  double limit() const;
+  double limit(double within) const;
+  double queue_limit() const { return limit(std::max(options_.within, options_.caution_within())); }
+  void reject_for_memory(const Candidate& candidate, double memory_share);
   Candidate candidate_of(const Plan& plan, const PlanBound& bound, std::size_t order);
   double bound_plan(const Plan& plan);
   void bound_shortlist();
@@ -112,6 +114,9 @@ class QuestionSearch {
   bool has_untried_shard_group(const Plan& plan) const;
   void try_larger_shard_groups(double to_beat);
   void try_even_stages();
+  void try_near_best(bool must_be_safe, const PlanSpace::PlanTest& suits);
+  void try_cautious_plans();
+  void try_without_headroom();
   bool exceeds_short_budget(std::int64_t work) const;
   bool is_unrivaled(std::int64_t work_of_trial) const;
   Trial run_trial(const Plan& plan, double memory_limit);
@@ -126,6 +131,7 @@ class QuestionSearch {
   const PlanSpace space_;
   std::map<std::int64_t, std::unique_ptr<Placed>> placed_;  // keyed by the GPUs used per node
   CandidateQueue queue_;
+  std::vector<Candidate> crowded_;  // plans that may fit, but not with the headroom
   SearchResult result_;
   std::set<std::string> tried_;
   KnownMemory known_memory_;

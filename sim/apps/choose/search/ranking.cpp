@@ -14,7 +14,7 @@ namespace {
 
 using FoundPlans = std::vector<FoundPlan>;
 
-bool has_room(const FoundPlan& plan) { return plan.memory_share <= kTightFrom; }
+bool has_room(const FoundPlan& plan) { return plan.is_safe() && plan.memory_share <= kTightFrom; }
 
 /// Returns the user's own plan if it may be recommended for the searched scenario with index
 /// `question`: the plan must belong to that scenario, and satisfy the search's constraints.
@@ -33,18 +33,31 @@ const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& 
 }
 
 /// Returns the plan to recommend for one searched scenario, whose best-scoring plan is `fastest`.
-/// Plans that score at most the fraction kEqualWithin worse count as ties. Among ties, the user's
-/// own plan or a simpler plan is preferred.
+/// Among the plans near it, the safe ones come first, then those with the fewest unmeasured
+/// options, and then the simplest of those that are equally good.
 FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
                       const SearchOptions& options) {
-  const double most = fastest.figure * (1 + std::min(kEqualWithin, options.within));
-  if (const FoundPlan* const own = own_candidate(result, options, fastest.question);
-      own && own->figure <= most)
-    return *own;
-  return *std::ranges::min_element(result.plans, {}, [&](const FoundPlan& plan) {
-    return std::tuple(plan.question != fastest.question || plan.figure > most, !has_room(plan),
-                      complexity_of(plan.plan));
+  std::vector<const FoundPlan*> near;
+  for (const FoundPlan& plan : result.plans)
+    if (plan.question == fastest.question &&
+        plan.figure <= fastest.figure * (1 + options.caution_within()))
+      near.push_back(&plan);
+  const auto doubts = [&](const FoundPlan* plan) {
+    return std::pair(!plan->is_safe(), options.unmeasured(plan->plan));
+  };
+  const FoundPlan* const best = std::ranges::min(near, {}, [&](const FoundPlan* plan) {
+    return std::pair(doubts(plan), plan->cautious_figure());
   });
+  const double equal = 1 + std::min(kEqualWithin, options.within);
+  const FoundPlan& chosen = *std::ranges::min(near, {}, [&](const FoundPlan* plan) {
+    return std::tuple(doubts(plan), plan->cautious_figure() > best->cautious_figure() * equal,
+                      !has_room(*plan), complexity_of(plan->plan), plan->cautious_figure());
+  });
+  const FoundPlan* const own = own_candidate(result, options, fastest.question);
+  if (!own || own->figure > std::max(fastest.figure * equal, chosen.figure)) return chosen;
+  // A plan that has run is known to fit.
+  const bool has_run = result.questions[own->question].published.step_time > Seconds(0);
+  return has_run || own->is_safe() || !chosen.is_safe() ? *own : chosen;
 }
 
 /// The kinds of parallelism and memory saving that a plan uses, regardless of their degrees.
@@ -80,6 +93,7 @@ std::int64_t remove_variants(FoundPlans& plans) {
   constexpr double kRelief = 0.03;
   struct Kept {
     double memory_share;
+    bool has_room;
     int complexity;
   };
   std::map<std::tuple<std::array<std::int64_t, 5>, Strategy>, std::vector<Kept>> kept;
@@ -88,11 +102,11 @@ std::int64_t remove_variants(FoundPlans& plans) {
     std::vector<Kept>& earlier =
         kept[{{plan.tp, plan.pp, plan.dp, plan.cp, plan.experts.ranks}, strategy_of(plan)}];
     const bool is_variant = std::ranges::any_of(earlier, [&](const Kept& other) {
-      const bool relieves = other.memory_share > kTightFrom &&
-                            (has_room(found) || found.memory_share < other.memory_share - kRelief);
+      const bool relieves =
+          !other.has_room && (has_room(found) || found.memory_share < other.memory_share - kRelief);
       return !relieves && other.complexity <= complexity_of(plan);
     });
-    if (!is_variant) earlier.push_back({found.memory_share, complexity_of(plan)});
+    if (!is_variant) earlier.push_back({found.memory_share, has_room(found), complexity_of(plan)});
     return is_variant;
   }));
 }
@@ -127,6 +141,8 @@ void rank_plans(SearchResult& result, const SearchOptions& options) {
     result.best_of_question[question] = recommended(result, *fastest, options);
   }
   const double most = plans.front().figure * (1 + options.within);
+  if (result.riskier && result.riskier->figure * (1 + kEqualWithin) > plans.front().figure)
+    result.riskier.reset();
   if (options.finds_supported) result.alternatives = alternatives_among(plans, most);
   std::erase_if(plans, [&](const FoundPlan& plan) { return plan.figure > most; });
   if (!options.keeps_variants) result.variants = remove_variants(plans);
@@ -140,6 +156,7 @@ void rank_plans(SearchResult& result, const SearchOptions& options) {
   for (FoundPlan& plan : result.alternatives) compare_with_best(result, plan);
   for (std::optional<FoundPlan>& plan : result.best_of_question)
     if (plan) compare_with_best(result, *plan);
+  if (result.riskier) compare_with_best(result, *result.riskier);
   if (result.own && result.own->found) compare_with_best(result, *result.own->found);
 }
 

@@ -5,9 +5,8 @@
 
 namespace stepcast {
 
-/// Plans within this fraction of the best plan count as equally good. The user's own plan is
-/// recommended if it is among them. Otherwise the simplest plan that is not nearly out of memory is
-/// recommended.
+/// Plans within this fraction of each other count as equally good, so the user's own or the
+/// simplest of them is recommended.
 inline constexpr double kEqualWithin = 0.02;
 
 /// Sorts `result.plans`, best first. Removes plans that are worse than the best by more than the

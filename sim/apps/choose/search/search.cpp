@@ -180,6 +180,8 @@ void add_part(SearchResult& all, SearchResult part) {
   if (all.failure.empty()) all.failure = part.failure;
   if (!part.plans.empty()) all.headroom = std::min(all.headroom, part.headroom);
   all.techniques.offload |= part.techniques.offload;
+  if (part.riskier && (!all.riskier || part.riskier->figure < all.riskier->figure))
+    all.riskier = std::move(part.riskier);
   if (part.unrivaled) all.unrivaled = std::move(part.unrivaled);
   for (FoundPlan& plan : part.plans) all.plans.push_back(std::move(plan));
 }
@@ -333,6 +335,8 @@ std::vector<FoundPlan> plans_like_measured(const SearchResult& result, const Fou
   options.exhaustive = false;
   options.effort /= 4;
   options.finds_supported = false;
+  options.caution = Caution::kAmongListed;
+  options.within = 0;
   std::vector<FoundPlan> plans;
   for (const PlanPattern& layout : layouts) {
     if (deadline.has_passed()) break;
@@ -354,12 +358,15 @@ void rank_with_support(SearchResult& result, const SearchOptions& options,
   const double least = std::ranges::min_element(all, {}, &FoundPlan::figure)->figure;
   std::vector<FoundPlan> further =
       plans_like_measured(result, result.plans.front(), options, deadline);
-  // `further` holds plans that copy the layouts of measured runs. Add those that beat all earlier
-  // plans, and rank again. The main search may have skipped them because it estimated them to be
-  // slow.
+  // `further` holds plans that copy the layouts of measured runs. Add those that could be
+  // recommended, and rank again. The main search may have skipped them because it estimated them to
+  // be slow.
   result.plans = all;
   for (const FoundPlan& plan : further) {
-    if (plan.figure >= least) continue;
+    if (plan.figure >= least * (1 + options.caution_within()) ||
+        std::ranges::any_of(result.plans,
+                            [&](const FoundPlan& known) { return is_same_choice(known, plan); }))
+      continue;
     result.plans.push_back(plan);
     ++result.counts.plans, ++result.counts.simulated;
   }

@@ -8,6 +8,7 @@
 //   std::puts(search_json(result).c_str());
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "sim/apps/choose/search/bounds/plan_bounds.h"
+#include "sim/apps/choose/search/caution.h"
 #include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/plan_pattern.h"
 #include "sim/apps/choose/search/plan_space.h"
@@ -44,6 +46,13 @@ enum class SearchAim : std::uint8_t {
   /// are bounded, and a plan is not simulated if similar ones show that it gains less than that.
   kNearBest,
   kFirstFit,  ///< The search ends with the most promising plan that fits in memory.
+};
+
+/// What a recommendation avoids among the plans within kCautionWithin of the best (caution.h).
+enum class Caution : std::uint8_t {
+  kAmongListed,  ///< like kFull, but only among the plans within SearchOptions::within
+  kMemory,       ///< a risk of running out of memory
+  kFull,         ///< that risk, and then unmeasured options
 };
 
 struct SearchOptions {
@@ -89,7 +98,8 @@ struct SearchOptions {
   bool keeps_variants = false;
   bool exhaustive = false;  ///< simulate every plan that fits in memory
   /// Whether to also find the best plan that is backed by similar measured runs
-  /// (SearchResult::supported), and plans that use other techniques (SearchResult::alternatives).
+  /// (SearchResult::supported), plans that use other techniques (SearchResult::alternatives), and
+  /// one without headroom (SearchResult::riskier).
   bool finds_supported = false;
   std::optional<double> time_limit = {};  ///< wall-clock limit of the search, in seconds
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
@@ -100,6 +110,14 @@ struct SearchOptions {
   std::optional<double> to_beat = {};
   /// An optional cache that speeds up searches for the same model on several clusters.
   SharedPasses* shared_passes = nullptr;
+  Caution caution = Caution::kAmongListed;
+
+  double caution_within() const {
+    return caution == Caution::kAmongListed ? std::min(within, kCautionWithin) : kCautionWithin;
+  }
+  int unmeasured(const Plan& plan) const {
+    return caution == Caution::kMemory ? 0 : unmeasured_options(techniques.framework, plan);
+  }
 };
 
 /// A plan that was simulated.
@@ -119,6 +137,10 @@ struct FoundPlan {
   std::optional<Report> report = {};
   double chance = 0;  ///< probability that it beats the top-ranked plan
   bool tied = false;  ///< statistically tied with the top-ranked plan
+  double risk = 0;    ///< the chance of running out of memory
+
+  bool is_safe() const { return risk < kSafeChance; }
+  double cautious_figure() const { return figure * risk_allowance(risk); }
 };
 
 /// The result for the plan that the scenario file specifies, for comparison with the plans that the
@@ -177,6 +199,8 @@ struct SearchResult {
   /// The best plan whose prediction is backed by similar measured runs (see is_supported()). It is
   /// set only if the recommended plan lacks such evidence.
   std::optional<FoundPlan> supported;
+  /// A clearly better plan than those in `plans`, which leaves less than `headroom` free.
+  std::optional<FoundPlan> riskier;
   /// Simulated plans whose objective is worse than the best plan's by more than the fraction
   /// `within`. Each is listed because no better plan uses its combination of parallelisms and
   /// memory-saving settings.

@@ -25,6 +25,7 @@ void write_found(JsonWriter& json, const SearchResult& result, const std::vector
   if (!found.report) json.member("expected_step_time_s", found.expected_step_time.value());
   if (!result.plans.empty())
     json.member("relative_to_best", found.figure / result.plans.front().figure - 1);
+  json.member("out_of_memory_chance", found.risk);
   json.member("bound_s", found.bound.step_time.value());
   json.member("bound_by", name_of(found.bound.line));
   if (found.report) {
@@ -155,6 +156,10 @@ std::string search_json(const SearchResult& result) {
   if (result.supported) {
     json.key("best_supported");
     write_found(json, result, rows, *result.supported);
+  }
+  if (result.riskier) {
+    json.key("riskier");
+    write_found(json, result, rows, *result.riskier);
   }
   if (result.own) write_own(json, result, rows);
   if (const Seconds measured = measured_own_step(result); measured > Seconds(0))

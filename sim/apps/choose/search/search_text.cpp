@@ -1,6 +1,7 @@
 #include "sim/apps/choose/search/search_text.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "sim/apps/choose/search/plan_table.h"
 #include "sim/apps/choose/search/ranking.h"
@@ -61,22 +62,32 @@ std::string support_warning(const SearchResult& result, const std::vector<PlanRo
 std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>& rows) {
   const PlanRow &chosen = *std::ranges::find_if(rows, &PlanRow::is_recommended),
                 &first = rows.front();
-  const std::string within =
-      " within " + percent(std::min(kEqualWithin, result.within)) + " of the best";
+  const double best = std::ranges::min(result.plans, {}, &FoundPlan::figure).figure;
+  const double margin =
+      chosen.plan->figure <= best * (1 + kEqualWithin) ? kEqualWithin : kCautionWithin;
+  const std::string within = " within " + percent(std::min(margin, result.within)) + " of the best";
   const std::string row = "Row " + std::to_string(chosen.number);
   if (chosen.is_own) return row + " is your plan. It is" + within + ", so keep it.";
   if (&chosen == &first) return "";
   if (first.is_own && first.plan->memory_share > 1 - result.headroom)
     return "Your plan leaves less than " + percent(result.headroom) + " of the memory free.";
+  const std::string gain = "Row 1 is " +
+                           number_text(100 * (1 - first.plan->figure / chosen.plan->figure), 2) +
+                           " % " + noun(result.goal) + ", but ";
+  const bool is_riskier = result.riskier && first.plan == &*result.riskier;
+  if (!first.plan->is_safe() && (chosen.plan->is_safe() || is_riskier))
+    return gain + "riskier (" + chance_text(first.plan->risk) + " of memory).";
+  if (is_riskier)
+    return gain + "leaves less than " + percent(result.headroom) + " of the memory free.";
   if (first.is_own) return "Your plan is not among those that this search may choose.";
-  const bool avoids_tight = std::ranges::any_of(rows,
-                                                [&](const PlanRow& other) {
-                                                  return other.number < chosen.number &&
-                                                         other.plan->memory_share > kTightFrom;
-                                                }) &&
-                            chosen.plan->memory_share <= kTightFrom;
+  const Framework framework = result.techniques.framework;
+  if (unmeasured_options(framework, first.plan->plan) >
+      unmeasured_options(framework, chosen.plan->plan))
+    return gain + "relies on options whose gain no published runs have measured.";
+  const bool avoids_tight =
+      first.plan->memory_share > kTightFrom && first.plan->risk > chosen.plan->risk;
   return row + " is the simplest plan" + within +
-         (avoids_tight ? " that needs at most " + percent(kTightFrom) + " of the memory." : ".");
+         (avoids_tight ? " that is less tight in memory." : ".");
 }
 
 std::string job_text(const SearchResult& result) {
@@ -320,8 +331,11 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
   text += "The best takes " + to_text(best.expected_step_time);
   if (!result.plans.empty()) {
     const double behind = best.figure / result.plans.front().figure - 1;
-    text += behind <= 0 ? ", and no other plan is " + noun(result.goal)
-                        : ", " + printed("%.1f %%", 100 * behind) + " worse than the overall best";
+    const bool is_best =
+        best.figure <= std::ranges::min(result.plans, {}, &FoundPlan::figure).figure;
+    text += is_best ? ", and no other plan is " + noun(result.goal)
+                    : printed(", %.1f %% %s than the recommended plan", 100 * std::abs(behind),
+                              behind < 0 ? "better" : "worse");
   }
   return text + ": " + best.report->facts->plan_summary + ".";
 }

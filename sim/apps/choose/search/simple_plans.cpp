@@ -14,6 +14,7 @@
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/predict/facts.h"
+#include "sim/scenario/rank_placement.h"
 
 namespace stepcast {
 namespace {
@@ -108,6 +109,7 @@ SearchOptions hasty_options(const Scenario& question) {
   options.effort = 0.02;
   options.techniques = OptionalSearchAxes::of(question);
   options.verifies = false;
+  options.caution = Caution::kFull;
   return options;
 }
 
@@ -177,6 +179,13 @@ std::optional<Plan> quick_plan(const Scenario& question) {
   options.needs_time = false;
   const auto found = first_plan_with_growing_effort(question, std::move(options));
   return found ? std::optional(found->plan) : std::nullopt;
+}
+
+Scenario with_found_plan(Scenario question, Plan plan) {
+  question.traits.stage_balance = plan.stage_balance.value_or(question.traits.stage_balance);
+  question.plan = std::move(plan);
+  place_ranks(question);
+  return question;
 }
 
 std::optional<Plan> simplest_fitting_plan(const Scenario& question, const Plan& usual) {

@@ -31,6 +31,9 @@ std::optional<Recommendation> quick_recommendation(const Scenario& question,
 /// plan takes long to simulate, because its time is not needed.
 std::optional<Plan> quick_plan(const Scenario& question);
 
+/// Returns `question` with a plan that a search has found for it, ready to be predicted.
+Scenario with_found_plan(Scenario question, Plan plan);
+
 /// Chooses a simple plan for `question`, a scenario without a plan. It tries variants of the
 /// default plan `usual` in order of increasing complexity_of(). At the first complexity where some
 /// variants fit with memory to spare, it returns the fastest of them. If no variant fits, it falls
