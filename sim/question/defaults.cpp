@@ -5,6 +5,7 @@
 #include <cmath>
 #include <iterator>
 #include <numbers>
+#include <numeric>
 #include <string_view>
 #include <utility>
 
@@ -14,6 +15,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
+#include "sim/frameworks/framework_rules.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/model/vision_tower.h"
@@ -156,7 +158,7 @@ class DefaultsChooser : AssumedValues {
     const double tokens = pretraining_tokens(model);
     if (!question_.open_size && tokens == 0) choose_batch(gpus, per_gpu);
     if (tokens > 0)
-      choose_batch_for_tokens(tokens, gpus);
+      choose_batch_for_tokens(tokens, gpus, largest_replica(model));
     else if (question_.open_size)
       assume("--global-batch-size", "training.global_batch_size",
              suited_batch(
@@ -354,11 +356,26 @@ class DefaultsChooser : AssumedValues {
     return decides ? tokens : 0;
   }
 
+  /// Returns the GPUs that one replica has, or that a search can give it by tensor parallelism
+  /// inside a node and by stages of at least four layers.
+  std::int64_t largest_replica(const Model& model) const {
+    const bool is_open = question_.searches_plan && stack_ && is_layer_stack(model) &&
+                         !is_data_parallel_only(stack_->software.framework) &&
+                         !(stack_->software.framework == Framework::kAny && uses_fsdp());
+    const auto degree = [&](const char* path, std::int64_t open) {
+      return std::min<std::int64_t>(number_set(given_, path, is_open ? open : 1), 1 << 16);
+    };
+    return degree("plan.tp", std::gcd(model.num_kv_heads, 8)) * degree("plan.cp", 1) *
+           degree("plan.pp",
+                  std::gcd(model.num_layers,
+                           power_of_two_below(static_cast<double>(model.num_layers) / 4)));
+  }
+
   /// Chooses the default global batch size for pretraining on D = `tokens` tokens. The optimal
   /// batch has about 0.58 D^0.571 tokens [Li et al. 2025, arXiv 2503.04715]. Its number of
   /// sequences is rounded to the nearest power of two, and then to a multiple of gpus *
-  /// micro_batch_size.
-  void choose_batch_for_tokens(double tokens, std::int64_t gpus) {
+  /// micro_batch_size. If the GPUs outnumber the sequences, up to `replica` GPUs share one.
+  void choose_batch_for_tokens(double tokens, std::int64_t gpus, std::int64_t replica) {
     const double best = 0.58 * exponential(0.571 * natural_log(tokens)) / seq_len_;
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
@@ -366,9 +383,11 @@ class DefaultsChooser : AssumedValues {
     // Round the batch size to a multiple of `unit`, which is one microbatch per GPU. If `unit` is
     // not a power of two, round more coarsely, so that the batch size is also divisible by more GPU
     // counts.
-    const std::int64_t multiple =
+    std::int64_t multiple =
         unit *
         (std::has_single_bit(static_cast<std::uint64_t>(unit)) ? 1 : kPretrainingSequencesPerGpu);
+    const std::int64_t least = unit / std::gcd(gpus, replica);
+    while (multiple > batch && multiple % (2 * least) == 0) multiple /= 2;
     assume("--global-batch-size", "training.global_batch_size",
            std::max<std::int64_t>((batch + multiple / 2) / multiple, 1) * multiple);
   }

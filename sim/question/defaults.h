@@ -30,6 +30,7 @@ struct OpenQuestion {
   /// The number of entries in the user's list of sample lengths. It serves as the data set size for
   /// fine-tuning but, unlike --samples, does not by itself select the fine-tuning defaults.
   std::int64_t listed_samples = 0;
+  bool searches_plan = false;  ///< A search chooses the parallel sizes that are not given.
 };
 
 struct QuestionDefaults {

@@ -111,6 +111,13 @@ Changes given_changes(const Question& question, const Library& library) {
   return given;
 }
 
+bool leaves_plan_open(const Question& question) {
+  const auto sets_plan = overrides_within("plan");
+  return question.needs_plan && question.scenario.empty() && question.accumulation_steps == 0 &&
+         std::ranges::none_of(question.flags, sets_plan) &&
+         std::ranges::none_of(question.sets, sets_plan);
+}
+
 ScenarioSource source_without_runs(const Question& question, const Library& library, Notes& notes) {
   Changes given = given_changes(question, library);
   const auto model = value_set(given, "model");
@@ -127,10 +134,12 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
                       {{"path", path}});
   const UserFiles files = resolve_user_files(std::move(given), question, library, notes);
   if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};
+  const bool searches_plan =
+      !question.needs_plan || (question.fits_plan && leaves_plan_open(question));
   auto [all, note, values] =
       defaults_for({question.scenario, question.flags, files.changes, question.needs_plan,
                     question.num_gpus, question.accumulation_steps, question.open_size,
-                    question.tokens, number_set(files.defaults, "run.samples", 0)},
+                    question.tokens, number_set(files.defaults, "run.samples", 0), searches_plan},
                    library);
   if (!note.empty()) notes.assume("default_values", std::move(note), std::move(values));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());
@@ -145,13 +154,6 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
   source.checkpoint = files.checkpoint;
   source.data_set = files.data_set;
   return source;
-}
-
-bool leaves_plan_open(const Question& question) {
-  const auto sets_plan = overrides_within("plan");
-  return question.needs_plan && question.scenario.empty() && question.accumulation_steps == 0 &&
-         std::ranges::none_of(question.flags, sets_plan) &&
-         std::ranges::none_of(question.sets, sets_plan);
 }
 
 /// Returns whether `question.scenario` is the user's own scenario and contains a measurement.
