@@ -57,6 +57,7 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
       source.has_usual_plan = false;
       if (!best) return;
       replace_plan(source, *best);
+      source.has_searched_plan = true;
       return notes.assume("searched_plan",
                           "assuming the best plan of a short search; set your own with flags such "
                           "as --tp and --mbs",

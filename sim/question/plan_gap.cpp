@@ -1,5 +1,6 @@
 #include "sim/question/plan_gap.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "sim/apps/choose/search/search.h"
@@ -9,20 +10,37 @@
 #include "sim/question/default_plan.h"
 
 namespace stepcast {
+namespace {
+
+std::optional<PlanGap> gap_to(std::optional<Recommendation> faster, const Scenario& scenario,
+                              const Report& own, Seconds to_beat) {
+  if (!faster || faster->expected_step_time > to_beat) return std::nullopt;
+  const double speedup = own.expected_step_time / faster->expected_step_time;
+  std::vector<std::string> changes =
+      settings_between(scenario, with_found_plan(scenario, faster->plan));
+  // A plan's summary omits disabled and minor options, but they can be the only difference.
+  if (faster->summary == own.facts->plan_summary && faster->economies.empty())
+    faster->summary += " and" + set_options(changes);
+  else if (own.regime.recompute > 0 && faster->plan.recompute == Recompute::kNone)
+    faster->summary += ", recompute none";
+  return PlanGap{std::move(*faster), speedup, std::move(changes)};
+}
+
+}  // namespace
 
 std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library& library,
                                      const Report& usual, std::vector<Economy> economies) {
   if (!source.has_usual_plan || usual.fit == Fit::kDoesNotFit) return std::nullopt;
   const Scenario question = without_plan(source).load_open(library).scenario;
-  std::optional<Recommendation> faster = quick_recommendation(question, std::move(economies));
-  if (!faster) return std::nullopt;
-  const double speedup = usual.expected_step_time / faster->expected_step_time;
-  if (speedup < 1 + kSearchMargin) return std::nullopt;
-  // Mention explicitly that recomputation is off. A plan's summary omits disabled options, but this
-  // is often the only difference from the default plan.
-  if (usual.regime.recompute > 0 && faster->plan.recompute == Recompute::kNone)
-    faster->summary += ", recompute none";
-  return PlanGap{std::move(*faster), speedup};
+  return gap_to(quick_recommendation(question, std::move(economies)), source.load(library), usual,
+                usual.expected_step_time / (1 + kSearchMargin));
+}
+
+std::optional<PlanGap> find_plan_gap(const Scenario& run, const Report& own, Seconds measured) {
+  Scenario question = run;
+  question.published = {};
+  return gap_to(quick_recommendation(question, {}), run, own,
+                std::min(own.expected_step_time, measured) / (1 + 2 * kSearchMargin));
 }
 
 std::string plan_gap_text(const PlanGap& gap) {

@@ -81,6 +81,8 @@ struct ScenarioSource {
   /// (sim/apps/judge/verdict/measured_run.h). Null if there are none.
   std::shared_ptr<const MeasuredRuns> measured = {};
 
+  bool has_searched_plan = false;  ///< A short search has chosen the plan.
+
   /// These functions load the scenario with `changes` applied, and attach the warnings from
   /// `notes`. They throw the errors of load_scenario().
   Scenario load(const Library& library) const;

@@ -107,16 +107,5 @@ TEST(CheckExperts, AModelWithoutExpertsHasNoneToShareOut) {
             "plan.ep = 2 requires an MoE model, but the model has no experts; remove it");
 }
 
-TEST(FitExperts, TakesTheNextSmallerNumberOfRanks) {
-  Case c;
-  c.plan.dp = 12;
-  c.plan.experts.ranks = 8;
-  fit_experts(c.model, c.plan);
-  EXPECT_EQ(c.plan.experts.ranks, 4);
-  c.model.experts = {};
-  fit_experts(c.model, c.plan);
-  EXPECT_EQ(c.plan.experts, ExpertPlan{});
-}
-
 }  // namespace
 }  // namespace stepcast

@@ -1,5 +1,4 @@
-// Each rule, the wording of what a user sees, and the search for the nearest plan against brute
-// force.
+// Each rule, and the wording of what a user sees.
 #include "sim/plan/rules/feasibility.h"
 
 #include <gtest/gtest.h>
@@ -38,9 +37,6 @@ struct Case {
     for (const Problem& problem : check_plan(model, plan, training, topology, num_gpus, traits))
       texts.push_back(problem.text());
     return texts;
-  }
-  std::optional<Plan> nearest() const {
-    return nearest_feasible_plan(model, plan, training, topology, num_gpus, traits);
   }
 };
 
@@ -179,8 +175,6 @@ TEST(CheckPlan, RanksThatShareSequencesHaveTwoPiecesOfEach) {
   c.training.seq_len += 2;
   c.traits.flash_attention = false;
   EXPECT_EQ(c.reasons().size(), 1u);
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(c.nearest()->cp, 1);
 }
 
 // Of 32 heads and 8 key-value heads tp leaves 8 and 2 to a rank.
@@ -272,8 +266,6 @@ TEST(CheckPlan, GroupsOfMicrobatchesFillThePipeline) {
   c.plan.virtual_stages = 1;
   EXPECT_EQ(c.reasons(),
             Reasons{"plan.microbatch_group_size is for schedule \"interleaved\"; leave it out"});
-  ASSERT_TRUE(c.nearest());
-  EXPECT_FALSE(c.nearest()->stages);
 }
 
 TEST(CheckPlan, ALayoutTakesThePlaceOfEvenStages) {
@@ -287,16 +279,12 @@ TEST(CheckPlan, ALayoutTakesThePlaceOfEvenStages) {
   c.plan.dp = 2;
   EXPECT_EQ(c.reasons(), Reasons{"plan.pipeline_layout has 4 stages, and must have pp = 8; change "
                                  "one of them"});
-  ASSERT_TRUE(c.nearest());
-  EXPECT_FALSE(c.nearest()->stages);
 }
 
 TEST(CheckPlan, GradientsThatAreSharedOutWaitForNoBucket) {
   Case c;
   c.plan = {.tp = 4, .pp = 4, .dp = 4, .zero_stage = 3, .overlap_grad_reduce = true};
   EXPECT_EQ(c.reasons().size(), 1u);
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(c.nearest()->zero_stage, 1);
 }
 
 TEST(CheckPlan, GivesEveryReasonAtOnce) {
@@ -304,33 +292,6 @@ TEST(CheckPlan, GivesEveryReasonAtOnce) {
   c.plan = {.tp = 3, .pp = 5, .dp = 7};
   // GPUs; heads, hidden, ffn, kv heads; layers; batch
   EXPECT_EQ(c.reasons().size(), 7u);
-}
-
-TEST(NearestFeasiblePlan, KeepsAPlanThatWorks) {
-  const Case c;
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(to_text(*c.nearest()), to_text(c.plan));
-}
-
-TEST(NearestFeasiblePlan, ChangesAsFewFieldsAsItCan) {
-  Case c;
-  c.num_gpus = 32;  // halving any one degree makes 32: all change one field by 2, lowest tp first
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(c.nearest()->world_size(), 32);
-  EXPECT_EQ(c.nearest()->tp, 2);
-
-  c.num_gpus = 64;
-  c.plan.micro_batch_size = 3;  // 2 is nearer than 1, 4 is nearer than 2
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(c.nearest()->micro_batch_size, 4);
-  EXPECT_EQ(c.nearest()->tp, 4);
-}
-
-TEST(NearestFeasiblePlan, UsesFewerGpusWhenNoPlanUsesThemAll) {
-  Case c;
-  c.num_gpus = 61;  // tp and dp are powers of two, pp divides 24: the largest product is 16 * 3
-  ASSERT_TRUE(c.nearest());
-  EXPECT_EQ(c.nearest()->world_size(), 48);
 }
 
 TEST(CheckPlan, ManyLayersOfManyMicrobatchesAreRefused) {
@@ -362,61 +323,11 @@ TEST(CheckPlan, TensorsStayWithinSixtyFourBits) {
                                  "divisor"});
 }
 
-TEST(NearestFeasiblePlan, FindsNothingWhenThePlanIsNotAtFault) {
-  Case c;
-  c.training.seq_len = 4096;
-  EXPECT_FALSE(c.nearest());
-}
-
-TEST(NearestFeasiblePlan, AgreesWithBruteForceOnTheNumberOfGpus) {
-  // Every tp, pp, dp up to the limit, judged by check_plan: is the largest world size the same?
-  for (std::int64_t num_gpus = 1; num_gpus <= 40; ++num_gpus) {
-    Case c;
-    c.model.num_heads = c.model.num_kv_heads = 12;
-    c.model.hidden_size = 12 * 64;
-    c.model.ffn_hidden_size = 4 * 12 * 64;
-    c.training.global_batch_size = 30;
-    c.plan = {.tp = 5, .pp = 7, .dp = 4};
-    c.num_gpus = num_gpus;
-    std::int64_t largest = 0;
-    for (std::int64_t tp = 1; tp <= num_gpus; ++tp)
-      for (std::int64_t pp = 1; tp * pp <= num_gpus; ++pp)
-        for (std::int64_t dp = 1; tp * pp * dp <= num_gpus; ++dp) {
-          const Plan plan{.tp = tp, .pp = pp, .dp = dp};
-          if (check_plan(c.model, plan, c.training, c.topology, plan.world_size(), c.traits)
-                  .empty())
-            largest = std::max(largest, plan.world_size());
-        }
-    ASSERT_TRUE(c.nearest()) << num_gpus;
-    EXPECT_EQ(c.nearest()->world_size(), largest) << num_gpus;
-  }
-}
-
 TEST(Divisors, AreAllAndAscending) {
   EXPECT_EQ(divisors(1), (std::vector<std::int64_t>{1}));
   EXPECT_EQ(divisors(36), (std::vector<std::int64_t>{1, 2, 3, 4, 6, 9, 12, 18, 36}));
   EXPECT_EQ(divisors_text(12288, 7), "nearest: 6, 8");
   EXPECT_EQ(divisors_text(6, 4), "1, 2, 3, 6");
-}
-
-TEST(NearestFeasiblePlan, FitsInMemoryWhereSomebodyKnows) {
-  Case c;
-  c.num_gpus = 32;
-  const auto nearest = [&](const FitsInMemory& fits) {
-    return nearest_feasible_plan(c.model, c.plan, c.training, c.topology, c.num_gpus, c.traits,
-                                 fits);
-  };
-  const std::optional<Plan> plain = nearest({});
-  ASSERT_TRUE(plain);
-  int asked = 0;
-  const auto sixteen_shards = [&](const Plan& plan) { return ++asked, plan.tp * plan.pp >= 16; };
-  const std::optional<Plan> fitting = nearest(sixteen_shards);
-  ASSERT_TRUE(fitting);
-  EXPECT_GE(fitting->tp * fitting->pp, 16);
-  EXPECT_LT(plain->tp * plain->pp, 16);
-  EXPECT_EQ(fitting->world_size(), 32);
-  EXPECT_LT(asked, 20) << "what needs no less than a plan that does not fit is not asked about";
-  EXPECT_FALSE(nearest([](const Plan&) { return false; }));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "sim/apps/choose/search/caution.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -17,11 +18,13 @@ Scenario llama_on_eight(const std::string& stack, const std::string& plan,
       find_library());
 }
 
-TEST(MemoryRemedies, FitAndComeFastestFirst) {
+TEST(MemoryRemedies, FitAndComeBestFirst) {
   const MemoryRemedies remedies = find_memory_remedies(
       llama_on_eight("torchtitan", R"({"dp": 8, "zero_stage": 3, "micro_batch_size": 2})"));
   ASSERT_GE(remedies.found.size(), 3u);
-  EXPECT_TRUE(std::ranges::is_sorted(remedies.found, {}, &MemoryRemedy::step_time));
+  EXPECT_TRUE(std::ranges::is_sorted(remedies.found, {}, [](const MemoryRemedy& remedy) {
+    return remedy.step_time * risk_allowance(remedy.risk);
+  }));
   for (const MemoryRemedy& remedy : remedies.found) EXPECT_LT(remedy.reserved, Bytes(80LL << 30));
   const std::vector<std::string> full = {"plan.recompute=full"};
   const auto found = std::ranges::find(remedies.found, full, &MemoryRemedy::settings);

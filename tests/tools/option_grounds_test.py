@@ -116,7 +116,7 @@ def declared_options() -> set[str]:
         for name in set(declared(search + "plan_families.cpp", enum + r"::k(\w+)")) - {"None", "Modules"}:
             value = re.sub(r"\B(?=[A-Z])", "_", name).lower()
             plan.append(f"{field}={SYNONYMS.get(value, value)}")
-    traits = declared(search + "memory_remedies.cpp", r"(?:set\(|& \w+ = )\w+\.traits\.(\w+)")
+    traits = declared("predict/repair/memory_savings.cpp", r"(?:set\(|& \w+ = )\w+\.traits\.(\w+)")
     return {*("plan." + option for option in plan), *("stack.traits." + trait for trait in traits),
             *declared(search + "economies.cpp", r'\{"(training\.[\w.]+)",'),
             *declared(search + "training_changes.cpp", r'"(training\.\w+=\w+)"')}
@@ -185,6 +185,19 @@ class OptionGrounds(unittest.TestCase):
                          {field_of(option)})
         added = [new for new in options_of(runs[1]) - options_of(runs[0]) if field_of(new) == field_of(option)]
         self.assertEqual([has_option({new}, option) for new in added], [True])
+
+    def test_the_search_distrusts_the_options_without_a_pair(self) -> None:
+        # These belong to a usual plan, or only cost time to save memory.
+        usual = (r"micro_batch_size|zero_stage=[01]|overlap_.*|sequence_parallel=true|schedule=one_f_one_b|recompute=.*"
+                 r"|defer_grad_sync")
+        of_fsdp = "|zero_stage=3|cp_exchange=.*"
+        for framework, name, more in (("Megatron-Core", "Megatron", ""), ("torchtitan", "Torchtitan", of_fsdp),
+                                      ("Trainer", "Trainer", of_fsdp + "|reshard_root=false")):
+            text, = declared("apps/choose/search/caution.cpp", f"kUnmeasuredIn{name} =(.*?);")
+            listed = {"plan." + option for option in re.findall(r"[\w=]+", text)}
+            for row in ROWS:
+                if row["framework"] == framework and re.fullmatch(rf"plan\.(?!({usual}{more})$).*", row["option"]):
+                    self.assertEqual(has_option(listed, row["option"]), not row["run_with"], row)
 
     def test_declared_options_have_rows(self) -> None:
         self.assertEqual(without_row(declared_options(), *STACKS), [])

@@ -97,11 +97,11 @@ std::string more_of_a_step() {
 }
 
 void add_next_step(Document& document, const Scenario& scenario, const Report& report,
-                   const Options& options) {
+                   const Options& options, bool is_searched) {
   if (report.fit == Fit::kDoesNotFit)
     return add_next_command(document, "See what takes the memory",
                             job_command("memory", options, true), more_of_a_step());
-  if (scenario.recorded || unsearchable_field(scenario) != nullptr)
+  if (is_searched || scenario.recorded || unsearchable_field(scenario) != nullptr)
     return add_next_command(
         document, report.facts->is_captured ? "Find what to change" : "Find the bottleneck",
         job_command("explain", options, true), more_of_a_step());
@@ -181,7 +181,7 @@ constexpr Mode kRlStep = {
 
 Document step_document(const PredictArguments& arguments, const Scenario& scenario,
                        const Report& report, std::span<const Assessment> runs,
-                       const LabeledLines& more, const Options& flags) {
+                       const LabeledLines& more, const Options& flags, bool is_searched) {
   Document document = judged_step_document(scenario, report, runs, arguments.detail(), more);
   if (arguments.memory) {
     document.gap();
@@ -189,7 +189,10 @@ Document step_document(const PredictArguments& arguments, const Scenario& scenar
   }
   // An answer with causes ends with the next measurement instead of a command.
   if (!is_about_run(runs))
-    add_next_step(document, scenario, report, flags);
+    add_next_step(document, scenario, report, flags, is_searched);
+  else if (!runs.front().causes && runs.front().verdict.out_of_memory)
+    add_next_command(document, "See what takes the memory", job_command("memory", flags, true),
+                     "--verbose");
   else if (!runs.front().causes)
     add_next_command(document, "Find the bottleneck", job_command("explain", flags, true),
                      "--verbose, --report " + unused_file_name("run", ".html") +
@@ -217,7 +220,7 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
     if (even.published.is_own) slow.scenario.published = {};
   }
   const Scenario& scenario = slow.scenario;
-  const std::vector<Assessment> runs =
+  std::vector<Assessment> runs =
       arguments.verdict.assessed(source.measured.get(), library, source.notes.all());
   // Scripts rely on exit code 4 for a scenario that does not fit, whatever figures it states.
   const bool has_run = is_about_run(runs) && flags.is_given("--measured") &&
@@ -236,7 +239,9 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
   const Report& report = prediction.report;
   const Workload job = with_tokens(workload, arguments.scenario.tokens());
   LabeledLines more = uneven_steps_lines(asked, uneven);
-  const std::optional<PlanGap> gap = plan_gap_aloud(arguments, workload, report);
+  const std::optional<PlanGap> gap = is_about_run(shown)
+                                         ? add_what_is_better(runs, &arguments.scenario)
+                                         : plan_gap_aloud(arguments, workload, report);
   if (gap && !is_about_run(shown)) more.emplace_back("faster plan", plan_gap_text(*gap));
   const int code = arguments.verdict.exit_code(runs, source.notes.all());
   const OutputArguments outputs = outputs_after_check(arguments, code);
@@ -266,8 +271,9 @@ int predict_step(const PredictArguments& arguments, const Workload& workload,
                       }));
   } else {
     if (!remark.empty()) more.emplace_back("snapshot", remark);
-    print(
-        answer_text(step_document(arguments, scenario, report, shown, more, flags), source.notes));
+    print(answer_text(
+        step_document(arguments, scenario, report, shown, more, flags, source.has_searched_plan),
+        source.notes));
   }
   if (!outputs.output.empty()) warn_if_memory_is_not_saved(runs);
   outputs.save(job, launch);

@@ -19,6 +19,7 @@
 #include "sim/base/words.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
+#include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/common/verdict_arguments.h"
@@ -154,8 +155,9 @@ int exit_code_of_rows(const ValidateArguments& arguments, const Validation& vali
 int validate_command(ValidateArguments& arguments) {
   const Library library = find_library();
   const ScenarioSource source = judged_source(arguments, library);
-  const std::vector<Assessment> runs =
+  std::vector<Assessment> runs =
       arguments.verdict.assessed(source.measured.get(), library, source.notes.all());
+  if (!runs.empty() && !source.is_rl(library)) add_what_is_better(runs);
   if (runs.empty() && !arguments.page.empty())
     throw Error(ErrorKind::kUsage,
                 "--report charts the run of one scenario; name a scenario that has measured "

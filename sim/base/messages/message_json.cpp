@@ -42,9 +42,13 @@ void write_problem_values(JsonWriter& json, const Problem& problem) {
   json.member("code", problem.code);
   write_list(json, "related", problem.related);
   write_message_fields(json, problem.fields);
+  write_remedies(json, problem.remedies);
+}
+
+void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies) {
   json.key("remedies");
   json.begin_array();
-  for (const ProblemRemedy& remedy : problem.remedies) {
+  for (const ProblemRemedy& remedy : remedies) {
     json.begin_object();
     json.member("text", remedy.text);
     write_list(json, "settings", remedy.settings);

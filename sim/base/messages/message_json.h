@@ -21,6 +21,7 @@ void write_warnings(JsonWriter& json, std::span<const Note> warnings);
 /// Writes the "code", "related", "fields" and "remedies" of `problem` into the JSON object that
 /// `json` has open.
 void write_problem_values(JsonWriter& json, const Problem& problem);
+void write_remedies(JsonWriter& json, std::span<const ProblemRemedy> remedies);
 
 /// Writes the member `key`, a list of objects with "file", "line", "column", "path", "text" and the
 /// members of write_problem_values().

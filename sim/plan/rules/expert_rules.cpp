@@ -172,18 +172,4 @@ std::vector<Problem> check_experts(const Model& model, const Plan& plan, const T
   return problems;
 }
 
-void fit_experts(const Model& model, Plan& plan) {
-  if (!model.experts.are_used()) {
-    plan.experts = {};
-    return;
-  }
-  const std::int64_t stage = plan.tp * plan.sharers();
-  if (plan.experts.tensor_ranks > 0 && stage % plan.experts.tensor_ranks != 0)
-    plan.experts.tensor_ranks = 0;
-  const std::int64_t free = stage / ExpertGrid(plan).tensor_ranks;
-  const std::int64_t wanted = plan.experts.ranks;
-  for (const std::int64_t ranks : divisors(std::gcd(free, model.experts.count)))
-    if (ranks == 1 || ranks <= wanted) plan.experts.ranks = ranks;
-}
-
 }  // namespace stepcast

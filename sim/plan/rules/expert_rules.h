@@ -12,8 +12,4 @@ namespace stepcast {
 /// calls it after it has checked the multi-site settings and that all parallel sizes are positive.
 std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training);
 
-/// Reduces the plan's expert-parallel size, if necessary, to the largest value that the model and
-/// the other parallel sizes allow.
-void fit_experts(const Model& model, Plan& plan);
-
 }  // namespace stepcast

@@ -1,9 +1,6 @@
-// Can this plan train this model on this many GPUs? Every reason against it at once, and the
-// nearest plan that works.
+// Can this plan train this model on this many GPUs? Every reason against it at once.
 #pragma once
 
-#include <functional>
-#include <optional>
 #include <span>
 #include <vector>
 
@@ -37,18 +34,5 @@ std::vector<Problem> check_plan(const Model& model, std::span<const LayerType> l
 /// Returns whether the first `num_gpus` GPUs compute in the training's precision. Otherwise,
 /// check_plan() rejects every plan.
 bool has_precision(const Topology& topology, std::int64_t num_gpus, const Training& training);
-
-/// Whether a plan that can run fits in memory, which takes a lowering to know.
-using FitsInMemory = std::function<bool(const Plan&)>;
-
-/// The plan with the same number of GPUs (or fewer, if none works) nearest to `plan`: fewest
-/// changed fields, then smallest relative change. tp, cp, pp, dp, virtual_stages with its schedule,
-/// micro_batch_size, sequence_parallel, zero_stage and, failing that, a rejected switch may change.
-/// Deterministic. Nothing when the error lies outside the plan, or no plan of up to 1,024 stages
-/// works. `fits` is not asked about plans that need no less memory than one that does not fit.
-std::optional<Plan> nearest_feasible_plan(const Model& model, const Plan& plan,
-                                          const Training& training, const Topology& topology,
-                                          std::int64_t num_gpus, const Traits& traits,
-                                          const FitsInMemory& fits = {});
 
 }  // namespace stepcast

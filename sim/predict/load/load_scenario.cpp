@@ -9,7 +9,7 @@
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/predict/recompute_to_fit.h"
-#include "sim/predict/stage_memory.h"
+#include "sim/predict/repair/nearby_plans.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/written_out.h"
@@ -35,54 +35,43 @@ void add_line(Problem& problem, JsonValue around) {
   problem.column = place.column;
 }
 
-/// Returns `scenario` with balanced pipeline stages if that alone makes its plan valid, and
-/// otherwise unchanged. The plans with equal stages can be far from the requested one: 126 layers
-/// on 512 GPUs allow at most two stages.
-Scenario with_stages_that_work(const Scenario& scenario) {
-  if (scenario.traits.stage_balance != StageBalance::kUniform) return scenario;
-  Scenario balanced = scenario;
-  balanced.plan.stage_balance = balanced.traits.stage_balance = StageBalance::kBalanced;
-  return plan_problems(balanced, balanced.plan).empty() ? balanced : scenario;
-}
-
 /// Returns a suggestion to append to the errors of an infeasible plan, usually the nearest feasible
 /// plan. Returns nullopt if there is nothing to suggest.
 std::optional<Problem> nearest_plan_advice(const Scenario& asked) {
-  const Scenario scenario = with_stages_that_work(asked);
   const auto advice = [](std::string message, std::string_view code = problem_code::kNearestPlan) {
     return Problem{.path = "plan", .message = std::move(message), .code = code};
   };
-  const auto nearest = [&](const FitsInMemory& fits) {
-    return nearest_feasible_plan(scenario.model, scenario.plan, scenario.training,
-                                 scenario.topology, scenario.num_gpus, scenario.traits, fits);
-  };
-  const auto text = [&](const Plan& plan) {
-    std::string written = to_text(plan);
-    if (scenario.traits.stage_balance != asked.traits.stage_balance)
-      written += ", stage_balance balanced";
-    if (plan.world_size() != scenario.num_gpus)
-      written += "; with num_gpus = " + std::to_string(plan.world_size());
+  const auto text = [&](const Scenario& near) {
+    std::string written = to_text(near.plan);
+    if (near.traits.stage_balance != asked.traits.stage_balance)
+      written += ", stage_balance " + std::string(name_of(near.traits.stage_balance));
+    if (near.num_gpus != asked.num_gpus)
+      written += "; with num_gpus = " + std::to_string(near.num_gpus);
     return shown_fields(written);
   };
+  const std::optional<Scenario> valid = with_nearest_valid_plan(asked);
+  if (!valid) {
+    if (check_compatibility(asked.model, layer_types(asked.model), Plan{}, asked.training,
+                            asked.traits)
+            .empty())
+      return std::nullopt;
+    return advice(": no other plan helps, since the conflict is outside the plan");
+  }
   // For very deep models, suggest a plan without checking that it fits in memory. That check builds
   // the programs of dozens of plans, which would take minutes if a typo made num_layers huge.
   constexpr std::int64_t kMaxLoweredLayers = 1000;
-  if (scenario.model.num_layers > kMaxLoweredLayers) {
-    const std::optional<Plan> plan = nearest({});
-    if (!plan) return std::nullopt;
-    return advice(": nearest plan that could run, if it fits in memory: " + text(*plan));
-  }
-  if (const auto plan = nearest([&](const Plan& p) { return fits_in_memory(scenario, p); }))
-    return advice(": nearest plan that works: " + text(*plan));
-  if (const auto plan = nearest({}))
-    return advice(": the nearest plan that could run does not fit in memory (" + text(*plan) +
-                      "); use more GPUs or more recompute",
+  if (asked.model.num_layers > kMaxLoweredLayers)
+    return advice(": nearest plan that could run, if it fits in memory: " + text(*valid));
+  const auto is_outside_plan = [](const std::string& path) { return !path.starts_with("plan."); };
+  const std::optional<Scenario> fitting =
+      NearbyPlans(*valid, {}).with_combined_savings(is_outside_plan, false);
+  if (!fitting)
+    return advice(": the nearest plan that could run does not fit in memory (" + text(*valid) +
+                      ")" + or_for_form("; `stepcast search` tries all plans, and more GPUs"),
                   problem_code::kOutOfMemory);
-  if (check_compatibility(scenario.model, layer_types(scenario.model), Plan{}, scenario.training,
-                          scenario.traits)
-          .empty())
-    return std::nullopt;
-  return advice(": no other plan helps, since the conflict is outside the plan");
+  Problem problem = advice(": nearest plan that works: " + text(*fitting));
+  problem.remedies = {{problem.message.substr(2), settings_between(asked, *fitting)}};
+  return problem;
 }
 
 void check_feasible(const Scenario& scenario, const JsonValue& root) {

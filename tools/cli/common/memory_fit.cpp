@@ -5,6 +5,7 @@
 #include "sim/apps/choose/advice/advice_report.h"
 #include "sim/apps/choose/search/economies.h"
 #include "sim/apps/choose/search/memory_remedies.h"
+#include "sim/apps/interop/importers/own_keys.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/quantity_text.h"
@@ -20,10 +21,42 @@ namespace stepcast::cli {
 
 namespace {
 
-MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activity) {
-  return find_memory_remedies(scenario, [&](const std::string& setting) {
-    if (activity) activity->now("trying " + setting);
-  });
+MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activity,
+                                      const ScenarioArguments* arguments,
+                                      Bytes failed_with = Bytes(0)) {
+  RemedyOptions options{.failed_with = failed_with};
+  if (arguments && !audience.has_form)
+    options.is_fixed = [arguments](const std::string& path) { return arguments->sets(path); };
+  if (activity)
+    options.progress = [activity](const std::string& setting) {
+      activity->now("trying " + setting);
+    };
+  return find_memory_remedies(scenario, options);
+}
+
+/// Returns the remarks on `remedy` and its wording for the user's own file, each after `separator`.
+std::string remedy_details(const Scenario& scenario, const MemoryRemedy& remedy,
+                           const char* separator) {
+  std::string text;
+  for (const std::string& detail :
+       {remedy_remarks(remedy), in_imported_keys(scenario, remedy.settings)})
+    if (!detail.empty()) text += separator + detail;
+  return text;
+}
+
+std::vector<ProblemRemedy> remedies_of_failed_run(const MeasuredRun& run, Activity& activity,
+                                                  const ScenarioArguments* arguments) {
+  const StageMemory& fullest = run.report.memory[run.report.fullest_stage];
+  const Bytes failed_with =
+      run.report.fit == Fit::kDoesNotFit ? Bytes(0) : fullest.reserved - fullest.releasable;
+  std::vector<ProblemRemedy> lines;
+  for (const MemoryRemedy& remedy :
+       remedies_with_progress(run.scenario, &activity, arguments, failed_with).found)
+    lines.push_back({to_text(remedy.reserved) + " and " + to_text(remedy.step_time) +
+                         " per step with" + set_options(remedy.settings) +
+                         remedy_details(run.scenario, remedy, "; "),
+                     remedy.settings});
+  return lines;
 }
 
 /// Predicts the job that `arguments` specify. If the job does not fit in memory, first applies the
@@ -36,7 +69,7 @@ std::optional<FittingRun> fitting_run(const ScenarioArguments& arguments, Activi
       !reasons.empty())
     throw Error(ErrorKind::kUnsupported, std::move(reasons));
   if (fits_in_memory(scenario, scenario.plan)) return FittingRun{"", predict(scenario).report};
-  const MemoryRemedies remedies = remedies_with_progress(scenario, activity);
+  const MemoryRemedies remedies = remedies_with_progress(scenario, activity, nullptr);
   if (remedies.found.empty()) return std::nullopt;
   const std::vector<std::string>& settings = remedies.found.front().settings;
   source.changes.insert(source.changes.end(), settings.begin(), settings.end());
@@ -56,8 +89,10 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
                           Activity* activity, const ScenarioArguments* arguments) {
   if (scenario.recorded) return script_remedies_text(scenario);
   std::string text = remedies.found.size() == 1 ? "It fits with this change:"
-                                                : "It fits with any one of these, fastest first:";
-  for (const ProblemRemedy& line : remedy_lines(remedies)) text += "\n" + line.text;
+                                                : "It fits with any one of these, best first:";
+  const std::vector<ProblemRemedy> lines = remedy_lines(remedies);
+  for (std::size_t i = 0; i < lines.size(); ++i)
+    text += "\n" + lines[i].text + remedy_details(scenario, remedies.found[i], "\n         ");
   if (remedies.found.empty())
     text = remedies.untimed.empty()
                ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
@@ -125,6 +160,24 @@ MessageFields memory_fields(Bytes needed, Bytes capacity) {
 
 }  // namespace
 
+std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
+                                          const ScenarioArguments* arguments) {
+  if (runs.empty()) return std::nullopt;
+  Assessment& first = runs.front();
+  const MeasuredRun& run = *first.run;
+  if (!run.is_of_job || run.is_probe || run.scenario.recorded || !run.report.facts->has_memory)
+    return std::nullopt;
+  Activity activity("looking for a better plan");
+  if (first.verdict.out_of_memory) first.better = remedies_of_failed_run(run, activity, arguments);
+  if (first.verdict.out_of_memory || !first.verdict.time) return std::nullopt;
+  std::optional<PlanGap> gap =
+      find_plan_gap(run.scenario, run.report, Seconds(first.verdict.time->measured));
+  if (!gap) return gap;
+  const std::string own_keys = in_imported_keys(run.scenario, gap->changes);
+  first.better = {{plan_gap_text(*gap) + (own_keys.empty() ? "" : "; " + own_keys), gap->changes}};
+  return gap;
+}
+
 FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory,
                        const ScenarioArguments* arguments) {
   activity.now("building the programs");
@@ -158,7 +211,7 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
             .code = problem_code::kOutOfHostMemory,
             .fields = memory_fields(stage.on_host, stage.host_capacity)}});
   const MemoryRemedies remedies =
-      scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity);
+      scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity, arguments);
   const StageMemory& fullest = report.memory[report.fullest_stage];
   throw Error(
       ErrorKind::kInfeasible,

@@ -1,7 +1,13 @@
-// Rejects scenarios that do not fit in memory, for the commands that predict step times.
+// Rejects scenarios that do not fit in memory, for the commands that predict step times, and says
+// what to run instead.
 #pragma once
 
+#include <optional>
+#include <span>
+
+#include "sim/apps/judge/verdict/assessment.h"
 #include "sim/predict/result/step_report.h"
+#include "sim/question/plan_gap.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 
@@ -13,6 +19,10 @@ namespace stepcast::cli {
 /// would fit.
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity = nullptr,
                  const ScenarioArguments* arguments = nullptr);
+
+/// Sets Assessment::better of the first of `runs`, and returns the faster plan that it names.
+std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
+                                          const ScenarioArguments* arguments = nullptr);
 
 struct FittingJob {
   Job job;

@@ -18,7 +18,7 @@
 #include "tools/cli/serve/page_arguments.h"
 #include "tools/cli/serve/page_menus.h"
 #include "tools/cli/serve/page_names.h"
-#include "tools/cli/serve/plan_repair.h"
+#include "tools/cli/serve/plan_edits.h"
 
 namespace stepcast::cli {
 
@@ -258,8 +258,7 @@ void PageSession::repair(Fields& request, JsonWriter& response) {
     edits.push_back(
         {path, value_set({path + "=" + json_or_text(*fields->member(path))}, path).value_or("")});
   const PageJob& first = job_with_scenario(number);
-  const RepairedPlan repaired =
-      repair_plan(first.child->path(first.action->saves_to), edits, library_);
+  const EditedPlan repaired = edit_plan(first.child->path(first.action->saves_to), edits, library_);
   response.key("followed");
   response.begin_object();
   for (const auto& [path, value] : repaired.followed) response.member(path, value);

@@ -7,7 +7,7 @@
 //   {"do": an action of kPageActions, ...}  -> {"job": 7, "command": "stepcast ..."}
 //   {"do": "poll" | "cancel", "job": 7}     -> {"progress": "..."} while the job runs, and then the
 //       response of `stepcast worker` with "messages" (standard error), "report" and "scenario"
-//   {"do": "repair", "job": 7, "fields"}    -> {"followed", "dp", "idle_fields"} (plan_repair.h)
+//   {"do": "repair", "job": 7, "fields"}    -> {"followed", "dp", "idle_fields"} (plan_edits.h)
 //       for these edits of the scenario that the job has written
 //   {"do": "reprice", "job": 7, "prices"}   -> {"output", "report"} of the job's comparison of
 //       clusters at these prices (search/last_comparison.h), or {} if its process has ended

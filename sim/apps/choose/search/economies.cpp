@@ -2,15 +2,13 @@
 
 #include <algorithm>
 #include <memory>
-#include <type_traits>
 #include <utility>
 
 #include "sim/apps/choose/search/setting_words.h"
 #include "sim/base/messages/audience.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
-#include "sim/plan/fields/adapter_fields.h"
-#include "sim/plan/fields/fields.h"
+#include "sim/plan/adapters.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
 
@@ -89,34 +87,9 @@ constexpr Economy kEconomies[] = {
     {"training.optimizer", use_8_bit_adam},
 };
 
-template <typename Owner>
-void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owner& before,
-                  const Owner& after, std::vector<std::string>& settings) {
-  for (const FieldRow<Owner>& row : table) {
-    if (row.spec.key == kAdaptersField.spec.key || same_value(row, before, after)) continue;
-    const FieldValue value = row.get(after);
-    // Write a plan field that has its default value as `null`. A default of 1 is written as a
-    // number, because "tp=1" is clearer than "tp=null".
-    const bool is_unset = has_default(row, after) && std::is_same_v<Owner, Plan> &&
-                          value != FieldValue(std::int64_t{1});
-    settings.push_back(prefix + std::string(row.spec.key) + "=" +
-                       (is_unset ? "null" : value_text(row.spec, value)));
-  }
-}
-
 }  // namespace
 
 std::span<const Economy> economies() { return kEconomies; }
-
-std::vector<std::string> settings_between(const Scenario& before, const Scenario& after) {
-  std::vector<std::string> settings;
-  add_settings("plan.", plan_fields(), before.plan, after.plan, settings);
-  add_settings("training.", training_fields(), before.training, after.training, settings);
-  add_settings<Training>("training.adapters.", kAdapterFields, before.training, after.training,
-                         settings);
-  add_settings("stack.traits.", trait_fields(), before.traits, after.traits, settings);
-  return settings;
-}
 
 Scenario with_economies(Scenario scenario, const std::vector<std::string>& settings) {
   if (settings.empty()) return scenario;
@@ -133,9 +106,14 @@ Scenario with_economies(Scenario scenario, const std::vector<std::string>& setti
 
 std::string set_options(const std::vector<std::string>& settings) {
   std::string text;
-  for (const std::string& setting : settings)
-    text += audience.is_buyer ? (text.empty() ? " " : " and ") + setting_words(setting)
-                              : " --set " + setting;
+  for (const std::string& setting : settings) {
+    // Layouts and partial recomputation have characters that a shell would interpret.
+    const bool is_plain = setting.find_first_of(" |*()[\"") == std::string::npos;
+    if (audience.is_buyer)
+      text += (text.empty() ? " " : " and ") + setting_words(setting);
+    else
+      text += " --set " + (is_plain ? setting : "'" + setting + "'");
+  }
   return text;
 }
 

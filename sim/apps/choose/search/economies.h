@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "sim/base/json_writer.h"
-#include "sim/scenario/scenario.h"
+#include "sim/predict/repair/plan_repair.h"
 
 namespace stepcast {
 
@@ -24,10 +24,6 @@ struct Economy {
 
 /// Returns all memory-saving settings. The settings that do not change the numerics come first.
 std::span<const Economy> economies();
-
-/// Returns the plan, training and stack-trait fields in which `after` differs from `before`. Each
-/// is formatted as a --set argument, such as "training.loss=chunked".
-std::vector<std::string> settings_between(const Scenario& before, const Scenario& after);
 
 /// Returns `scenario` with the memory-saving settings that `settings` list. `settings` must come
 /// from settings_between().

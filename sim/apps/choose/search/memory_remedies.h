@@ -5,35 +5,47 @@
 #include <string>
 #include <vector>
 
-#include "sim/scenario/scenario.h"
+#include "sim/predict/repair/nearby_plans.h"
 
 namespace stepcast {
 
 struct MemoryRemedy {
   std::vector<std::string> settings;  ///< arguments for --set, such as "plan.recompute=full"
   Seconds step_time;
-  Bytes reserved;  ///< reserved GPU memory of the rank with the highest peak
+  Bytes reserved, on_host;                   ///< of the rank with the highest peak
+  double risk = 0;                           ///< the chance of running out of memory
+  std::vector<std::string> overridden = {};  ///< the fixed fields that it changes
+  bool has_script = true;  ///< false if the framework runs the plan, but stepcast cannot export it
 };
 
 struct MemoryRemedies {
   /// The step time with which the memory-saving remedies are compared: that of the original
-  /// scenario with unlimited memory. If that scenario cannot be simulated, the fastest remedy's
+  /// scenario with unlimited memory. If that scenario cannot be simulated, the best remedy's
   /// step time is used.
   Seconds step_time;
-  std::vector<MemoryRemedy> found;  ///< the remedies that fit in memory, fastest first
+  std::vector<MemoryRemedy> found;  ///< the fastest first, with the allowance for its risk
   /// The --set options of the first remedy that fits in memory but cannot be simulated, followed by
   /// the error message. Empty if there is no such remedy.
   std::string untimed = {};
 };
 
-/// Returns the memory-saving changes that each make the plan fit. Tries the framework's memory
-/// options (Software::memory_options) and, for fine-tuning frameworks, settings such as 8-bit Adam
-/// (economies()). If no single change is enough, returns one minimal combination of changes, or an
-/// empty list if no combination fits. `progress` is called with each setting before it is tried.
-MemoryRemedies find_memory_remedies(const Scenario& scenario,
-                                    const std::function<void(const std::string&)>& progress = {});
+struct RemedyOptions {
+  FixedFields is_fixed = {};
+  /// For a run that ran out of memory although it was predicted to fit: the memory that it was
+  /// predicted to need. A remedy must need clearly less.
+  Bytes failed_with{0};
+  std::function<void(const std::string& setting)> progress = {};
+};
+
+/// Returns each saving that makes the plan fit. It adds combinations of savings, so that one remedy
+/// is safe and keeps the fixed fields if that is possible. If no saving is enough by itself, a plan
+/// search adds its result, so the list is empty only if that finds nothing either.
+MemoryRemedies find_memory_remedies(const Scenario& scenario, const RemedyOptions& options = {});
 
 /// Returns one indented line for each remedy, with its --set options, step time and memory.
 std::vector<ProblemRemedy> remedy_lines(const MemoryRemedies& remedies);
+
+/// Returns what else to know about `remedy`, such as its risk, or "".
+std::string remedy_remarks(const MemoryRemedy& remedy);
 
 }  // namespace stepcast

@@ -21,6 +21,8 @@ struct Assessment {
   /// pace: the steps after a lasting slowdown, or the mean step of a run with many stalls.
   std::optional<Verdict> sustained = {};
   std::string failure = {};  ///< why the run fails the Acceptance, or empty
+  /// The remedies if the run ran out of memory, and otherwise a much faster plan, if there is one.
+  std::vector<ProblemRemedy> better = {};
 
   const Verdict& decisive_verdict() const { return sustained ? *sustained : verdict; }
 };

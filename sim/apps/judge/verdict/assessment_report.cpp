@@ -6,6 +6,7 @@
 #include "sim/apps/judge/verdict/causes/ranking_report.h"
 #include "sim/apps/judge/verdict/history/history_report.h"
 #include "sim/base/messages/audience.h"
+#include "sim/base/messages/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
@@ -203,6 +204,11 @@ Document verdict_document(std::span<const Assessment> all, Detail detail,
   add_history_lines(document, run, first.history);
   add_reading_lines(document, run);
   add_judged_job(document, first);
+  for (const ProblemRemedy& better : first.better)
+    if (&better == &first.better.front())
+      document.line(first.verdict.out_of_memory ? "remedies" : "faster plan", better.text);
+    else
+      document.optional(Need::kMedium).line("", better.text);
   for (const auto& [label, text] : listed_verdicts(all.subspan(1), "other runs", detail))
     document.optional(Need::kHigh).line(label, text);
   for (const auto& [label, text] : more) document.optional(Need::kMedium).line(label, text);
@@ -227,11 +233,12 @@ Document judged_step_document(const Scenario& scenario, const Report& report,
                  expected_step_text(report) + ", after learning from your runs");
   Document document = verdict_document(all, detail, more);
   document.input_warnings(scenario.coded_input_warnings);
-  if (!first.causes && !first.history.projection) add_run_line(document, scenario, report);
+  const bool shows_step = !first.causes && !first.verdict.out_of_memory;
+  if (shows_step && !first.history.projection) add_run_line(document, scenario, report);
   if (document.shows(Detail::kPage)) {
     document.heading("Where the predicted time goes");
     document.figure("answer");
-  } else if (!first.causes) {
+  } else if (shows_step) {
     document.gap();
     std::vector<Share> shares = report.compute;
     shares.insert(shares.end(), report.idle.begin(), report.idle.end());
@@ -271,6 +278,7 @@ void write_assessments(JsonWriter& json, std::span<const Assessment> all) {
       write_verdict_figures(json, {.time = one.sustained->time});
       json.end_object();
     }
+    write_remedies(json, one.better);
     write_reading(json, *one.run);
     write_history(json, one.history);
     if (one.causes) write_causes(json, *one.causes);

@@ -55,7 +55,13 @@ class RlSizeSearch {
     const std::vector<RlChoice> choices = search_rl(scenario, options_);
     if (choices.empty()) return;
     const RlChoice& best = choices.front();
-    answer.refused.clear();
+    // A batch that does not divide into its minibatches fails on any GPUs, which the report says.
+    const bool has_valid_batch = scenario.rl.prompts % scenario.rl.minibatches == 0;
+    answer.refused = has_valid_batch ? why_not_verl_batch(best.scenario) : "";
+    if (!answer.refused.empty()) {
+      answer.refused_for_buyer = "verl cannot divide the batch among these GPUs";
+      return;
+    }
     answer.settings = changes_to(best.scenario);
     answer.best =
         found_plan(best.scenario.trainer.plan, finish_prediction(best.scenario, best.work).report);

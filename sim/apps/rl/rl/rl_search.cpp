@@ -107,7 +107,12 @@ class RlSearch {
   }
 
   void add_choices(std::size_t count, std::vector<RlChoice>& choices) {
-    for (const Plan& plan : trainer_plans(tried_)) {
+    std::vector<Plan> plans = trainer_plans(tried_);
+    // Plans that cannot divide the batch must not use up `count`.
+    std::ranges::stable_partition(plans, [&](const Plan& plan) {
+      return tried_.rl.sequences() % (plan.dp * tried_.rl.minibatches) == 0;
+    });
+    for (const Plan& plan : plans) {
       if (!same_plan(pattern_.applied_to(plan), plan)) continue;
       std::optional<RlChoice> best;
       tried_.trainer.plan = plan;
@@ -139,6 +144,9 @@ class RlSearch {
     for (rl.token_budget = least;; rl.token_budget *= 2) {
       const Scenario update = update_scenario(tried_, lengths_);
       if (!plan_problems(update, update.plan).empty()) break;
+      // verl has its own FSDP backend, but Megatron-Core's rules apply as they are.
+      if (update.software.framework == Framework::kMegatron && !objections_to_plan(update).empty())
+        break;
       const TrainerMemory memory = trainer_memory(tried_, lengths_);
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;

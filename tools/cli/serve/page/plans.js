@@ -1,5 +1,5 @@
 // The plan editor. Edits are stored as a query string of field paths and values, such as "plan.tp=2&num_gpus=16", with
-// the latest edit last. The server "repairs" an edited plan by adjusting other fields to keep it valid (plan_repair.h).
+// the latest edit last. The server "repairs" an edited plan by adjusting other fields to keep it valid (plan_edits.h).
 
 const editor = byId("changes");
 const keyOf = (path) => path.split(".").at(-1);

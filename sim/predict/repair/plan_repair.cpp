@@ -1,4 +1,4 @@
-// Repairs a plan that the user's edits have made invalid, by local search. A move changes one
+// Repairs a plan by local search. A move changes one
 // field, and its cost reflects how much the change would surprise the user. descend() repeatedly
 // applies the cheapest move that reduces the rule violations.
 //
@@ -6,24 +6,29 @@
 // offloaded weights, but conflicts with the overlap settings. So descend() is run after every
 // possible first move, and the best result is kept. This repeats until the violations stop
 // decreasing.
-#include "tools/cli/serve/plan_repair.h"
+#include "sim/predict/repair/plan_repair.h"
 
 #include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <numeric>
+#include <type_traits>
 #include <utility>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 #include "sim/frameworks/framework_rules.h"
+#include "sim/plan/fields/adapter_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/rules/schedule_rules.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
-#include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/rank_placement.h"
+#include "sim/scenario/scenario_reader.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 namespace {
 
 constexpr std::string_view kPlanPrefix = "plan.";
@@ -32,11 +37,14 @@ constexpr std::string_view kPlanPrefix = "plan.";
 // factor of ten apart, so that several small changes are preferred to one larger change.
 constexpr std::int64_t kSwitchCost = 100;  ///< toggling a boolean, or removing an optional field
 constexpr std::int64_t kSettingCost = 1'000;
-constexpr std::int64_t kDegreeCost = 10'000;  ///< changing the tp, pp or cp degree
+constexpr std::int64_t kDegreeCost = 10'000;  ///< changing tp, pp or cp, or how the model trains
 constexpr std::int64_t kGpuCountCost = 100'000;
 /// The extra cost of overriding one of the user's edits. It is multiplied by the edit's position (1
 /// for the oldest), so older edits are overridden first.
 constexpr std::int64_t kUndoCost = 1'000'000;
+
+/// A plan that no repair helps would otherwise cost the square of the moves in each round.
+constexpr std::size_t kMaxJudgedPlans = 3'000;
 
 struct PlanMove {
   std::string path, value;
@@ -52,10 +60,11 @@ struct PlanViolations {
   bool has_uneven_batch = false;
   std::size_t problems = 0;  ///< the number of errors that check_plan() reports
   /// The number of fields that the plan parser rejects, such as a bucket_size in a plan without
-  /// gradient buckets. This has the lowest priority in comparisons, since removing such a field
-  /// fixes the error.
+  /// gradient buckets. Removing such a field fixes the error.
   std::size_t rejected_fields = 0;
+  std::size_t objections = 0;  ///< of the framework, which is asked only about valid plans
   auto operator<=>(const PlanViolations&) const = default;
+  bool is_valid() const { return *this == PlanViolations{.objections = objections}; }
 };
 
 struct RepairAttempt {
@@ -68,11 +77,19 @@ std::string path_of_field(std::string_view key) { return std::string(kPlanPrefix
 
 std::int64_t gpus_of_replica(const Plan& plan) { return plan.tp * plan.cp * plan.pp; }
 
-/// Returns the divisors of `number` that are less than it, the largest first.
-std::vector<std::string> lower_divisors(std::int64_t number) {
+/// Returns the divisors of `whole` that are nearest to `size` by their ratio, and then 1. The
+/// smaller one of two equally near divisors comes first. None is `size`, or above `most`.
+std::vector<std::string> nearest_divisors(std::int64_t whole, std::int64_t size,
+                                          std::int64_t most) {
+  constexpr std::size_t kTried = 5;
+  std::vector<std::int64_t> sizes = divisors(std::max<std::int64_t>(whole, 1));
+  std::erase_if(sizes, [&](std::int64_t other) { return other == size || other > most; });
+  std::ranges::stable_sort(sizes, {}, [&](std::int64_t other) {
+    return static_cast<double>(std::max(other, size)) / static_cast<double>(std::min(other, size));
+  });
   std::vector<std::string> values;
-  for (const std::int64_t divisor : divisors(number))
-    if (divisor < number) values.insert(values.begin(), std::to_string(divisor));
+  for (const std::int64_t other : sizes)
+    if (values.size() < kTried || other == 1) values.push_back(std::to_string(other));
   return values;
 }
 
@@ -103,76 +120,55 @@ std::vector<std::string> lesser_offloads(Offload offload) {
   return names;
 }
 
-/// Returns the largest GPU count, at most scenario.num_gpus, for which the data-parallel size
-/// divides the global batch size. Never returns fewer GPUs than one model replica needs.
+/// Returns the largest GPU count, at most that of the scenario and its cluster, for which the
+/// data-parallel size divides the global batch size. Never returns fewer GPUs than one model
+/// replica needs.
 std::int64_t fitting_gpu_count(const Scenario& scenario) {
   const std::int64_t replica = gpus_of_replica(scenario.plan);
   std::int64_t gpus = replica;
   for (const std::int64_t replicas : divisors(scenario.training.global_batch_size))
-    if (replicas <= scenario.num_gpus / replica) gpus = replicas * replica;
+    if (replicas <= std::min(scenario.num_gpus, scenario.topology.num_gpus()) / replica)
+      gpus = replicas * replica;
   return gpus;
 }
 
-std::vector<std::string> idle_fields_of(const Scenario& scenario) {
-  const Plan& plan = scenario.plan;
-  const bool can_split =
-      scenario.num_gpus > 1 && !is_data_parallel_only(scenario.software.framework);
-  const bool has_replicas = plan.dp * plan.cp > 1;
-  const std::pair<std::string_view, bool> is_useful[] = {
-      {"tp", plan.tp > 1 || can_split},
-      {"pp", plan.pp > 1 || can_split},
-      {"cp", plan.cp > 1 || can_split},
-      {"ep", plan.experts.ranks > 1 || (can_split && scenario.model.experts.are_used())},
-      {"schedule", plan.pp > 1},
-      {"virtual_stages", plan.pp > 1},
-      {"zero_stage", has_replicas},
-      {"overlap_grad_reduce", has_replicas && plan.zero_stage < 2},
-      {"overlap_param_gather", has_replicas}};
-  std::vector<std::string> paths;
-  for (const FieldRow<Plan>& row : plan_fields())
-    if ((row.is_idle && row.is_idle(plan)) ||
-        std::ranges::count(is_useful, std::pair(row.spec.key, false)) > 0)
-      paths.push_back(path_of_field(row.spec.key));
-  return paths;
+JsonValue written_plan(const Plan& plan) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  write_plan(json, plan);
+  return parse_json(json.text(), "plan").root();
 }
 
 class PlanRepair {
  public:
-  /// `first` is the scenario before the user's edits, and `stated` is the "plan" object in its
-  /// file. `scenario` has only the edits to non-plan fields applied, such as num_gpus.
-  PlanRepair(const Scenario& first, Scenario scenario, const JsonValue& stated,
-             const std::vector<PlanEdit>& edits)
-      : scenario_(std::move(scenario)),
-        first_(first.plan),
-        first_objections_(reasons_not_to_run(first.software.framework, first, first.plan)),
-        stack_balance_(scenario_.traits.stage_balance),
-        edits_(edits) {
+  PlanRepair(Scenario& scenario, const RepairRequest& request)
+      : scenario_(scenario),
+        request_(request),
+        edits_(request.edits),
+        first_schedule_(scenario.plan.schedule),
+        first_balance_(scenario.traits.stage_balance) {
+    const JsonValue stated = request.stated ? *request.stated : written_plan(scenario.plan);
     for (const std::string& key : stated.keys())
       edited_.emplace(path_of_field(key), *stated.member(key));
     edited_.emplace("num_gpus", parse_json_or_text(std::to_string(scenario_.num_gpus)));
-    for (const PlanEdit& edit : edits)
+    for (const PlanEdit& edit : edits_)
       edited_.insert_or_assign(edit.path, parse_json_or_text(edit.value));
     edited_.erase("plan.dp");
   }
 
-  RepairedPlan run() {
-    PlanSettings followed = edits_.empty() ? PlanSettings() : best_repair();
-    apply(followed);
-    return {std::move(followed), idle_fields_of(scenario_), scenario_.plan.dp};
-  }
-
- private:
-  PlanSettings best_repair() {
+  RepairedPlan run() && {
     // First look only for repairs that keep all of the user's edits. The search is greedy, so it
     // would otherwise undo an edit that a repair with more changes could keep.
     RepairAttempt attempt = repair_below(kUndoCost);
-    if (attempt.violations != PlanViolations() && edits_.size() > 1)
+    if (!attempt.violations.is_valid() && edits_.size() > 1 && !request_.is_minor)
       attempt = repair_below(std::numeric_limits<std::int64_t>::max());
-    if (attempt.violations == PlanViolations()) suit_framework(attempt.followed);
-    return attempt.followed;
+    apply(attempt.followed);
+    return {std::move(attempt.followed), attempt.violations.is_valid(),
+            attempt.violations == PlanViolations()};
   }
 
+ private:
   RepairAttempt repair_below(std::int64_t cost_limit) {
+    judged_.clear();
     RepairAttempt attempt{.violations = apply({})};
     while (attempt.violations != PlanViolations()) {
       RepairAttempt next = best_descent(attempt, cost_limit);
@@ -190,7 +186,9 @@ class PlanRepair {
       // Once a repair is complete, only a cheaper one can be better.
       if (best.violations == PlanViolations()) cost_limit = best.cost;
       if (start.cost + move.cost >= cost_limit) break;
-      RepairAttempt attempt = descend(moved(start, move), cost_limit);
+      RepairAttempt attempt = moved(start, move);
+      if (attempt.violations < start.violations || judged_.size() < kMaxJudgedPlans)
+        attempt = descend(std::move(attempt), cost_limit);
       if (std::pair(attempt.violations, attempt.cost) < std::pair(best.violations, best.cost))
         best = std::move(attempt);
     }
@@ -216,30 +214,6 @@ class PlanRepair {
     return attempt;
   }
 
-  /// If the plan is valid but the scenario's framework cannot run it, tries to fix that by
-  /// extending the repair `followed`. Only toggles booleans and removes optional fields: the plan
-  /// can be predicted anyway, so a larger change is not justified.
-  void suit_framework(PlanSettings& followed) {
-    // Ignore the framework's errors that the plan already had before the user's edits.
-    const auto is_new = [&](const Problem& problem) {
-      return std::ranges::count(first_objections_, problem.path, &Problem::path) == 0;
-    };
-    const auto count_objections = [&] {
-      return std::ranges::count_if(
-          reasons_not_to_run(scenario_.software.framework, scenario_, scenario_.plan), is_new);
-    };
-    apply(followed);
-    auto objections = count_objections();
-    for (const PlanMove& move : moves_after(followed)) {
-      if (objections == 0 || move.cost >= kSettingCost) return;
-      PlanSettings tried = followed;
-      tried[move.path] = move.value;
-      if (apply(tried) != PlanViolations() || count_objections() >= objections) continue;
-      objections = count_objections();
-      followed = std::move(tried);
-    }
-  }
-
   /// Applies the user's edits and then the candidate repair `followed` to the plan of `scenario_`,
   /// and returns the remaining violations. Reloads only the plan, because loading the whole
   /// scenario for each candidate would be too slow.
@@ -248,10 +222,19 @@ class PlanRepair {
     for (const auto& [path, text] : followed)
       values.insert_or_assign(path, parse_json_or_text(text));
     if (values.contains("plan.schedule") &&
-        values.at("plan.schedule").as_string() != first_.schedule)
+        values.at("plan.schedule").as_string() != first_schedule_)
       values.erase("plan.schedule_rows");
+    const auto size_at = [&](const char* path) {
+      const std::int64_t size =
+          values.contains(path) ? values.at(path).as_integer().value_or(1) : 1;
+      return std::max<std::int64_t>(size, 1);
+    };
+    scenario_.num_gpus = size_at("num_gpus");
     JsonWriter json(JsonWriter::Layout::kOneLine);
     json.begin_object();
+    json.member("dp", std::max<std::int64_t>(scenario_.num_gpus / size_at("plan.tp") /
+                                                 size_at("plan.cp") / size_at("plan.pp"),
+                                             1));
     for (const auto& [path, value] : values) {
       if (!path.starts_with(kPlanPrefix) || value.is_null()) continue;
       json.key(path.substr(kPlanPrefix.size()));
@@ -261,16 +244,20 @@ class PlanRepair {
     Problems problems;
     Plan& plan = scenario_.plan;
     plan = read_plan(parse_json(json.text(), "plan").root(), problems);
-    scenario_.traits.stage_balance = plan.stage_balance.value_or(stack_balance_);
-    scenario_.num_gpus = std::max<std::int64_t>(values.at("num_gpus").as_integer().value_or(1), 1);
-    take_node_of_experts(scenario_);
+    scenario_.traits.stage_balance = plan.stage_balance.value_or(first_balance_);
     const std::int64_t replica = gpus_of_replica(plan);
-    plan.dp = std::max<std::int64_t>(scenario_.num_gpus / replica, 1);
     if (scenario_.num_gpus % replica != 0)
       return {.excess_factor = replica / std::gcd(replica, scenario_.num_gpus)};
-    return {.has_uneven_batch = !batch_divides(plan, scenario_.training),
-            .problems = plan_problems(scenario_, plan).size(),
-            .rejected_fields = problems.all().size()};
+    place_ranks(scenario_);
+    take_node_of_experts(scenario_);
+    PlanViolations found{.has_uneven_batch = !batch_divides(plan, scenario_.training),
+                         .problems = plan_problems(scenario_, plan).size(),
+                         .rejected_fields = problems.all().size()};
+    if (!found.is_valid()) return found;
+    for (const Problem& objection : objections_to_plan(scenario_))
+      if (std::ranges::count(request_.tolerated, objection.path, &Problem::path) == 0)
+        ++found.objections;
+    return found;
   }
 
   /// Returns the single-field changes that can extend the partial repair `followed`, cheapest
@@ -280,7 +267,9 @@ class PlanRepair {
     apply(followed);
     std::vector<PlanMove> allowed;
     for (PlanMove& move : possible_moves()) {
-      if (followed.contains(move.path) || move.path == edits_.back().path) continue;
+      if (followed.contains(move.path) || (!edits_.empty() && move.path == edits_.back().path) ||
+          (request_.is_minor && move.cost >= kSettingCost))
+        continue;
       const auto edit = std::ranges::find(edits_, move.path, &PlanEdit::path);
       if (edit != edits_.end()) move.cost += kUndoCost * (edit - edits_.begin() + 1);
       allowed.push_back(std::move(move));
@@ -294,6 +283,8 @@ class PlanRepair {
   std::vector<PlanMove> possible_moves() const {
     constexpr std::int64_t kMaxTriedChunks = 16;
     const Plan& plan = scenario_.plan;
+    const Model& model = scenario_.model;
+    const std::int64_t gpus = scenario_.num_gpus;
     std::vector<PlanMove> moves;
     const auto add = [&](const std::string& path, std::int64_t cost,
                          const std::vector<std::string>& values) {
@@ -305,71 +296,105 @@ class PlanRepair {
       if (is_listed(row.spec.key, "sequence_parallel overlap_grad_reduce overlap_param_gather"))
         add(path, kSwitchCost, {row.get(plan) == FieldValue(true) ? "false" : "true"});
       else if (edited_.contains(path) && !is_listed(row.spec.key, kNeverRemoved))
-        add(path, kSwitchCost, {"null"});
+        add(path, is_listed(row.spec.key, kOfTheTraining) ? kDegreeCost : kSwitchCost, {"null"});
     }
-    add("plan.stage_balance", kSwitchCost, {std::string(name_of(StageBalance::kBalanced))});
-    add("plan.micro_batch_size", kSettingCost, lower_divisors(plan.micro_batch_size));
-    add("plan.ep", kSettingCost, lower_divisors(plan.experts.ranks));
+    if (plan.pp > 1) add("plan.stage_balance", kSwitchCost, {"balanced", "uniform"});
+    if (plan.cp > 1) add("plan.cp_exchange", kSwitchCost, {"ring", "ulysses"});
+    if (plan.tp > 1 && model.experts.are_used()) add("plan.etp", kSwitchCost, {"1"});
+    add("plan.micro_batch_size", kSettingCost,
+        nearest_divisors(scenario_.training.global_batch_size, plan.micro_batch_size,
+                         plan.micro_batch_size));
+    add("plan.ep", kSettingCost,
+        nearest_divisors(model.experts.are_used() ? std::gcd(gpus, model.experts.count) : 1,
+                         plan.experts.ranks, gpus));
     add("plan.schedule", kSettingCost, plain_schedules());
     add("plan.virtual_stages", kSettingCost,
         nearest_integers(plan.virtual_stages, 1,
                          std::clamp<std::int64_t>(plan.virtual_stages, 2, kMaxTriedChunks)));
     add("plan.offload", kSettingCost, lesser_offloads(plan.replicas.offload));
     add("plan.zero_stage", kSettingCost, nearest_integers(plan.zero_stage, 0, 3));
-    add("plan.cp", kDegreeCost, lower_divisors(plan.cp));
-    add("plan.pp", kDegreeCost, lower_divisors(plan.pp));
-    // If pp is odd, also try pp + 1: the schedule that the user chose may need at least two stages,
-    // or an even number of them.
-    const bool edits_schedule = std::ranges::any_of(edits_, [](const PlanEdit& edit) {
-      return is_listed(edit.path, "plan.schedule plan.virtual_stages");
-    });
-    if (plan.pp % 2 != 0 && edits_schedule)
-      add("plan.pp", kDegreeCost, {std::to_string(plan.pp + 1)});
-    add("plan.tp", kDegreeCost, lower_divisors(plan.tp));
-    if (scenario_.num_gpus % gpus_of_replica(plan) != 0)
-      add("num_gpus", kGpuCountCost, {std::to_string(fitting_gpu_count(scenario_))});
+    if (plan.recompute != Recompute::kNone) add("plan.recompute", kSettingCost, {"full", "none"});
+    add("plan.cp", kDegreeCost, nearest_divisors(gpus, plan.cp, plan.cp));
+    // Degrees that the plan does not use are raised last.
+    const auto cost_of = [](std::int64_t degree) { return (degree > 1 ? 1 : 2) * kDegreeCost; };
+    add("plan.pp", cost_of(plan.pp), nearest_divisors(gpus, plan.pp, model.num_layers));
+    add("plan.tp", cost_of(plan.tp),
+        nearest_divisors(std::gcd(gpus, model.num_heads), plan.tp,
+                         std::max(plan.tp, scenario_.topology.node.gpus)));
+    if (const std::int64_t fitting = fitting_gpu_count(scenario_);
+        fitting < gpus || (fitting > gpus && !edits_.empty()))
+      add("num_gpus", kGpuCountCost, {std::to_string(fitting)});
     return moves;
   }
 
   /// The plan fields that a repair never removes, since a reset to the default would be a large
-  /// change. A repair may still set them to other values, except for `recompute`.
+  /// change. A repair may still set them to other values.
   static constexpr std::string_view kNeverRemoved =
       "tp pp cp ep micro_batch_size schedule schedule_rows virtual_stages offload zero_stage "
-      "recompute";
+      "recompute stage_balance";
+  /// The optional fields that change the result of the training.
+  static constexpr std::string_view kOfTheTraining =
+      "sites servers gradient_compression capacity_factor";
 
-  Scenario scenario_;  ///< holds the plan and the GPU count of the last candidate tried
-  const Plan first_;   ///< the plan before the edits
-  /// Why the training framework cannot run the plan as it was before the edits.
-  const std::vector<Problem> first_objections_;
-  const StageBalance stack_balance_;
+  Scenario& scenario_;  ///< holds the plan and the GPU count of the last candidate tried
+  const RepairRequest& request_;
   const std::vector<PlanEdit>& edits_;
+  const std::string first_schedule_;
+  const StageBalance first_balance_;
   /// The scenario's plan fields and num_gpus after the user's edits, keyed by a path such as
   /// "plan.tp".
   std::map<std::string, JsonValue> edited_;
   std::map<PlanSettings, PlanViolations> judged_;
 };
 
-}  // namespace
-
-RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& edits,
-                         const Library& library) {
-  const std::optional<JsonValue> stated = read_json_file(file).root().member("plan");
-  if (!stated) return {};  // A scenario captured from a PyTorch script has no plan.
-  // Load the scenario without plan.stage_balance, which would overwrite the software stack's
-  // default. The repair needs that default for candidate plans that omit the field.
-  std::vector<std::string> changes = {"plan.stage_balance=null"};
-  for (const PlanEdit& edit : edits)
-    if (edit.path == "num_gpus" || edit.path.starts_with("training."))
-      changes.push_back(edit.path + "=" + edit.value);
-  try {
-    return PlanRepair(load_scenario(file, library),
-                      load_changed_open_scenario(file, library, changes).scenario, *stated, edits)
-        .run();
-  } catch (const Error&) {
-    if (edits.empty()) throw;
-    // An edit has an invalid value. Return no repairs, and let the prediction report the error.
-    return repair_plan(file, {}, library);
+template <typename Owner>
+void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owner& before,
+                  const Owner& after, std::vector<std::string>& settings) {
+  constexpr bool kIsPlan = std::is_same_v<Owner, Plan>;
+  for (const FieldRow<Owner>& row : table) {
+    // The plan's own stage_balance sets the trait of that name.
+    if (row.spec.key == kAdaptersField.spec.key || (!kIsPlan && row.spec.key == "stage_balance"))
+      continue;
+    const std::string path = prefix + std::string(row.spec.key);
+    if (kIsPlan && !row.applies(after)) {
+      if (row.applies(before) && (row.spec.pinnable || !has_default(row, before)))
+        settings.push_back(path + "=null");
+    } else if (!same_value(row, before, after)) {
+      // Write a plan field that has its default value as `null`, except for those that users state
+      // anyway: "tp=1" is clearer than "tp=null".
+      const bool is_unset =
+          kIsPlan && has_default(row, after) &&
+          !is_listed(row.spec.key,
+                     "tp pp dp cp ep virtual_stages micro_batch_size zero_stage recompute");
+      settings.push_back(path + "=" + (is_unset ? "null" : value_text(row.spec, row.get(after))));
+    }
   }
 }
 
-}  // namespace stepcast::cli
+}  // namespace
+
+RepairedPlan repair_plan(Scenario& scenario, const RepairRequest& request) {
+  return PlanRepair(scenario, request).run();
+}
+
+std::vector<Problem> objections_to_plan(const Scenario& scenario) {
+  Plan plan = scenario.plan;
+  // Whoever studies these methods has changed the framework, so its rules do not apply.
+  if (plan.sites > 1 || plan.servers.are_used() || plan.gradient_compression.is_used()) return {};
+  if (plan.recompute == Recompute::kToFit) plan.recompute = Recompute::kFull;
+  return reasons_not_to_run(scenario.software.framework, scenario, plan);
+}
+
+std::vector<std::string> settings_between(const Scenario& before, const Scenario& after) {
+  std::vector<std::string> settings;
+  if (after.num_gpus != before.num_gpus)
+    settings.push_back("num_gpus=" + std::to_string(after.num_gpus));
+  add_settings("plan.", plan_fields(), before.plan, after.plan, settings);
+  add_settings("training.", training_fields(), before.training, after.training, settings);
+  add_settings<Training>("training.adapters.", kAdapterFields, before.training, after.training,
+                         settings);
+  add_settings("stack.traits.", trait_fields(), before.traits, after.traits, settings);
+  return settings;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,162 @@
+"""Follows stepcast's advice as a user would, and checks that it is valid, fits, exports and is safe.
+
+STEPCAST_JOBS=200 sets the number of seeded jobs, and STEPCAST_DEFAULTS=30 that of default plans.
+"""
+import json
+import os
+import random
+import subprocess
+import unittest
+from typing import Any
+
+from sweeps import sampled
+
+Json = dict[str, Any]
+BINARY = os.environ["STEPCAST_BINARY"]
+MODELS = {"llama3.2-3b": 4, "llama3-8b": 8, "qwen2.5-14b": 8, "qwen3-32b": 16, "mixtral-8x7b": 32, "qwen3-30b-a3b": 16}
+STACKS = ["megatron-core", "torchtitan", "transformers", {"like": "transformers", "sharding": "deepspeed"}]
+MOE = {"model": "qwen3-30b-a3b", "topology": "dgx-b200", "num_gpus": 8, "stack": "megatron-core",
+       "plan": {"ep": 8, "zero_stage": 1}, "training": {"global_batch_size": 64, "seq_len": 4096}}
+
+
+def run(command: str, *more: Any) -> subprocess.CompletedProcess[str]:
+    words = [json.dumps(word) if isinstance(word, dict) else str(word) for word in more]
+    return subprocess.run([BINARY, *command.split(), *words], capture_output=True, text=True)
+
+
+def answer(command: str, *more: Any) -> Json:
+    done = run(command, *more, "--json")
+    assert done.stdout, done.stderr
+    result: Json = json.loads(done.stdout)
+    return result
+
+
+def screen(command: str, *more: Any) -> str:
+    done = run(command, *more)
+    return " ".join((done.stdout + done.stderr).split())
+
+
+def options(remedy: Json) -> list[str]:
+    return [word for setting in remedy["settings"] for word in ("--set", setting)]
+
+
+def seeded_job(seed: int) -> Json:
+    """Returns a job with little care for its plan. Every second one also has a wrong field."""
+    draw = random.Random(seed)
+    stack = draw.choice(STACKS)
+    model = draw.choice([name for name in MODELS if stack != "torchtitan" or name.startswith(("llama", "qwen3"))])
+    gpus = MODELS[model] * draw.choice([1, 2, 4]) // 2
+    plan: Json = {"micro_batch_size": draw.choice([2, 4]), "zero_stage": draw.choice([0, 1, 3])}
+    if stack in STACKS[:2]:
+        plan |= {"tp": draw.choice([1, 1, 2]), "pp": draw.choice([1, 1, 2])}
+    if seed % 2:
+        plan |= draw.choice([{"tp": 3}, {"pp": 5}, {"cp": 3}, {"ep": 7}, {"micro_batch_size": 3}, {"virtual_stages": 3},
+                             {"schedule": "zb_v"}, {"zero_stage": 3, "overlap_grad_reduce": True}, {"dp": 5}])
+    return {"model": model, "topology": draw.choice(["dgx-h100", "dgx-a100"]), "num_gpus": gpus, "stack": stack,
+            "plan": plan, "training": {"global_batch_size": 4 * gpus, "seq_len": draw.choice([8192, 16384, 32768])}}
+
+
+class Suggestions(unittest.TestCase):
+    def test_every_suggestion_is_valid_fits_and_exports(self) -> None:
+        followed = 0
+        for seed in sampled(range(int(os.environ.get("STEPCAST_JOBS", 12)))):
+            job = seeded_job(seed)
+            with self.subTest(json.dumps(job)):
+                followed += self.follow_suggestions(job)
+        self.assertGreater(followed, 0)
+
+    def follow_suggestions(self, job: Json) -> int:
+        problems = answer("check", job)["files"][0]["problems"]
+        remedies = [remedy for problem in problems for remedy in problem["remedies"]]
+        for remedy in remedies:
+            for command in ("check", "export launch -o -"):
+                done = run(command, job, *options(remedy))
+                self.assertEqual(done.returncode, 0, f"{remedy['settings']}: {done.stderr}")
+        if any("use more GPUs" in problem["message"] for problem in problems):
+            self.assertEqual(run("search", job).returncode, 4)
+        return len(remedies)
+
+    def test_more_expert_parallelism_is_a_remedy(self) -> None:
+        self.assertIn("--set plan.ep=", screen("predict", MOE, "--set", "plan.ep=1"))
+
+    def test_a_remedy_says_which_flag_it_overrides_and_another_keeps_them(self) -> None:
+        job = "predict --model llama3-8b --topology h100 --seq-len 4k --mbs 4 --recompute none"
+        text = screen(job)
+        self.assertIn("overrides your plan.micro_batch_size", text)
+        self.assertLess(text.count("overrides your"), text.count("% step time"))
+
+    def test_a_gptq_checkpoint_is_sharded_only_with_bitsandbytes(self) -> None:
+        job = {"model": "llama3-70b", "topology": "a10g-4", "num_gpus": 4, "stack": "transformers",
+               "imported_from": "llama-factory", "plan": {"recompute": "full"},
+               "training": {"global_batch_size": 4, "seq_len": 1024, "base_weights": "gptq_int4",
+                            "adapters": {"rank": 8, "targets": ["all_linear"]}}}
+        text = screen("predict", job)
+        self.assertEqual(text.count("base_weights=nf4_double"), text.count("% step time"))
+        self.assertRegex(text, "in LLaMA-Factory: .*quantization_bit: 4")
+
+
+class Recommendations(unittest.TestCase):
+    def test_a_default_plan_is_safe_if_a_safe_plan_is_near(self) -> None:
+        for seed in sampled(range(int(os.environ.get("STEPCAST_DEFAULTS", 3)))):
+            draw = random.Random(seed)
+            model = draw.choice(list(MODELS))
+            job = (f"--model {model} --gpus {MODELS[model] * draw.choice([1, 2, 4])} --stack {draw.choice(STACKS[:2])} "
+                   f"--topology {draw.choice(['h100', 'a100', 'h200'])} --seq-len {draw.choice(['4k', '8k'])}")
+            with self.subTest(job):
+                if answer(f"predict {job}")["out_of_memory_chance"] >= 0.05:
+                    near = answer(f"search {job} --variants --effort 3")["plans"]
+                    self.assertEqual([plan["plan"] for plan in near if plan["out_of_memory_chance"] < 0.05], [])
+
+    def test_a_safe_plan_wins_over_a_slightly_faster_one(self) -> None:
+        job = "--model llama3-8b --topology h100 --gpus 64 --tokens 1T"
+        self.assertLess(answer(f"predict {job}")["out_of_memory_chance"], 0.05)
+        self.assertNotIn("Find a faster plan", screen(f"predict {job}"))
+
+    def test_a_plan_without_headroom_is_a_labelled_row(self) -> None:
+        job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --headroom 30"
+        result = answer(job)
+        self.assertLess(result["riskier"]["expected_step_time_s"], result["plans"][0]["expected_step_time_s"])
+        self.assertRegex(screen(job), r"Row 1 is [\d.]+ % faster, but")
+
+    def test_an_unmeasured_option_must_gain_five_percent(self) -> None:
+        job = "search --model llama3-8b --topology h100 --tp 2 --pp 1 --cp 1 --mbs 1 --zero-stage 1"
+        self.assertEqual(answer(job, "--within", 0)["plans"][0]["plan"]["tp_overlap"], "ring")
+        chosen = answer(job)["plans"][0]
+        self.assertNotIn("tp_overlap", chosen["plan"])
+
+    def test_the_default_batch_does_not_grow_with_the_gpus(self) -> None:
+        # 0.58 * (1e11)^0.571 is 1.1 M tokens, and the nearest power of two is 256 sequences of 4,096.
+        for gpus in (64, 1024):
+            job = f"memory --model llama3-8b --topology h100 --tokens 100B --gpus {gpus}"
+            self.assertEqual(answer(job)["global_batch_size"], 256)
+
+    def test_a_winner_without_master_weights_says_so(self) -> None:
+        job = "search --model qwen2.5-0.5b --samples 10k --mean-length 200 --topologies h100 --gpus 1 --deadline 1d"
+        self.assertIn("without fp32 master weights", screen(job))
+        self.assertNotIn("without fp32 master weights", screen(job, "--set", "training.master_weights=true"))
+
+    def test_gpus_that_verl_cannot_divide_the_batch_among_do_not_compete(self) -> None:
+        job = "search --model qwen2.5-0.5b --rl --rl-steps 10 --response-length 200 --prompts 128 --topologies h100"
+        self.assertIn("verl cannot divide", screen(job, "--gpus", "4,5", "--deadline", "1d", "--verbose"))
+
+
+class Verdicts(unittest.TestCase):
+    def test_a_run_that_matches_its_prediction_learns_of_a_much_faster_plan(self) -> None:
+        job = {**MOE, "model": "llama3.2-1b", "plan": {"tp": 8, "recompute": "full"}}
+        step = answer("predict", job)["expected_step_time_s"]
+        for command in ("predict", "validate"):
+            self.assertRegex(screen(command, job, "--measured", f"{step}s"), "^As predicted.* faster plan ")
+        faster, = answer("predict", job, "--measured", f"{step}s")["verdicts"][0]["remedies"]
+        self.assertLess(answer("predict", job, *options(faster))["expected_step_time_s"], step / 1.5)
+
+    def test_a_run_that_ran_out_of_memory_gets_remedies(self) -> None:
+        job = "predict --model qwen2.5-14b --topology a100 --gpus 1 --lora --mbs 4 --seq-len 4k"
+        job += " --set training.loss=plain"
+        remedies = answer(job, "--measured", "oom")["verdicts"][0]["remedies"]
+        self.assertTrue(remedies)
+        for remedy in remedies:
+            self.assertLess(answer(job, *options(remedy))["peak_memory_bytes"], 0.9 * answer(job)["peak_memory_bytes"])
+
+
+if __name__ == "__main__":
+    unittest.main()
