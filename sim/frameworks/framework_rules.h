@@ -20,6 +20,12 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan);
 
+/// Returns the least that software with `traits` moves to the host if it offloads the optimizer.
+inline Offload least_offload(const Plan& plan, const Traits& traits) {
+  if (traits.fsdp2 && plan.zero_stage == 3) return Offload::kWeights;
+  return traits.deepspeed_engine && plan.zero_stage > 1 ? Offload::kGradients : Offload::kOptimizer;
+}
+
 /// Returns whether `framework` is modeled without tensor, pipeline, context and expert parallelism.
 constexpr bool is_data_parallel_only(Framework framework) {
   return framework == Framework::kAccelerate || framework == Framework::kTorchtune ||

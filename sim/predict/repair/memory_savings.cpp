@@ -103,6 +103,21 @@ bool split_context(Scenario& scenario) {
          split_model<&Plan::cp>(scenario);
 }
 
+/// Offloads the optimizer, with the sharding that this needs even on one GPU. Under DeepSpeed, the
+/// next increment also offloads the weights.
+bool offload_state(Scenario& scenario) {
+  Plan& plan = scenario.plan;
+  Offload& offload = plan.replicas.offload;
+  const bool is_deepspeed = scenario.traits.deepspeed_engine;
+  if (offload != Offload::kNone) {
+    plan.zero_stage = 3;
+    return is_deepspeed && set(offload, Offload::kWeights);
+  }
+  if (has_only_fsdp(scenario)) plan.zero_stage = 3;
+  if (is_deepspeed && plan.zero_stage < 2) plan.zero_stage = plan.pp > 1 ? 1 : 2;
+  return set(offload, least_offload(plan, scenario.traits));
+}
+
 /// The size, in elements, that is suggested for DeepSpeed's reduce buckets and optimizer sub-groups
 /// to save memory. Both are still efficient at this size.
 constexpr std::int64_t kSmallDeepspeedBuffer = 100'000'000;
@@ -164,16 +179,7 @@ constexpr SavingRow kSavings[] = {
      }},
     {kActivationOffload,
      [](Scenario& s) { return set(s.plan.replicas.offload_activations, true); }},
-    {kOptimizerOffload,
-     [](Scenario& s) {
-       // The Hugging Face Trainer without DeepSpeed can offload only through FSDP, so enable FSDP
-       // first. FSDP2 cannot offload the optimizer state alone, so it also offloads the weights and
-       // gradients.
-       if (has_only_fsdp(s)) s.plan.zero_stage = 3;
-       const bool all = s.traits.fsdp2 && s.plan.zero_stage == 3;
-       return s.plan.replicas.offload == Offload::kNone &&
-              set(s.plan.replicas.offload, all ? Offload::kWeights : Offload::kOptimizer);
-     }},
+    {kOptimizerOffload, offload_state},
     {kPureBf16,
      [](Scenario& s) {
        return size_of(s.training.precision) < 4 && set(s.training.formats.master_weights, false);

@@ -148,8 +148,9 @@ void write_liger_arguments(JsonWriter& json, const Scenario& scenario) {
   json.member("use_liger_kernel", true);
   json.key("liger_kernel_config");
   json.begin_object(JsonWriter::Layout::kOneLine);
-  for (const char* kernel : {"rope", "rms_norm", "swiglu"})
-    json.member(kernel, has_liger_layers(scenario));
+  // Liger fuses RoPE by default where it can, and raises an error if it is asked to elsewhere.
+  if (!has_liger_layers(scenario)) json.member("rope", false);
+  for (const char* kernel : {"rms_norm", "swiglu"}) json.member(kernel, has_liger_layers(scenario));
   json.member("cross_entropy", loss == Loss::kFused);
   json.member("fused_linear_cross_entropy", loss == Loss::kChunked);
   json.end_object();

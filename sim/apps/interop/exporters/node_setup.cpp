@@ -72,7 +72,9 @@ std::vector<PythonPackage> packages_of_job(const Scenario& scenario, const Train
   }
   if (job.framework == Framework::kTorchtitan) {
     packages.push_back({"torchtitan", "torchtitan"});
-    if (scenario.training.precision == Dtype::kFp8) packages.push_back({"torchao", "torchao"});
+    // torchtitan 0.2.2 imports modules that later releases of torchao lack.
+    if (scenario.training.precision == Dtype::kFp8)
+      packages.push_back({"torchao", "torchao==0.16.*"});
   }
   if (job.framework == Framework::kAccelerate) add_trainer_packages(packages, scenario);
   if (!runs_on_cpus(scenario)) add_recurrent_packages(packages, scenario, job.framework);

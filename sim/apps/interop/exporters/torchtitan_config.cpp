@@ -173,7 +173,8 @@ std::string titan_python_module(const Scenario& scenario, const LaunchOptions& o
          " import model_registry\n"
          "from torchtitan.trainer import Trainer\n" +
          custom_titan_flavor(scenario, TitanVersion::kMain) +
-         python_part("torchtitan_flavor:causal_main") +
+         python_part("torchtitan_flavor:causal_main",
+                     {{"__SEQ_LEN__", std::to_string(scenario.training.seq_len)}}) +
          "\n\ndef job() -> Trainer.Config:\n"
          "    config = Trainer.Config()\n"
          "    config.model_spec = model_registry(" +

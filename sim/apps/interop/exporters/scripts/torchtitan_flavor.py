@@ -1,5 +1,6 @@
 """Sections of the Python modules of exported torchtitan jobs."""
 # flake8: noqa: E402
+__SEQ_LEN__ = 1
 #: qwen_balancing
 
 from torchtitan.components import optimizer
@@ -18,5 +19,7 @@ for sizes in deepseek_v3.get_train_spec().model_args.values():
 
 from torchtitan.models.common import decoder
 
-# Attention spans the whole sequence, as predicted. Remove this line to mask documents, which is faster.
-decoder.get_efficient_causal_mask_mod_for_packed_document = lambda _: decoder.get_causal_mask_mod()
+SEQ_LEN = __SEQ_LEN__
+# Attention spans the whole sequence, as predicted. Remove this statement to mask documents, which is faster.
+decoder.get_efficient_causal_mask_mod_for_packed_document = (
+    lambda _: lambda batch, head, query, key: query // SEQ_LEN == key // SEQ_LEN)

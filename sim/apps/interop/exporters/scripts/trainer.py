@@ -39,8 +39,10 @@ def random_model(options: dict[str, Any]) -> transformers.PreTrainedModel:
 
 def pooled_model(options: dict[str, Any]) -> transformers.PreTrainedModel:
     """Returns a random model whose large weights overlap in host memory. Moving them to the GPU separates them."""
+    from transformers.initialization import no_init_weights
+
     torch.manual_seed(0)
-    with transformers.initialization.no_init_weights():
+    with no_init_weights():
         model = AutoModel.from_config(copy.deepcopy(config), **options)
     large = [weight for weight in model.parameters() if weight.numel() >= 2**20]
     shift = 64  # Accelerate tells weights apart by their addresses.
