@@ -63,6 +63,7 @@ void GraphWriter::write(Pass pass, GradientHook hook) {
     stop_before(i);
     if (!steps[i].again || instance_.entry->group.alone()) write(steps[i]);
   }
+  end_hooked_operator();
   allocate_once();
   stop_before(steps.size());
   writer_.end_capture();
@@ -81,6 +82,10 @@ void GraphWriter::allocate_once() {
     allocate_gradients(writer_, instance_);
 }
 
+void GraphWriter::end_hooked_operator() {
+  if (hooked_) hook_(*std::exchange(hooked_, nullptr), true);
+}
+
 void GraphWriter::set_phase(const GraphStep& step) {
   const Phase backward_phase = step.again ? Phase::kRecompute : Phase::kBackward;
   const Phase phase = pass_ == Pass::kForward ? Phase::kForward : backward_phase;
@@ -91,6 +96,7 @@ void GraphWriter::write(const GraphStep& step) {
   set_phase(step);
   again_ = step.again;
   const Operator& op = graph().operators[step.op];
+  if (hooked_ != &op) end_hooked_operator();
   switch (step.kind) {
     case GraphStep::Kind::kKernels:
       if (op.waits_for_counts && step.work == Work::kForward) {
@@ -183,7 +189,7 @@ void GraphWriter::launch(const Operator& op, std::uint32_t index,
   }
   if (!weights_written) return;
   add_weight_gradients(op, index);
-  if (hook_ && std::exchange(hooked_, &op) != &op) hook_(op);
+  if (hook_ && std::exchange(hooked_, &op) != &op) hook_(op, false);
 }
 
 void GraphWriter::add_weight_gradients(const Operator& op, std::uint32_t index) {

@@ -21,8 +21,9 @@ class GraphWriter {
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance, MicrobatchRole role = {});
 
-  /// Called after the kernels that compute an operator's weight gradients.
-  using GradientHook = std::function<void(const Operator&)>;
+  /// Called after the kernels that compute an operator's weight gradients, and again, with
+  /// `has_ended`, when the operator has freed its tensors.
+  using GradientHook = std::function<void(const Operator&, bool has_ended)>;
 
   /// write() emits the ops of the graph's forward, backward or weight-gradient pass. If several
   /// layers are recomputed as a group, write() omits this layer's recomputation, and write_again()
@@ -43,6 +44,7 @@ class GraphWriter {
   bool adds_gradients() const { return !overwrites_ && step_.adds_gradients(); }
 
   void write(const GraphStep& step);
+  void end_hooked_operator();
   void set_phase(const GraphStep& step);
   std::size_t first_captured_step() const;
   /// Allocates the weight-gradient buffers, if this backward pass needs new ones and has not
@@ -77,7 +79,7 @@ class GraphWriter {
   bool allocated_ = false;
   Pass pass_{};
   GradientHook hook_;
-  const Operator* hooked_ = nullptr;  ///< the last operator that `hook_` was called for
+  const Operator* hooked_ = nullptr;  ///< the operator whose end `hook_` awaits
   bool again_ = false;
   /// The regions of activation gradients written so far; later writes to them accumulate.
   WrittenRegions gradients_written_;

@@ -176,7 +176,7 @@ struct Step {
   }
   bool follows_deepspeed_gathers() const {
     return follows_deepspeed_tensors() && splits_parameters() && reshards_after_forward() &&
-           !keeps_weights_gathered();
+           !keeps_weights_gathered() && plan.replicas.reshard_root && gathers_ahead() <= 1;
   }
   /// Returns the elements of each torch.nn.Parameter of a weight. A fused matrix counts as the
   /// separate linear modules that Transformers has for it, unless the stack packs them.

@@ -283,9 +283,10 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
     autocast_.before(graph, pass);
     scaled_weights_.make(graph, pass, role.first);
     if (pass == Pass::kBackward) run_group_again(buffers, step.graph);
-    GraphWriter(writer_, step_, groups_, graph, role).write(pass, [&](const Operator& op) {
-      deepspeed_.after_weight_gradients(op);
-    });
+    GraphWriter(writer_, step_, groups_, graph, role)
+        .write(pass, [&](const Operator& op, bool has_ended) {
+          deepspeed_.after_weight_gradients(op, has_ended);
+        });
     if (pass == last_pass(step_)) sharded_weights_.after_weight_gradients(graph, role);
     scaled_weights_.give_back(graph, pass);
     autocast_.after(graph, pass);

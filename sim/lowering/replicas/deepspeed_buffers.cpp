@@ -121,7 +121,7 @@ void DeepspeedBuffers::after_graph(std::size_t graph) {
   for (std::vector<BufferId>* held : {&bucket_, &reduced_, &tied_}) release(*held);
 }
 
-void DeepspeedBuffers::after_weight_gradients(const Operator& op) {
+void DeepspeedBuffers::after_weight_gradients(const Operator& op, bool has_ended) {
   if (!step_.follows_deepspeed_tensors()) return;
   hold_most_weights();
   const GraphInstance& module = chunk_->graphs[graph_];
@@ -130,12 +130,16 @@ void DeepspeedBuffers::after_weight_gradients(const Operator& op) {
       const Weight& weight = module.graph().weights[id];
       if (!weights.group().trained() || !weights.group().holds(weight)) continue;
       const std::int64_t width = size_of(weights.group().computed);
-      if (weights.reduces)
-        for (const std::int64_t elements : step_.parameter_sizes(weight.shape))
-          add_to_bucket(elements, width);
-      else if (tied_.empty())
-        hold(tied_, "deepspeed.gradient", weight.shape.elements() * width);
-      if (weights.reduces && !weights.begins_gradient) release(tied_);
+      const std::vector<std::int64_t> sizes = step_.parameter_sizes(weight.shape);
+      if (!weights.reduces) {
+        if (tied_.empty()) hold(tied_, "deepspeed.gradient", weight.shape.elements() * width);
+      } else if (has_ended) {
+        if (!weights.begins_gradient) release(tied_);
+        for (const std::int64_t elements : sizes) add_to_bucket(elements, width);
+      } else if (weights.begins_gradient) {
+        writer_.free(allocate(writer_, step_, "deepspeed.gradient", std::ranges::max(sizes) * width,
+                              BufferCategory::kCommunication));
+      }
     }
 }
 

@@ -26,8 +26,9 @@ class DeepspeedBuffers {
   void begin_pass(const ChunkBuffers& chunk, Pass pass);
   void before_graph(std::size_t graph);
   void after_graph(std::size_t graph);
-  /// Follows DeepSpeed's hooks for the gradients that `op` of the current graph has just computed.
-  void after_weight_gradients(const Operator& op);
+  /// Counts the gradients that `op` of the current graph has just computed. Once it `has_ended`,
+  /// DeepSpeed's hooks take them.
+  void after_weight_gradients(const Operator& op, bool has_ended);
 
   double sent_share(std::size_t graph) const {
     return gathers_.empty() ? 1 : gathers_[graph].sent_share;

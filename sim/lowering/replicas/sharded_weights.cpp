@@ -176,7 +176,7 @@ void ShardedWeights::gather(const ChunkStep& action, const GraphInstance& graph)
       if (step_.casts_weights && weights->group().storage != weights->group().read)
         copy_in(*weights, weights->gathered);
       else
-        fetched = host_.fetch(weights->parameters, weights->gathered);
+        fetched = host_.fetch(weights->parameters, weights->gathered, action.sent_share);
     }
   const bool communicates = !dense.empty() || !experts.empty();
   const EventId gathered = communicates ? gathered_[gathers_++ % gathered_.size()] : fetched;
@@ -214,7 +214,7 @@ CollectiveOp ShardedWeights::gather_of(const ChunkStep& action,
     const bool fetches = weights->shard != kNone && !from_neighbours && !in_place;
     if (fetches) {
       writer_.alloc(weights->shard);
-      ready = host_.fetch(weights->parameters, weights->shard);
+      ready = host_.fetch(weights->parameters, weights->shard, action.sent_share);
       if (rounds) writer_.join(ready);
     }
     const BufferId primary_shard = fetches ? weights->shard : weights->parameters;

@@ -1,6 +1,7 @@
 #include "sim/lowering/transforms/state_offload.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 namespace stepcast {
@@ -173,14 +174,15 @@ void StateOffload::add_gradients(const std::vector<Reduced>& parts,
     work(HostTask::kMemory, 3 * bytes, std::move(add));
 }
 
-EventId StateOffload::fetch(BufferId parameters, BufferId to) {
+EventId StateOffload::fetch(BufferId parameters, BufferId to, double share) {
+  const auto bytes = static_cast<double>(writer_.program().size_of(parameters).value());
   // DeepSpeed always pins the weights that it trains.
   const bool pageable =
       !step_.traits.pin_parameters && (step_.adapters || !step_.runs_under_deepspeed());
   writer_.host_copy(up_,
                     {.from = writer_.program().whole(parameters),
                      .to = writer_.program().whole(to),
-                     .size = writer_.program().size_of(parameters),
+                     .size = Bytes(std::max(std::llround(share * bytes), 1LL)),
                      .pageable = pageable},
                     copied_up_);
   return copied_up_;

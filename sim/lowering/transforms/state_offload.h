@@ -39,8 +39,8 @@ class StateOffload {
   void add_gradients(const std::vector<Reduced>& parts, const std::vector<BufferId>& wires,
                      EventId reduced);
   /// Copies this rank's weight shard from the host buffer `parameters` to the device buffer `to`.
-  /// Returns the event that signals completion.
-  EventId fetch(BufferId parameters, BufferId to);
+  /// Returns the event that signals completion. `share` is ChunkStep::sent_share.
+  EventId fetch(BufferId parameters, BufferId to, double share = 1);
   /// down() returns the stream for device-to-host copies, and up() the stream for host-to-device
   /// copies.
   Stream down() const { return down_; }

@@ -239,9 +239,10 @@ TensorId add_attention(GraphBuilder& graph, TensorId input) {
                       .head_dim = heads.dim,
                       .keeps_input = !copies_values});
   TensorId context = kNoTensor;
-  // PyTorch's SDPA runs a ring's steps even on all-gathered keys. It has no local attention.
+  // PyTorch's SDPA runs a ring's steps even on all-gathered keys. It has no masks or sinks.
   const bool runs_ring = shape.traits.eager_ring && !shape.traits.flex_attention &&
-                         heads.window == 0 && graph.run().chunk == 0;
+                         heads.window == 0 && heads.document_share == 0 &&
+                         !graph.model().attention_sinks;
   if (shape.cp > 1)
     context = shape.gathers_keys && !runs_ring ? add_context_parallel_core(graph, qkv)
                                                : add_exchanged_core(graph, qkv);

@@ -253,7 +253,7 @@ constexpr FieldRow<Traits> kTraitFields[] = {
     field<&Traits::flex_attention>(
         "flex_attention",
         "Attention is FlexAttention, which is compiled even in an eager model. `by_operator` then "
-        "saves its inputs too")
+        "saves its inputs too, and context parallelism attends to all gathered keys at once")
         .affects(kStackSwitch),
     field<&Traits::round_robin_balance>(
         "round_robin_balance", "The router `balanced`, which is the default, is `round_robin`"),

@@ -432,8 +432,9 @@ void TorchtitanReader::read_recompute_switches() {
   const bool stops_early = settings_.on("activation_checkpoint.early_stop", is_before_version_02_);
   if (!stops_early && (mode == Recompute::kFull || mode == Recompute::kEvery))
     run_.switches.emplace_back("checkpoint_early_stop", false);
+  if (is_flex && (mode == Recompute::kByOperator || run_.plan.cp > 1))
+    run_.switches.emplace_back("flex_attention", true);
   if (mode != Recompute::kByOperator) return;
-  if (is_flex) run_.switches.emplace_back("flex_attention", true);
   // In the releases with TOML files, Qwen3's save list lacks the all-to-all.
   if (run_.plan.experts.ranks > 1 && !has_model_spec_ && settings_.word("model.name") == "qwen3")
     run_.switches.emplace_back("recompute_all_to_all", true);
