@@ -224,7 +224,7 @@ void FrameworkCheck::check_llama_like_layers() {
 
 bool has_deepep_hosts(const Scenario& scenario, const Plan& plan) {
   const Node& node = scenario.topology.node;
-  const std::int64_t gpus = spans_hosts(node) ? kGpusOfTray : node.gpus;
+  const std::int64_t gpus = spans_hosts(node) ? kTrayGpus : node.gpus;
   return gpus % 8 == 0 || gpus % plan.experts.ranks == 0;
 }
 

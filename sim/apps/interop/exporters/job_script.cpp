@@ -34,8 +34,8 @@ JobHosts hosts_of_job(const Scenario& scenario) {
   for (const NodeGroup& group : scenario.topology.groups_for(scenario.num_gpus)) {
     const Node& node = group.node;
     const bool is_rack = node.intra == IntraNode::kNvswitch && spans_hosts(node);
-    const std::int64_t per_host = is_rack ? kGpusOfTray : node.gpus;
-    if (is_rack) hosts.trays_per_rack = (std::min(node.gpus, left) + kGpusOfTray - 1) / kGpusOfTray;
+    const std::int64_t per_host = is_rack ? kTrayGpus : node.gpus;
+    if (is_rack) hosts.trays_per_rack = (std::min(node.gpus, left) + kTrayGpus - 1) / kTrayGpus;
     for (std::int64_t i = 0; i < group.num_nodes; ++i)
       for (std::int64_t used = 0; used < node.gpus && left > 0; used += per_host) {
         hosts.gpus.push_back(std::min({per_host, node.gpus - used, left}));
@@ -65,7 +65,7 @@ std::string job_heading(const Scenario& scenario, const TrainingJob& job, const 
     lines.push_back("Run it on " + counted(std::ssize(hosts.gpus), "node") +
                     ", each with its NODE_RANK and the MASTER_ADDR of the first.");
   if (hosts.trays_per_rack > 0)
-    lines.push_back("A node is assumed to be a tray of " + counted(kGpusOfTray, "GPU") + ", with " +
+    lines.push_back("A node is assumed to be a tray of " + counted(kTrayGpus, "GPU") + ", with " +
                     std::to_string(hosts.trays_per_rack) + " consecutive ones in each rack.");
   if (scenario.software.framework != job.framework)
     lines.push_back("The prediction is for other software: " + software_of(scenario) + ".");
