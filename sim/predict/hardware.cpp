@@ -31,7 +31,7 @@ std::int64_t optimizer_threads(const Scenario& scenario) {
   const bool is_fsdp = scenario.traits.fsdp2 && scenario.plan.replicas.offload == Offload::kWeights;
   const bool uses_torchrun =
       scenario.recorded || scenario.software.framework == Framework::kAccelerate || is_fsdp;
-  return uses_torchrun && std::min(num_ranks(scenario), scenario.topology.node.gpus) > 1 ? 1 : 0;
+  return uses_torchrun && std::min(scenario.num_gpus, scenario.topology.node.gpus) > 1 ? 1 : 0;
 }
 
 HostSpeed host_speed(const Topology& topology, const Device& device) {

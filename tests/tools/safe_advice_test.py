@@ -6,6 +6,7 @@ import json
 import os
 import random
 import subprocess
+import tempfile
 import unittest
 from typing import Any
 
@@ -80,7 +81,7 @@ class Suggestions(unittest.TestCase):
         self.assertIn("--set plan.ep=", screen("predict", MOE, "--set", "plan.ep=1"))
 
     def test_a_remedy_says_which_flag_it_overrides_and_another_keeps_them(self) -> None:
-        job = "predict --model llama3-8b --topology h100 --seq-len 4k --mbs 4 --recompute none"
+        job = "predict --model llama3-8b --topology h200 --seq-len 4k --mbs 4 --recompute none"
         text = screen(job)
         self.assertIn("overrides your plan.micro_batch_size", text)
         self.assertLess(text.count("overrides your"), text.count("% step time"))
@@ -113,7 +114,8 @@ class Recommendations(unittest.TestCase):
         self.assertNotIn("Find a faster plan", screen(f"predict {job}"))
 
     def test_a_plan_without_headroom_is_a_labelled_row(self) -> None:
-        job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --headroom 30"
+        job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --seq-len 2k"
+        job += " --mbs 2 --gpus 64 --headroom 15"
         result = answer(job)
         self.assertLess(result["riskier"]["expected_step_time_s"], result["plans"][0]["expected_step_time_s"])
         self.assertRegex(screen(job), r"Row 1 is [\d.]+ % faster, but")
@@ -123,6 +125,15 @@ class Recommendations(unittest.TestCase):
         self.assertEqual(answer(job, "--within", 0)["plans"][0]["plan"]["tp_overlap"], "ring")
         chosen = answer(job)["plans"][0]
         self.assertNotIn("tp_overlap", chosen["plan"])
+
+    def test_the_times_of_a_search_are_those_of_predict(self) -> None:
+        long_step = "--model llama3-70b --topology h100 --gpus 64 --global-batch-size 1024 --tp 8 --pp 8 --cp 1 --mbs 1"
+        offloading = "--model llama2-70b --topology a100 --gpus 8 --samples 10000"
+        for job in (long_step, offloading):
+            with tempfile.TemporaryDirectory() as folder:
+                found = answer(f"search {job} --effort 0.1 -o", f"{folder}/best.json")["plans"][0]
+                predicted = answer("predict", f"{folder}/best.json")
+            self.assertAlmostEqual(found["expected_step_time_s"] / predicted["expected_step_time_s"], 1, places=5)
 
     def test_the_default_batch_does_not_grow_with_the_gpus(self) -> None:
         # 0.58 * (1e11)^0.571 is 1.1 M tokens, and the nearest power of two is 256 sequences of 4,096.

@@ -98,9 +98,22 @@ std::optional<Scenario> NearbyPlans::with_combined_savings(const FixedFields& is
                                                            bool is_safe) {
   std::vector<MemorySaving> steps;
   Scenario changed = valid_;
-  for (const MemorySaving saving : savings_)
-    while (!fits(changed, is_safe) && step(saving, changed, is_fixed)) steps.push_back(saving);
-  if (!fits(changed, is_safe)) return std::nullopt;
+  const auto fits_without = [&](MemorySaving omitted) {
+    steps.clear();
+    changed = valid_;
+    for (const MemorySaving saving : savings_)
+      while (saving != omitted && !fits(changed, is_safe) && step(saving, changed, is_fixed))
+        steps.push_back(saving);
+    return fits(changed, is_safe);
+  };
+  // A setting for fine-tuning can rule out a larger saving, as 8-bit Adam rules out sharding.
+  if (!fits_without(nullptr)) {
+    std::vector<MemorySaving> suspects(steps.rbegin(), steps.rend());
+    std::erase_if(suspects, [&](MemorySaving saving) {
+      return std::ranges::count(options_.fine_tuning, saving) == 0;
+    });
+    if (std::ranges::none_of(suspects, fits_without)) return std::nullopt;
+  }
   for (auto i = std::ssize(steps) - 2; i >= 0; --i) {
     std::vector<MemorySaving> fewer = steps;
     fewer.erase(fewer.begin() + i);

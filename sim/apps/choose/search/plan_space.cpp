@@ -284,6 +284,19 @@ std::vector<Plan> PlanSpace::with_one_switch_changed(const Plan& plan) const {
   return plans;
 }
 
+std::vector<Plan> PlanSpace::with_one_option_off(const Plan& plan) const {
+  if (!axes_.refinements) return {};
+  std::vector<Plan> plans(2, plan);
+  plans[0].tp_overlap.reset();
+  ExpertPlan& experts = plans[1].experts;
+  experts.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
+  experts.node_gpus = 0;
+  experts.fp8_dispatch = false;
+  std::erase_if(plans,
+                [&](const Plan& other) { return same_plan(other, plan) || !is_member(other); });
+  return plans;
+}
+
 std::optional<Plan> PlanSpace::resized(Plan plan) const {
   const std::int64_t batch = scenario_.training.global_batch_size;
   plan.dp = scenario_.num_gpus / (plan.tp * plan.cp * plan.pp);

@@ -91,6 +91,9 @@ class PlanSpace {
   /// options.
   std::vector<Plan> with_one_switch_changed(const Plan& plan) const;
 
+  /// Returns the variants of `plan` without TP overlap, and with the plain all-to-all dispatcher.
+  std::vector<Plan> with_one_option_off(const Plan& plan) const;
+
   /// Adapts `plan`, which was chosen for a different GPU count, to this scenario by adjusting its
   /// data-parallel size and microbatch size. Returns nullopt if the result is not in this search
   /// space.

@@ -1,9 +1,50 @@
 #include "sim/apps/choose/search/plan_timer.h"
 
+#include <algorithm>
+#include <cmath>
+
 #include "sim/engine/job_run.h"
+#include "sim/model/parts.h"
+#include "sim/plan/microbatches.h"
+#include "sim/predict/programs.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
+namespace {
+
+/// Continues the line from `before` to `last` by `steps` times their distance. Returns nothing if
+/// the two have different rank classes or busiest links.
+std::optional<Simulation> extrapolated(const Simulation& before, Simulation last, double steps) {
+  const auto is_same_link = [](const LinkUse& a, const LinkUse& b) {
+    return a.link == b.link && a.bytes.size() == b.bytes.size();
+  };
+  if (before.class_of_rank != last.class_of_rank ||
+      !std::ranges::equal(before.links, last.links, is_same_link))
+    return std::nullopt;
+  const auto extend = [&](const auto& from, auto& to) { to += (to - from) * steps; };
+  for (const auto time : {&Simulation::step_time, &Simulation::draws_from, &Simulation::draws_to})
+    extend(before.*time, last.*time);
+  for (std::size_t r = 0; r < last.ranks.size(); ++r) {
+    const RankReport& from = before.ranks[r];
+    RankReport& to = last.ranks[r];
+    for (const auto time : {&RankReport::end, &RankReport::work, &RankReport::unmeasured_sigma,
+                            &RankReport::cpu_work})
+      extend(from.*time, to.*time);
+    for (const auto time : {&TimeByCause::compute, &TimeByCause::wait_host, &TimeByCause::tail})
+      extend(from.time.*time, to.time.*time);
+    for (std::size_t i = 0; i < to.time.waits.size(); ++i)
+      for (const auto time : {&ChannelWait::time, &ChannelWait::moving})
+        extend(from.time.waits.at(i).*time, to.time.waits[i].*time);
+    for (std::size_t i = 0; i < to.compute_by_kind.size(); ++i)
+      extend(from.compute_by_kind.at(i), to.compute_by_kind[i]);
+  }
+  for (std::size_t link = 0; link < last.links.size(); ++link)
+    for (std::size_t i = 0; i < last.links[link].bytes.size(); ++i)
+      extend(before.links[link].bytes[i].second, last.links[link].bytes[i].second);
+  return last;
+}
+
+}  // namespace
 
 PlanTimer::PlanTimer(const Scenario& question, MixDetail detail)
     : models_(cost_models(question)), detail_(detail) {
@@ -30,15 +71,41 @@ Simulation PlanTimer::run(const Job& job) {
   const PreparedJob prepared(job, network_->fabric(), options());
   Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
   simulated_ranks_ = simulation.ranks.size();
-  ++simulations_;
   return simulation;
 }
 
-Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report& memory) {
+std::optional<Simulation> PlanTimer::run_shortened(const Scenario& scenario) {
+  // A round has one microbatch for each stage. The three runs together have nine rounds.
+  constexpr std::int64_t kFirstRounds = 2, kLastRounds = 4, kLeastRounds = 16;
+  const Plan& plan = scenario.plan;
+  const std::int64_t round = plan.dp * plan.micro_batch_size * plan.pp;
+  const std::int64_t rounds = scenario.training.global_batch_size / round;
+  if (scenario.training.global_batch_size % round != 0 || rounds < kLeastRounds ||
+      microbatches_differ(scenario.training) || !is_layer_stack(scenario.model))
+    return std::nullopt;
+  Scenario shortened = scenario;
+  std::vector<Simulation> runs;
+  for (std::int64_t count = kFirstRounds; count <= kLastRounds; ++count) {
+    shortened.training.global_batch_size = count * round;
+    if (!plan_problems(shortened, plan).empty()) return std::nullopt;
+    runs.push_back(run(lower_scenario(shortened, ProgramUse::kTimeOnly)));
+    simulated_share_ += static_cast<double>(count) / static_cast<double>(rounds);
+  }
+  if (std::abs((runs[0].step_time + runs[2].step_time) / runs[1].step_time - 2) > 1e-9)
+    return std::nullopt;
+  return extrapolated(runs[1], runs[2], static_cast<double>(rounds - kLastRounds));
+}
+
+Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report& memory,
+                         bool is_long) {
   if (!network_) return predict(scenario, job, SimulateOptions{}, memory).report;
   const auto simulate_job = [&](const Job& of_shape, const SimulateOptions&) {
     std::vector<SimulatedStep> steps(1);
-    steps.front().simulation = run(of_shape);
+    ++simulations_;
+    simulated_share_ = 0;
+    std::optional<Simulation> steady = is_long ? run_shortened(scenario) : std::nullopt;
+    simulated_share_ += steady ? 0 : 1;
+    steps.front().simulation = steady ? std::move(*steady) : run(of_shape);
     return steps;
   };
   return make_report(scenario, job, simulate_mix(scenario, job, {}, simulate_job, detail_), memory);

@@ -27,7 +27,14 @@ class PlanTimer {
   /// between network solvers (network/flow_solver.h). `scenario` must be the constructor's scenario
   /// with a candidate plan filled in. `job` holds that plan's programs, and `memory` is their
   /// memory_report().
-  Report report(const Scenario& scenario, const Job& job, const Report& memory);
+  ///
+  /// If the step `is_long`, it is first simulated with three small numbers of microbatches. If
+  /// their times lie exactly on a line, the pipeline is in a steady state, and that line gives the
+  /// result.
+  Report report(const Scenario& scenario, const Job& job, const Report& memory,
+                bool is_long = false);
+  /// Returns the microbatches that the last report() simulated, relative to those of its step.
+  double simulated_share() const { return simulated_share_; }
 
   /// Returns how many ranks report() would simulate for `job`, or 0 if that is unknown. Each class
   /// of equivalent ranks is simulated as one rank. A later report() of the same job reuses this
@@ -47,6 +54,7 @@ class PlanTimer {
  private:
   SimulateOptions options();
   Simulation run(const Job& job);
+  std::optional<Simulation> run_shortened(const Scenario& scenario);
 
   std::vector<CostModel> models_;
   MixDetail detail_;
@@ -56,6 +64,7 @@ class PlanTimer {
   std::vector<ScheduledWay> ways_;
   std::size_t simulated_ranks_ = 0;
   std::int64_t simulations_ = 0;
+  double simulated_share_ = 1;
   std::unique_ptr<FlowSolver> solver_ = make_quick_solver();
 };
 

@@ -150,14 +150,18 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
       least_correction_(kInfinity) {}
 
 /// Returns the simulator and the lower-bound calculator for the rank placement of `plan`. They are
-/// cached by the number of GPUs per node that the plan uses.
+/// cached by the number of GPUs per node that the plan uses, and by whether FSDP's offload decides
+/// the threads of the optimizer.
 QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
-  std::unique_ptr<Placed>& known = placed_[gpus_per_node(question_, plan)];
+  const bool sets_threads = plan.replicas.offload == Offload::kWeights &&
+                            question_.software.framework != Framework::kAccelerate;
+  std::unique_ptr<Placed>& known = placed_[{gpus_per_node(question_, plan), sets_threads}];
   if (!known) {
     Scenario scenario = question_;
     scenario.plan = plan;
     place_ranks(scenario);
     scenario.plan = question_.plan;
+    if (sets_threads) scenario.plan.replicas.offload = Offload::kWeights;
     known = std::make_unique<Placed>(std::move(scenario), options_);
   }
   return *known;
@@ -339,11 +343,13 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.plan = plan;
   found.memory_share = trial.memory.fullest.share();
   found.risk = memory_risk(memory.memory);
-  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory));
+  const bool is_long = work_of_simulating(job, job.programs.size()) > kThoroughSimulation;
+  const Report& report = found.report.emplace(on.timer.report(scenario, job, memory, is_long));
   found.step_time = report.step_time;
   found.expected_step_time = report.expected_step_time;
   least_correction_ = std::min(least_correction_, 1 / report.expected_speed());
-  work_ += work_of_simulating(job, on.timer.simulated_ranks());
+  work_ += std::llround(on.timer.simulated_share() *
+                        static_cast<double>(work_of_simulating(job, on.timer.simulated_ranks())));
   // With variable-length samples, a plan takes one simulation per microbatch shape. Count the extra
   // simulations in the reported work (result_.work) but not in `work_`, so that they do not use up
   // this search's budgets.
@@ -621,6 +627,14 @@ void QuestionSearch::try_cautious_plans() {
   try_near_best(has_safe, [&](const Plan& plan) {
     return plan.dp == plan.world_size() && is_measured(plan);
   });
+  // Estimates rank the variants of a plan poorly, so those of the choice are simulated.
+  if (!options_.shortlist.empty() || (result_.is_exact && queue_.size() == 0)) return;
+  const Plan chosen = recommended(result_, result_.plans[*best_], options_).plan;
+  const std::int64_t begin = work();
+  for (const Plan& plan : space_.with_one_option_off(chosen))
+    if (!tried_.contains(to_text(plan)) && !has_spent(kMaxSwitchWork, begin) &&
+        !deadline_.has_passed())
+      try_variant(plan);
 }
 
 /// Looks for a clearly faster plan among those that lack the headroom, as tuned recipes often do.

@@ -129,7 +129,7 @@ class QuestionSearch {
   const Deadline& deadline_;
   const double memory_limit_;
   const PlanSpace space_;
-  std::map<std::int64_t, std::unique_ptr<Placed>> placed_;  // keyed by the GPUs used per node
+  std::map<std::pair<std::int64_t, bool>, std::unique_ptr<Placed>> placed_;
   CandidateQueue queue_;
   std::vector<Candidate> crowded_;  // plans that may fit, but not with the headroom
   SearchResult result_;

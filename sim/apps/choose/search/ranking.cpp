@@ -32,34 +32,6 @@ const FoundPlan* own_candidate(const SearchResult& result, const SearchOptions& 
   return is_allowed ? &own : nullptr;
 }
 
-/// Returns the plan to recommend for one searched scenario, whose best-scoring plan is `fastest`.
-/// Among the plans near it, the safe ones come first, then those with the fewest unmeasured
-/// options, and then the simplest of those that are equally good.
-FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
-                      const SearchOptions& options) {
-  std::vector<const FoundPlan*> near;
-  for (const FoundPlan& plan : result.plans)
-    if (plan.question == fastest.question &&
-        plan.figure <= fastest.figure * (1 + options.caution_within()))
-      near.push_back(&plan);
-  const auto doubts = [&](const FoundPlan* plan) {
-    return std::pair(!plan->is_safe(), options.unmeasured(plan->plan));
-  };
-  const FoundPlan* const best = std::ranges::min(near, {}, [&](const FoundPlan* plan) {
-    return std::pair(doubts(plan), plan->cautious_figure());
-  });
-  const double equal = 1 + std::min(kEqualWithin, options.within);
-  const FoundPlan& chosen = *std::ranges::min(near, {}, [&](const FoundPlan* plan) {
-    return std::tuple(doubts(plan), plan->cautious_figure() > best->cautious_figure() * equal,
-                      !has_room(*plan), complexity_of(plan->plan), plan->cautious_figure());
-  });
-  const FoundPlan* const own = own_candidate(result, options, fastest.question);
-  if (!own || own->figure > std::max(fastest.figure * equal, chosen.figure)) return chosen;
-  // A plan that has run is known to fit.
-  const bool has_run = result.questions[own->question].published.step_time > Seconds(0);
-  return has_run || own->is_safe() || !chosen.is_safe() ? *own : chosen;
-}
-
 /// The kinds of parallelism and memory saving that a plan uses, regardless of their degrees.
 using Strategy = std::array<bool, 6>;
 Strategy strategy_of(const Plan& plan) {
@@ -112,6 +84,31 @@ std::int64_t remove_variants(FoundPlans& plans) {
 }
 
 }  // namespace
+
+FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
+                      const SearchOptions& options) {
+  std::vector<const FoundPlan*> near;
+  for (const FoundPlan& plan : result.plans)
+    if (plan.question == fastest.question &&
+        plan.figure <= fastest.figure * (1 + options.caution_within()))
+      near.push_back(&plan);
+  const auto doubts = [&](const FoundPlan* plan) {
+    return std::pair(!plan->is_safe(), options.unmeasured(plan->plan));
+  };
+  const FoundPlan* const best = std::ranges::min(near, {}, [&](const FoundPlan* plan) {
+    return std::pair(doubts(plan), plan->cautious_figure());
+  });
+  const double equal = 1 + std::min(kEqualWithin, options.within);
+  const FoundPlan& chosen = *std::ranges::min(near, {}, [&](const FoundPlan* plan) {
+    return std::tuple(doubts(plan), plan->cautious_figure() > best->cautious_figure() * equal,
+                      !has_room(*plan), complexity_of(plan->plan), plan->cautious_figure());
+  });
+  const FoundPlan* const own = own_candidate(result, options, fastest.question);
+  if (!own || own->figure > std::max(fastest.figure * equal, chosen.figure)) return chosen;
+  // A plan that has run is known to fit.
+  const bool has_run = result.questions[own->question].published.step_time > Seconds(0);
+  return has_run || own->is_safe() || !chosen.is_safe() ? *own : chosen;
+}
 
 bool is_same_choice(const FoundPlan& a, const FoundPlan& b) {
   return a.question == b.question && a.figure == b.figure && a.memory_share == b.memory_share &&

@@ -9,6 +9,12 @@ namespace stepcast {
 /// simplest of them is recommended.
 inline constexpr double kEqualWithin = 0.02;
 
+/// Returns the plan to recommend for one searched scenario, whose best-scoring plan is `fastest`.
+/// Among the plans near it, the safe ones come first, then those with the fewest unmeasured
+/// options, and then the simplest of those that are equally good.
+FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
+                      const SearchOptions& options);
+
 /// Sorts `result.plans`, best first. Removes plans that are worse than the best by more than the
 /// fraction `options.within`, and plans that are slower variants of another plan. Stores the best
 /// plan for each GPU count in `result.best_of_question`. Only the first `options.top` plans keep
