@@ -20,10 +20,17 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan);
 
-/// Returns the least that software with `traits` moves to the host if it offloads the optimizer.
-inline Offload least_offload(const Plan& plan, const Traits& traits) {
-  if (traits.fsdp2 && plan.zero_stage == 3) return Offload::kWeights;
-  return traits.deepspeed_engine && plan.zero_stage > 1 ? Offload::kGradients : Offload::kOptimizer;
+/// The Trainer shards with DeepSpeed unless it uses FSDP.
+inline bool shards_with_deepspeed(const Scenario& scenario) {
+  return scenario.traits.deepspeed_engine ||
+         (scenario.software.framework == Framework::kAccelerate && !scenario.traits.fsdp2);
+}
+
+/// Returns the least that the scenario's software moves to the host if it offloads the optimizer.
+inline Offload least_offload(const Scenario& scenario, const Plan& plan) {
+  if (scenario.traits.fsdp2 && plan.zero_stage == 3) return Offload::kWeights;
+  return shards_with_deepspeed(scenario) && plan.zero_stage > 1 ? Offload::kGradients
+                                                                : Offload::kOptimizer;
 }
 
 /// Returns whether `framework` is modeled without tensor, pipeline, context and expert parallelism.

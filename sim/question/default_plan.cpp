@@ -2,11 +2,13 @@
 
 #include <utility>
 
+#include "sim/apps/choose/search/caution.h"
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/plan_summary.h"
+#include "sim/report/answer_parts.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -37,6 +39,23 @@ void replace_plan(ScenarioSource& source, const Plan& plan) {
   source.changes.push_back(plan_setting(plan));
 }
 
+/// Replaces the risky plan of `usual` if a safe one is nearly as fast.
+void take_safe_plan(ScenarioSource& source, const Scenario& usual, const Scenario& open,
+                    Notes& notes) {
+  const Report report = predict(usual).report;
+  const std::optional<Recommendation> safe =
+      recommendation_below(open, report.step_time * (1 + 2 * kCautionWithin));
+  if (!safe || safe->risk >= kSafeChance ||
+      safe->expected_step_time > report.expected_step_time * (1 + kCautionWithin))
+    return;
+  replace_plan(source, safe->plan);
+  notes.assume("safer_plan",
+               "assuming a safer plan than the default (" + plan_summary(usual.plan) + "; " +
+                   chance_text(memory_risk(report.memory)) +
+                   " of memory); any plan flag keeps that",
+               {{"plan", plan_summary(safe->plan)}, {"default_plan", plan_summary(usual.plan)}});
+}
+
 }  // namespace
 
 ScenarioSource without_plan(ScenarioSource source) {
@@ -64,7 +83,11 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
                           {{"plan", plan_summary(*best)}});
     }
     const std::string fault = fault_of_plan(usual);
-    if (fault.empty()) return;
+    if (fault.empty()) {
+      if (question.measured.empty() && memory_risk(usual, usual.plan).value_or(1) >= kSafeChance)
+        take_safe_plan(source, usual, open_scenario(), notes);
+      return;
+    }
     const std::optional<Plan> plan = simplest_fitting_plan(open_scenario(), usual.plan);
     if (!plan) return;
     replace_plan(source, *plan);

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/apps/choose/search/search_axes.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/named_by.h"
 #include "sim/base/numerics/portable_math.h"
@@ -113,7 +114,7 @@ class DefaultsChooser : AssumedValues {
 
   QuestionDefaults choose() && {
     if (question_.accumulation_steps > 0 &&
-        (!question_.scenario.empty() || value_set(given_, "training.global_batch_size")))
+        (!question_.scenario.empty() || value_set(question_.flags, "training.global_batch_size")))
       throw Error(ErrorKind::kUsage,
                   "--gradient-accumulation-steps sets the global batch size, which a scenario or "
                   "--global-batch-size has set already; use --global-batch-size alone");
@@ -123,7 +124,11 @@ class DefaultsChooser : AssumedValues {
                   "--packing needs the lengths of the samples; add --mean-length or --lengths");
     if (question_.scenario.empty()) choose_without_file();
     choose_for_flags();
-    return result();
+    QuestionDefaults defaults = result();
+    if (shares_sequences_)
+      defaults.note +=
+          "\n  (that batch suits the tokens; these GPUs are more efficient with a larger one)";
+    return defaults;
   }
 
  private:
@@ -158,7 +163,7 @@ class DefaultsChooser : AssumedValues {
     const double tokens = pretraining_tokens(model);
     if (!question_.open_size && tokens == 0) choose_batch(gpus, per_gpu);
     if (tokens > 0)
-      choose_batch_for_tokens(tokens, gpus, largest_replica(model));
+      choose_batch_for_tokens(tokens, gpus, gpus_of_sequence(model, gpus));
     else if (question_.open_size)
       assume("--global-batch-size", "training.global_batch_size",
              suited_batch(
@@ -328,7 +333,7 @@ class DefaultsChooser : AssumedValues {
     // that runs out of memory, and predicts its effect without this default. A user who follows the
     // suggestion must get the same result.
     if (stage == 3 && follows_trl() && stack_->traits.fsdp2 &&
-        number_set(question_.flags, "plan.zero_stage", shards ? 3 : 0) == 3)
+        value_set(question_.flags, "plan.zero_stage").value_or(shards ? "3" : "0") == "3")
       assume("", "plan.defer_grad_sync", "true");
   }
 
@@ -356,26 +361,32 @@ class DefaultsChooser : AssumedValues {
     return decides ? tokens : 0;
   }
 
-  /// Returns the GPUs that one replica has, or that a search can give it by tensor parallelism
-  /// inside a node and by stages of at least four layers.
-  std::int64_t largest_replica(const Model& model) const {
+  /// Returns how many GPUs share a sequence, or can in a search. Pipeline stages do not count,
+  /// since each needs a microbatch to stay busy.
+  std::int64_t gpus_of_sequence(const Model& model, std::int64_t gpus) const {
     const bool is_open = question_.searches_plan && stack_ && is_layer_stack(model) &&
                          !is_data_parallel_only(stack_->software.framework) &&
                          !(stack_->software.framework == Framework::kAny && uses_fsdp());
-    const auto degree = [&](const char* path, std::int64_t open) {
-      return std::min<std::int64_t>(number_set(given_, path, is_open ? open : 1), 1 << 16);
+    const auto degree = [&](const char* path, MemoryOption option, std::int64_t open) {
+      const bool varies = is_open && stack_->software.memory_options.contains(option);
+      return std::min(number_set(given_, path, varies ? open : 1), gpus);
     };
-    return degree("plan.tp", std::gcd(model.num_kv_heads, 8)) * degree("plan.cp", 1) *
-           degree("plan.pp",
-                  std::gcd(model.num_layers,
-                           power_of_two_below(static_cast<double>(model.num_layers) / 4)));
+    const bool searches_cp = is_open && stack_->software.framework != Framework::kAny &&
+                             !model.attention_sinks && !has_recurrent_mixer(model);
+    const std::int64_t sharing =
+        degree("plan.tp", MemoryOption::kTensorParallel, std::gcd(model.num_kv_heads, 8)) *
+        degree("plan.cp", MemoryOption::kContextParallel,
+               searches_cp ? power_of_two_below(seq_len_ / kLeastTokensPerCpRank) : 1);
+    const std::int64_t others = std::max<std::int64_t>(
+        gpus / number_set(given_, "plan.dp", 1) / number_set(given_, "plan.pp", 1), 1);
+    return std::gcd(sharing, others);
   }
 
   /// Chooses the default global batch size for pretraining on D = `tokens` tokens. The optimal
   /// batch has about 0.58 D^0.571 tokens [Li et al. 2025, arXiv 2503.04715]. Its number of
   /// sequences is rounded to the nearest power of two, and then to a multiple of gpus *
-  /// micro_batch_size. If the GPUs outnumber the sequences, up to `replica` GPUs share one.
-  void choose_batch_for_tokens(double tokens, std::int64_t gpus, std::int64_t replica) {
+  /// micro_batch_size. If the GPUs outnumber the sequences, up to `sharing` GPUs share one.
+  void choose_batch_for_tokens(double tokens, std::int64_t gpus, std::int64_t sharing) {
     const double best = 0.58 * exponential(0.571 * natural_log(tokens)) / seq_len_;
     const auto batch = static_cast<std::int64_t>(std::bit_floor(
         static_cast<std::uint64_t>(std::clamp(best * std::numbers::sqrt2, 8.0, 65536.0))));
@@ -386,8 +397,9 @@ class DefaultsChooser : AssumedValues {
     std::int64_t multiple =
         unit *
         (std::has_single_bit(static_cast<std::uint64_t>(unit)) ? 1 : kPretrainingSequencesPerGpu);
-    const std::int64_t least = unit / std::gcd(gpus, replica);
+    const std::int64_t least = unit / std::gcd(gpus, sharing);
     while (multiple > batch && multiple % (2 * least) == 0) multiple /= 2;
+    shares_sequences_ = multiple < unit && !value_set(given_, "training.global_batch_size");
     assume("--global-batch-size", "training.global_batch_size",
            std::max<std::int64_t>((batch + multiple / 2) / multiple, 1) * multiple);
   }
@@ -452,7 +464,8 @@ class DefaultsChooser : AssumedValues {
   const OpenQuestion& question_;
   const Library& library_;
   bool is_fine_tuning_;
-  double seq_len_ = 1;  ///< the given or assumed sequence length
+  bool shares_sequences_ = false;  ///< The default batch has less than a microbatch per GPU.
+  double seq_len_ = 1;             ///< the given or assumed sequence length
   std::optional<JsonValue> training_of_file_;
   std::optional<Stack> stack_;  ///< set only if the user gave no scenario file
 };

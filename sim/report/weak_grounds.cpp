@@ -4,7 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/lowering/groups.h"
@@ -81,15 +80,6 @@ std::string partial_amd_node_text(const Scenario& scenario, const Report& report
          "this is not modeled, so prefer 4 or 8 GPUs";
 }
 
-std::string no_master_weights_text(const Scenario& scenario) {
-  const Training& training = scenario.training;
-  if (scenario.recorded || training.formats.master_weights || training.adapters ||
-      size_of(training.precision) >= 4)
-    return "";
-  return "it trains without fp32 master weights, so small updates round away" +
-         or_for_buyer("; --set training.master_weights=true keeps them");
-}
-
 }  // namespace
 
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report) {
@@ -97,8 +87,7 @@ std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& rep
   std::vector<WeakGround> grounds = {{kUnfittedGpu, unfitted_gpu_text(scenario, report)},
                                      {kExposedGradients, exposed_gradients_text(report)},
                                      {kFewSteps, few_steps_text(report)},
-                                     {kPartialAmdNode, partial_amd_node_text(scenario, report)},
-                                     {kNoMasterWeights, no_master_weights_text(scenario)}};
+                                     {kPartialAmdNode, partial_amd_node_text(scenario, report)}};
   std::erase_if(grounds, [](const WeakGround& ground) { return ground.text.empty(); });
   return grounds;
 }
@@ -113,11 +102,9 @@ std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Rep
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
   // Drop the warning that the software stack was calibrated only on other GPU generations
   // (kUnfittedGpu). stack_warning() already adds it to Report::warnings, along with similar
-  // warnings about precisions and sequence lengths. Master weights are stated among the
-  // assumptions.
+  // warnings about precisions and sequence lengths.
   std::erase_if(grounds, [](const WeakGround& ground) {
-    return ground.code == WeakGround::Code::kUnfittedGpu ||
-           ground.code == WeakGround::Code::kNoMasterWeights;
+    return ground.code == WeakGround::Code::kUnfittedGpu;
   });
   return grounds;
 }

@@ -25,7 +25,7 @@ TEST(Evidence, EveryShippedRunHasASourceAndAMeasurement) {
 
 TEST(Evidence, APublishedRunDoesNotVouchForItself) {
   // The runs of this team are much slower than their simulations.
-  const Observation& run = shipped("trl-long/30b-zero3-16gpus-16k-cp1");
+  const Observation& run = shipped("trl-long/4b-32gpus-32k-cp8");
   Regime unpublished = run.regime;
   unpublished.source.clear();
   EXPECT_LT(weigh_evidence(run.regime, {}).time.factor,

@@ -225,7 +225,7 @@ TEST(Pages, ASearchShowsEveryPlanThatItReports) {
                 .node()
                 .text()
                 .as_int(),
-            result.plans.front().plan.tp);
+            std::ranges::min(result.plans, {}, &FoundPlan::figure).plan.tp);
 }
 
 }  // namespace

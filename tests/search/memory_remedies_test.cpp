@@ -47,8 +47,8 @@ TEST(MemoryRemedies, AreOnlyThoseOfTheStack) {
 TEST(MemoryRemedies, AreCombinedWhenNoneIsEnough) {
   const MemoryRemedies remedies =
       find_memory_remedies(llama_on_eight("transformers", R"({"dp": 8, "micro_batch_size": 2})"));
-  ASSERT_EQ(remedies.found.size(), 1u);
-  EXPECT_GE(remedies.found.front().settings.size(), 2u);
+  ASSERT_FALSE(remedies.found.empty());
+  for (const MemoryRemedy& remedy : remedies.found) EXPECT_GE(remedy.settings.size(), 2u);
 }
 
 TEST(MemoryRemedies, AreNoneForAModelThatIsFarTooLarge) {

@@ -74,7 +74,8 @@ TEST(NeedsTime, SkipsOnlyASimulationThatDecidesNothing) {
   ASSERT_GT(compared.plans.size(), 1u);
 
   SearchOptions tiny{.effort = 1e-4};  // Any one simulation exceeds this budget.
-  for (const FoundPlan& found : compared.plans) tiny.shortlist.push_back(found.plan);
+  for (const FoundPlan& found : compared.plans)
+    if (found.is_safe()) tiny.shortlist.push_back(found.plan);
   const SearchResult timed = search({open}, tiny);
   tiny.needs_time = false;
   const SearchResult untimed = search({open}, tiny);

@@ -51,7 +51,8 @@ class Chance(unittest.TestCase):
             with self.subTest(share):
                 run = stepcast("predict", *on_gpu_of(needed / share))
                 self.assertEqual(run.returncode, code, run.stderr)
-                self.assertEqual("% chance of running out" in " ".join((run.stdout + run.stderr).split()), is_stated)
+                verdict = " ".join((run.stdout + run.stderr).split()).partition("It fits with")[0]
+                self.assertEqual("% chance of running out" in verdict, is_stated)
 
     def test_it_includes_the_host(self) -> None:
         job = memory(*JOB, "--set", "plan.offload=optimizer", "--set", "topology.node.host_memory=8 GiB")

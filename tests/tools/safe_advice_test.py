@@ -5,6 +5,8 @@ STEPCAST_JOBS=200 sets the number of seeded jobs, and STEPCAST_DEFAULTS=30 that 
 import json
 import os
 import random
+import re
+import shlex
 import subprocess
 import tempfile
 import unittest
@@ -77,6 +79,16 @@ class Suggestions(unittest.TestCase):
             self.assertEqual(run("search", job).returncode, 4)
         return len(remedies)
 
+    def test_a_remedy_for_flags_has_the_stated_step_time(self) -> None:
+        for job in ("--model llama3-8b --topology h100 --stack torchtitan --mbs 16 --seq-len 8k",
+                    "--model qwen3-32b --topology h100 --gpus 3 --mbs 1",
+                    "--model qwen2.5-14b --topology a100 --gpus 2 --samples 20k --zero-stage 0 --mbs 4",
+                    "--model llama3-8b --topology h100 --mbs 8 --gradient-accumulation-steps 2"):
+            remedies = re.findall(r"step time \((.*?)\), .*?:(.*)", run(f"predict {job}").stderr)
+            self.assertTrue(remedies, job)
+            for step, settings in remedies:
+                self.assertIn(f": {step} per step", screen(f"predict {job}", *shlex.split(settings)))
+
     def test_more_expert_parallelism_is_a_remedy(self) -> None:
         self.assertIn("--set plan.ep=", screen("predict", MOE, "--set", "plan.ep=1"))
 
@@ -112,6 +124,17 @@ class Recommendations(unittest.TestCase):
         job = "--model llama3-8b --topology h100 --gpus 64 --tokens 1T"
         self.assertLess(answer(f"predict {job}")["out_of_memory_chance"], 0.05)
         self.assertNotIn("Find a faster plan", screen(f"predict {job}"))
+
+    def test_a_risky_default_for_fine_tuning_is_replaced(self) -> None:
+        job = "predict --model qwen2.5-14b --topology h100 --gpus 4 --samples 10k"
+        self.assertGreater(answer(job, "--mbs", 2)["out_of_memory_chance"], 0.05)
+        self.assertLess(answer(job)["out_of_memory_chance"], 0.05)
+
+    def test_the_trainer_takes_only_the_settings_that_it_needs_to_be_exported(self) -> None:
+        for length in ("32k", "64k"):
+            job = f"search --model llama3-8b --topology h100 --stack transformers --seq-len {length}"
+            best = answer(job, "--global-batch-size", 8)["plans"][0]
+            self.assertEqual((best["plan"].get("cp", 1), best["settings"]), (1, ["training.loss=chunked"]))
 
     def test_a_plan_without_headroom_is_a_labelled_row(self) -> None:
         job = "search --model llama3-8b --topology h100 --tp 1 --pp 1 --cp 1 --zero-stage 1 --seq-len 2k"

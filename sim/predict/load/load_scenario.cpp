@@ -5,6 +5,7 @@
 
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
+#include "sim/base/text/english_list.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/load/load_capture.h"
@@ -63,14 +64,21 @@ std::optional<Problem> nearest_plan_advice(const Scenario& asked) {
   if (asked.model.num_layers > kMaxLoweredLayers)
     return advice(": nearest plan that could run, if it fits in memory: " + text(*valid));
   const auto is_outside_plan = [](const std::string& path) { return !path.starts_with("plan."); };
-  const std::optional<Scenario> fitting =
-      NearbyPlans(*valid, {}).with_combined_savings(is_outside_plan, false);
+  NearbyPlans nearby(*valid, {});
+  std::optional<Scenario> fitting = nearby.with_combined_savings(is_outside_plan, false);
   if (!fitting)
     return advice(": the nearest plan that could run does not fit in memory (" + text(*valid) +
                       ")" + or_for_form("; `stepcast search` tries all plans, and more GPUs"),
                   problem_code::kOutOfMemory);
+  // A plan that has to change for its memory anyway should also be safe.
+  if (!settings_between(*valid, *fitting).empty())
+    fitting = nearby.with_combined_savings(is_outside_plan, true).value_or(*fitting);
   Problem problem = advice(": nearest plan that works: " + text(*fitting));
   problem.remedies = {{problem.message.substr(2), settings_between(asked, *fitting)}};
+  if (const auto saving =
+          overridden_fields(settings_between(*valid, *fitting), std::not_fn(is_outside_plan));
+      !saving.empty())
+    problem.message += "\n  To fit in memory, it also changes " + joined_with_and(saving) + ".";
   return problem;
 }
 

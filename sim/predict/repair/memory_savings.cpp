@@ -82,20 +82,21 @@ bool use_bitsandbytes(Scenario& scenario) {
   return true;
 }
 
-/// Doubles the parallel degree `kDegree` (tp, pp or cp) and halves dp, which keeps the GPU count
-/// unchanged.
+/// Moves the smallest prime factor of dp to the parallel degree `kDegree` (tp, pp or cp).
 template <std::int64_t Plan::*kDegree>
 bool split_model(Scenario& scenario) {
   Plan& plan = scenario.plan;
-  if (plan.dp % 2 != 0) return false;
-  plan.dp /= 2;
-  plan.*kDegree *= 2;
+  if (plan.dp == 1) return false;
+  const std::int64_t factor = divisors(plan.dp)[1];
+  plan.dp /= factor;
+  plan.*kDegree *= factor;
   if (kDegree != &Plan::tp) return true;
-  plan.sequence_parallel |= plan.tp == 2;
+  plan.sequence_parallel |=
+      plan.tp == factor || scenario.software.framework == Framework::kMegatron;
   return plan.tp <= scenario.topology.node.gpus;
 }
 
-/// Doubles the context-parallel size if the sequences are long enough.
+/// Raises the context-parallel size if the sequences are long enough.
 bool split_context(Scenario& scenario) {
   constexpr std::int64_t kFewestTokens = 8192;  // per context-parallel rank
   const Plan& plan = scenario.plan;
@@ -108,14 +109,14 @@ bool split_context(Scenario& scenario) {
 bool offload_state(Scenario& scenario) {
   Plan& plan = scenario.plan;
   Offload& offload = plan.replicas.offload;
-  const bool is_deepspeed = scenario.traits.deepspeed_engine;
+  const bool is_deepspeed = shards_with_deepspeed(scenario);
   if (offload != Offload::kNone) {
     plan.zero_stage = 3;
     return is_deepspeed && set(offload, Offload::kWeights);
   }
   if (has_only_fsdp(scenario)) plan.zero_stage = 3;
   if (is_deepspeed && plan.zero_stage < 2) plan.zero_stage = plan.pp > 1 ? 1 : 2;
-  return set(offload, least_offload(plan, scenario.traits));
+  return set(offload, least_offload(scenario, plan));
 }
 
 /// The size, in elements, that is suggested for DeepSpeed's reduce buckets and optimizer sub-groups

@@ -37,7 +37,7 @@ constexpr std::string_view kPlanPrefix = "plan.";
 // factor of ten apart, so that several small changes are preferred to one larger change.
 constexpr std::int64_t kSwitchCost = 100;  ///< toggling a boolean, or removing an optional field
 constexpr std::int64_t kSettingCost = 1'000;
-constexpr std::int64_t kDegreeCost = 10'000;  ///< changing tp, pp or cp, or how the model trains
+constexpr std::int64_t kDegreeCost = 10'000;  ///< changing the tp, pp or cp degree
 constexpr std::int64_t kGpuCountCost = 100'000;
 /// The extra cost of overriding one of the user's edits. It is multiplied by the edit's position (1
 /// for the oldest), so older edits are overridden first.
@@ -161,6 +161,11 @@ class PlanRepair {
     RepairAttempt attempt = repair_below(kUndoCost);
     if (!attempt.violations.is_valid() && edits_.size() > 1 && !request_.is_minor)
       attempt = repair_below(std::numeric_limits<std::int64_t>::max());
+    // A later move can make an earlier one unnecessary.
+    for (const auto& [path, value] : PlanSettings(attempt.followed)) {
+      attempt.followed.erase(path);
+      if (apply(attempt.followed) != attempt.violations) attempt.followed[path] = value;
+    }
     apply(attempt.followed);
     return {std::move(attempt.followed), attempt.violations.is_valid(),
             attempt.violations == PlanViolations()};
@@ -296,7 +301,8 @@ class PlanRepair {
       if (is_listed(row.spec.key, "sequence_parallel overlap_grad_reduce overlap_param_gather"))
         add(path, kSwitchCost, {row.get(plan) == FieldValue(true) ? "false" : "true"});
       else if (edited_.contains(path) && !is_listed(row.spec.key, kNeverRemoved))
-        add(path, is_listed(row.spec.key, kOfTheTraining) ? kDegreeCost : kSwitchCost, {"null"});
+        add(path, is_listed(row.spec.key, kOfTheTraining) ? 2 * kGpuCountCost : kSwitchCost,
+            {"null"});
     }
     if (plan.pp > 1) add("plan.stage_balance", kSwitchCost, {"balanced", "uniform"});
     if (plan.cp > 1) add("plan.cp_exchange", kSwitchCost, {"ring", "ulysses"});
@@ -315,12 +321,20 @@ class PlanRepair {
     add("plan.zero_stage", kSettingCost, nearest_integers(plan.zero_stage, 0, 3));
     if (plan.recompute != Recompute::kNone) add("plan.recompute", kSettingCost, {"full", "none"});
     add("plan.cp", kDegreeCost, nearest_divisors(gpus, plan.cp, plan.cp));
-    // Degrees that the plan does not use are raised last.
-    const auto cost_of = [](std::int64_t degree) { return (degree > 1 ? 1 : 2) * kDegreeCost; };
-    add("plan.pp", cost_of(plan.pp), nearest_divisors(gpus, plan.pp, model.num_layers));
-    add("plan.tp", cost_of(plan.tp),
-        nearest_divisors(std::gcd(gpus, model.num_heads), plan.tp,
-                         std::max(plan.tp, scenario_.topology.node.gpus)));
+    // A degree that the plan does not use is raised last, and only in software that has it. Stages
+    // communicate less than tensor-parallel ranks.
+    const auto add_degree = [&](const char* path, std::int64_t degree, MemoryOption option,
+                                std::int64_t weight, const std::vector<std::string>& values) {
+      if (degree > 1 || !edits_.empty() || scenario_.software.memory_options.contains(option))
+        add(path, (degree > 1 ? 1 : weight) * kDegreeCost, values);
+    };
+    add_degree("plan.pp", plan.pp, MemoryOption::kPipelineParallel, 2,
+               nearest_divisors(gpus, plan.pp, model.num_layers));
+    add_degree("plan.tp", plan.tp, MemoryOption::kTensorParallel, 3,
+               nearest_divisors(std::gcd(gpus, model.num_heads), plan.tp,
+                                std::max(plan.tp, scenario_.topology.node.gpus)));
+    if (plan.sites > 1)
+      add("plan.sites", kSettingCost, nearest_divisors(plan.dp, plan.sites, plan.dp));
     if (const std::int64_t fitting = fitting_gpu_count(scenario_);
         fitting < gpus || (fitting > gpus && !edits_.empty()))
       add("num_gpus", kGpuCountCost, {std::to_string(fitting)});
@@ -332,7 +346,7 @@ class PlanRepair {
   static constexpr std::string_view kNeverRemoved =
       "tp pp cp ep micro_batch_size schedule schedule_rows virtual_stages offload zero_stage "
       "recompute stage_balance";
-  /// The optional fields that change the result of the training.
+  /// The optional fields that change the result of the training. Removing one is the last resort.
   static constexpr std::string_view kOfTheTraining =
       "sites servers gradient_compression capacity_factor";
 

@@ -27,6 +27,7 @@ MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activi
   RemedyOptions options{.failed_with = failed_with};
   if (arguments && !audience.has_form)
     options.is_fixed = [arguments](const std::string& path) { return arguments->sets(path); };
+  if (arguments) options.completed = std::bind_front(&ScenarioArguments::settings_for, arguments);
   if (activity)
     options.progress = [activity](const std::string& setting) {
       activity->now("trying " + setting);
@@ -34,12 +35,26 @@ MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activi
   return find_memory_remedies(scenario, options);
 }
 
+/// Words `settings` for the file from which `scenario` was imported. That file lacks the plan
+/// fields that the command line has set, so they are added.
+std::string own_wording(const Scenario& scenario, const Changes& settings,
+                        const ScenarioArguments* arguments) {
+  if (scenario.imported_from.empty()) return "";
+  Changes all;
+  for (const FieldRow<Plan>& row : plan_fields())
+    if (const std::string path = "plan." + std::string(row.spec.key);
+        row.spec.pinnable && arguments && arguments->sets(path))
+      all.push_back(path + "=" + value_text(row.spec, row.get(scenario.plan)));
+  all.insert(all.end(), settings.begin(), settings.end());
+  return in_imported_keys(scenario, all);
+}
+
 /// Returns the remarks on `remedy` and its wording for the user's own file, each after `separator`.
 std::string remedy_details(const Scenario& scenario, const MemoryRemedy& remedy,
-                           const char* separator) {
+                           const ScenarioArguments* arguments, const char* separator) {
   std::string text;
   for (const std::string& detail :
-       {remedy_remarks(remedy), in_imported_keys(scenario, remedy.settings)})
+       {remedy_remarks(remedy), own_wording(scenario, remedy.settings, arguments)})
     if (!detail.empty()) text += separator + detail;
   return text;
 }
@@ -54,8 +69,12 @@ std::vector<ProblemRemedy> remedies_of_failed_run(const MeasuredRun& run, Activi
        remedies_with_progress(run.scenario, &activity, arguments, failed_with).found)
     lines.push_back({to_text(remedy.reserved) + " and " + to_text(remedy.step_time) +
                          " per step with" + set_options(remedy.settings) +
-                         remedy_details(run.scenario, remedy, "; "),
+                         remedy_details(run.scenario, remedy, arguments, "; "),
                      remedy.settings});
+  if (lines.empty())
+    lines.push_back(
+        {"none of the usual savings is enough; `stepcast search --headroom 25` tries other plans",
+         {}});
   return lines;
 }
 
@@ -69,7 +88,7 @@ std::optional<FittingRun> fitting_run(const ScenarioArguments& arguments, Activi
       !reasons.empty())
     throw Error(ErrorKind::kUnsupported, std::move(reasons));
   if (fits_in_memory(scenario, scenario.plan)) return FittingRun{"", predict(scenario).report};
-  const MemoryRemedies remedies = remedies_with_progress(scenario, activity, nullptr);
+  const MemoryRemedies remedies = remedies_with_progress(scenario, activity, &arguments);
   if (remedies.found.empty()) return std::nullopt;
   const std::vector<std::string>& settings = remedies.found.front().settings;
   source.changes.insert(source.changes.end(), settings.begin(), settings.end());
@@ -92,7 +111,8 @@ std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedi
                                                 : "It fits with any one of these, best first:";
   const std::vector<ProblemRemedy> lines = remedy_lines(remedies);
   for (std::size_t i = 0; i < lines.size(); ++i)
-    text += "\n" + lines[i].text + remedy_details(scenario, remedies.found[i], "\n         ");
+    text += "\n" + lines[i].text +
+            remedy_details(scenario, remedies.found[i], arguments, "\n         ");
   if (remedies.found.empty())
     text = remedies.untimed.empty()
                ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
@@ -173,7 +193,10 @@ std::optional<PlanGap> add_what_is_better(std::span<Assessment> runs,
   std::optional<PlanGap> gap =
       find_plan_gap(run.scenario, run.report, Seconds(first.verdict.time->measured));
   if (!gap) return gap;
-  const std::string own_keys = in_imported_keys(run.scenario, gap->changes);
+  if (arguments && !run.is_imported)
+    gap->changes =
+        arguments->settings_for(with_found_plan(run.scenario, gap->faster.plan), gap->changes);
+  const std::string own_keys = own_wording(run.scenario, gap->changes, arguments);
   first.better = {{plan_gap_text(*gap) + (own_keys.empty() ? "" : "; " + own_keys), gap->changes}};
   return gap;
 }
@@ -191,6 +214,8 @@ FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity,
                  const ScenarioArguments* arguments) {
   if (report.fit != Fit::kDoesNotFit) return;
+  const MemoryRemedies remedies =
+      scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity, arguments);
   for (const StageMemory& stage : report.memory)
     if (!stage.fits_on_host())
       throw Error(
@@ -204,14 +229,14 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
                        to_text(stage.on_host_high) + "; " + host_parts_text(stage) + "), and has " +
                        to_text(stage.host_capacity) + " of the node's host_memory; " +
                        (stage.host_parts.pinned_rounding > stage.on_host - stage.host_capacity
-                            ? "it may fit without pin_memory, or try "
-                            : "try ") +
-                       "a larger shard group, or remove offload; --ignore-memory predicts anyway" +
-                       shared_host_text(scenario),
+                            ? "it may fit without pin_memory; "
+                            : "") +
+                       "--ignore-memory predicts anyway" + shared_host_text(scenario) + ". " +
+                       (scenario.recorded ? "Try a larger shard group, or remove offload"
+                                          : remedies_text(scenario, remedies, activity, arguments)),
             .code = problem_code::kOutOfHostMemory,
-            .fields = memory_fields(stage.on_host, stage.host_capacity)}});
-  const MemoryRemedies remedies =
-      scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity, arguments);
+            .fields = memory_fields(stage.on_host, stage.host_capacity),
+            .remedies = remedy_lines(remedies)}});
   const StageMemory& fullest = report.memory[report.fullest_stage];
   throw Error(
       ErrorKind::kInfeasible,

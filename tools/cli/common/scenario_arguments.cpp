@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/choose/study/resizing/resizing.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
@@ -370,6 +371,26 @@ ScenarioArguments ScenarioArguments::with_default_topology(const std::string& na
   if (question_.scenario.empty() && !value_set(changes_of_flags(), "topology"))
     changed.question_.sets.insert(changed.question_.sets.begin(), "topology=" + name);
   return changed;
+}
+
+Changes ScenarioArguments::settings_for(const Scenario& wanted, Changes settings) const {
+  if (!question_.scenario.empty()) return settings;
+  ScenarioArguments changed = quietly().with_default_plan();
+  changed.question_.measured.clear();
+  changed.question_.measured_as.clear();
+  changed.question_.sets.insert(changed.question_.sets.end(), settings.begin(), settings.end());
+  const Library library = find_library();
+  try {
+    for (std::string& setting :
+         settings_between(changed.source(library).load_open(library).scenario, wanted))
+      if (!setting.starts_with("stack.") && std::ranges::count(settings, setting) == 0)
+        settings.push_back(std::move(setting));
+  } catch (const Error&) {
+    // The settings conflict with a default plan that `wanted` has replaced, so replace it too.
+    std::erase_if(settings, is_plan_change);
+    settings.push_back(plan_setting(wanted.plan));
+  }
+  return settings;
 }
 
 bool ScenarioArguments::sets(const std::string& path) const {

@@ -94,6 +94,9 @@ class ScenarioArguments {
     changed.question_.scenario = std::move(name);
     return changed;
   }
+  /// Returns `settings`, and the further ones with which these arguments describe `wanted`. Without
+  /// a scenario file, defaults such as the batch would otherwise follow the changed plan.
+  Changes settings_for(const Scenario& wanted, Changes settings) const;
   /// Returns a copy that does not print the default values that it assumes.
   ScenarioArguments quietly() const {
     ScenarioArguments changed = *this;

@@ -4,8 +4,10 @@
 
 #include "sim/apps/choose/search/plan_table.h"
 #include "sim/apps/choose/search/search_text.h"
+#include "sim/apps/choose/search/simple_plans.h"
 #include "sim/apps/choose/search/training_changes.h"
 #include "sim/apps/html/pages/search_page.h"
+#include "sim/apps/interop/importers/own_keys.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
@@ -166,10 +168,20 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
       arguments.why.empty()
           ? ""
           : arguments.why + ": " + answer_why(arguments.why, questions, options, result);
-  if (arguments.json)
+  if (arguments.json) {
     print(search_json(result));
-  else
-    arguments.print_answer(search_document(result, arguments.detail(), why), row, workload);
+  } else {
+    Document document = search_document(result, arguments.detail(), why);
+    const FoundPlan& selected = *rows[row].plan;
+    if (questions.size() == 1 && result.own && !rows[row].is_own)
+      if (const std::string keys = in_imported_keys(
+              first,
+              settings_between(first, with_found_plan(result.questions.front(), selected.plan)));
+          !keys.empty())
+        document.optional(Need::kHigh)
+            .paragraph("Row " + std::to_string(row + 1) + " " + keys + ".");
+    arguments.print_answer(std::move(document), row, workload);
+  }
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
   if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
   const auto job_of_row = [&](std::size_t i) {

@@ -225,6 +225,7 @@ std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan
     add(runs_rocm(comparison, plan), "ROCm");
     add(lacks_bf16(comparison, plan), "fp16");
     add(has_few_runs(comparison, plan), "few runs");
+    add(!comparison.answers[plan.answer].best->is_safe(), "tight");
     add(!age_text(offer, today).empty(), "old price");
     add(offer.term == Term::kSpot, "spot");
     add(offer.ownership.has_value(),

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "sim/apps/choose/offers/run_pricing.h"
+#include "sim/apps/choose/search/support.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -302,7 +303,10 @@ std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison)
   Report report = report_of(comparison, *first);
   report.run = first->bill.run;
   const ClusterAnswer& answer = comparison.answers[first->answer];
-  return weak_grounds(with_economies(*answer.scenario, answer.economies), report);
+  // Choices with further settings, such as those of RL, do not come from a plan search.
+  if (!answer.settings.empty()) return weak_grounds(*answer.scenario, report);
+  return weak_grounds_of_choice(with_economies(*answer.scenario, answer.economies),
+                                answer.best->plan, report);
 }
 
 std::vector<std::string> weak_ground_lines(const OfferComparison& comparison) {

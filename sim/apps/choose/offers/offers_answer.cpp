@@ -49,7 +49,8 @@ class OffersAnswer {
     document.paragraph(assumptions_text());
     document.paragraph(rental_line());
     document.optional(Need::kHigh).paragraph(owned_costs_text());
-    document.optional(Need::kLow).paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
+    document.optional(Need::kMedium)
+        .paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
     if (const auto& economies = answer_of(first_).economies; !economies.empty())
       document.paragraph("The plan uses" + set_options(economies) + ".");
     document.paragraph(left_out_text(comparison_));

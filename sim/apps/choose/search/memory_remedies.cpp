@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "sim/apps/choose/search/caution.h"
 #include "sim/apps/choose/search/economies.h"
+#include "sim/apps/choose/search/search.h"
 #include "sim/apps/choose/search/simple_plans.h"
 #include "sim/base/messages/audience.h"
 #include "sim/base/printed.h"
@@ -19,6 +19,15 @@
 
 namespace stepcast {
 namespace {
+
+bool drops_master_weights(const MemoryRemedy& remedy) {
+  return std::ranges::count(remedy.settings, "training.master_weights=false") > 0;
+}
+
+Seconds cautious_time(const MemoryRemedy& remedy) {
+  return remedy.step_time * risk_allowance(remedy.risk) *
+         (drops_master_weights(remedy) ? 1 + kCautionWithin : 1);
+}
 
 class RemedySearch {
  public:
@@ -34,7 +43,6 @@ class RemedySearch {
     const Scenario runnable = with_nearest_valid_plan(original_).value_or(original_);
     NearbyPlans nearby(runnable, std::move(near));
     for (const Scenario& changed : nearby.with_one_saving()) add(changed);
-    const bool one_suffices = has_remedy(false, false);
     for (const bool is_safe : {false, true})
       for (const bool keeps_fixed : {true, false})
         if (!has_remedy(is_safe, keeps_fixed))
@@ -43,13 +51,17 @@ class RemedySearch {
     // The savings of a framework with only data parallelism cover nearly all of its plans.
     const bool is_covered =
         has_remedy(false, false) && is_data_parallel_only(original_.software.framework);
-    if (!one_suffices && !is_covered && options_.failed_with == Bytes(0)) add_searched(runnable);
+    if (!result_.found.empty()) result_.step_time = original_step_time();
+    const bool has_cheap_one = std::ranges::any_of(result_.found, [&](const MemoryRemedy& remedy) {
+      return remedy.risk < kSafeChance &&
+             remedy.step_time < result_.step_time * (1 + 2 * kCautionWithin);
+    });
+    if (!has_cheap_one && !is_covered && options_.failed_with == Bytes(0)) add_searched(runnable);
     if (has_remedy(false, false))
       std::erase_if(result_.found, std::not_fn(&MemoryRemedy::has_script));
-    std::ranges::stable_sort(result_.found, {}, [](const MemoryRemedy& remedy) {
-      return remedy.step_time * risk_allowance(remedy.risk);
-    });
-    if (!result_.found.empty()) result_.step_time = original_step_time();
+    std::ranges::stable_sort(result_.found, {}, cautious_time);
+    if (!result_.found.empty() && result_.step_time == Seconds(0))
+      result_.step_time = original_step_time();
     return std::move(result_);
   }
 
@@ -61,10 +73,23 @@ class RemedySearch {
     });
   }
 
+  /// Adds the result of a search, if it is clearly better than the other remedies.
   void add_searched(const Scenario& question) {
+    if (unsearchable_field(question) != nullptr) return;
     if (options_.progress) options_.progress("other plans");
-    if (const std::optional<Plan> plan = quick_plan(question))
-      add(with_found_plan(question, *plan));
+    std::vector<MemoryRemedy>& found = result_.found;
+    const std::size_t known = found.size();
+    std::optional<Plan> plan = quick_plan(question);
+    // A search keeps the options that it does not vary, and one of them may be the obstacle.
+    if (!plan && known == 0)
+      plan = quick_plan(with_found_plan(question, {.dp = question.num_gpus}));
+    if (plan) add(with_found_plan(question, *plan));
+    const auto is_as_good = [&](const MemoryRemedy& other) {
+      return other.has_script &&
+             cautious_time(other) < cautious_time(found.back()) * (1 + kCautionWithin);
+    };
+    if (found.size() > known && std::any_of(found.begin(), found.end() - 1, is_as_good))
+      found.pop_back();
   }
 
   /// Returns the baseline step time with which the memory-saving suggestions are compared, normally
@@ -83,7 +108,9 @@ class RemedySearch {
   /// If it cannot be simulated, records the reason instead.
   void add(const std::optional<Scenario>& changed) {
     if (!changed) return;
-    const std::vector<std::string> settings = settings_between(original_, *changed);
+    std::vector<std::string> settings = settings_between(original_, *changed);
+    if (options_.completed && !settings.empty())
+      settings = options_.completed(*changed, std::move(settings));
     if (settings.empty() ||
         std::ranges::count(result_.found, settings, &MemoryRemedy::settings) > 0)
       return;
@@ -124,8 +151,7 @@ std::string remedy_remarks(const MemoryRemedy& remedy) {
   };
   add(remedy.risk >= kSafeChance, chance_text(remedy.risk));
   add(remedy.on_host > Bytes(0), to_text(remedy.on_host) + " of host memory per GPU");
-  add(std::ranges::count(remedy.settings, "training.master_weights=false") > 0,
-      "small updates round away without master weights");
+  add(drops_master_weights(remedy), "small updates round away without master weights");
   add(!remedy.overridden.empty(), "overrides your " + joined_with_and(remedy.overridden));
   add(!remedy.has_script, "stepcast writes no launch script for it");
   return text;

@@ -31,6 +31,10 @@ struct MemoryRemedies {
 
 struct RemedyOptions {
   FixedFields is_fixed = {};
+  /// Returns the settings that make the user's command describe `changed`, given those in which it
+  /// differs from the original. A command may need more, because its defaults follow its settings.
+  std::function<std::vector<std::string>(const Scenario& changed, std::vector<std::string>)>
+      completed = {};
   /// For a run that ran out of memory although it was predicted to fit: the memory that it was
   /// predicted to need. A remedy must need clearly less.
   Bytes failed_with{0};
@@ -38,8 +42,8 @@ struct RemedyOptions {
 };
 
 /// Returns each saving that makes the plan fit. It adds combinations of savings, so that one remedy
-/// is safe and keeps the fixed fields if that is possible. If no saving is enough by itself, a plan
-/// search adds its result, so the list is empty only if that finds nothing either.
+/// is safe and keeps the fixed fields if that is possible. Unless a safe remedy costs little, a
+/// plan search may add a better one, so the list is empty only if that finds nothing either.
 MemoryRemedies find_memory_remedies(const Scenario& scenario, const RemedyOptions& options = {});
 
 /// Returns one indented line for each remedy, with its --set options, step time and memory.

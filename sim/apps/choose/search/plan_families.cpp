@@ -217,7 +217,7 @@ std::optional<Plan> PlanSpace::layer_plan(const PlanFamily& family) const {
                                                        plan.replicas.shard_group * plan.tp);
   if (repeats || (group > 0 && plan.replicas.shard_group < 2)) return std::nullopt;
   plan.replicas.offload_activations |= value(kActivationOffloadAxis) == 1;
-  if (value(kOffloadAxis) == 1) plan.replicas.offload = least_offload(plan, scenario_.traits);
+  if (value(kOffloadAxis) == 1) plan.replicas.offload = least_offload(scenario_, plan);
   ExpertPlan& experts = plan.experts;
   if (!scenario_.model.experts.are_used()) {
     experts = {};

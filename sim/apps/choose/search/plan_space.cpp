@@ -175,7 +175,10 @@ std::vector<Plan> PlanSpace::switch_settings(const Plan& plan) const {
     if (!splits && setting.tp_overlap > TensorOverlap::kBulk) return;
     setting.zero_stage = zero;
     setting.overlap_grad_reduce = overlaps;
-    setting.replicas.overlap_param_gather |= gathers;
+    // Megatron-LM overlaps ZeRO-1's all-gather only together with the reduction.
+    const bool may_inherit = overlaps || zero > 1 || !axes_.refinements;
+    setting.replicas.overlap_param_gather =
+        gathers || (may_inherit && plan.replicas.overlap_param_gather);
     drop_what_does_not_apply(setting, scenario_.traits);
     if (setting.replicas.shard_group == plan.replicas.shard_group)
       settings.push_back(std::move(setting));

@@ -15,12 +15,7 @@ namespace {
 /// Continues the line from `before` to `last` by `steps` times their distance. Returns nothing if
 /// the two have different rank classes or busiest links.
 std::optional<Simulation> extrapolated(const Simulation& before, Simulation last, double steps) {
-  const auto is_same_link = [](const LinkUse& a, const LinkUse& b) {
-    return a.link == b.link && a.bytes.size() == b.bytes.size();
-  };
-  if (before.class_of_rank != last.class_of_rank ||
-      !std::ranges::equal(before.links, last.links, is_same_link))
-    return std::nullopt;
+  if (before.class_of_rank != last.class_of_rank) return std::nullopt;
   const auto extend = [&](const auto& from, auto& to) { to += (to - from) * steps; };
   for (const auto time : {&Simulation::step_time, &Simulation::draws_from, &Simulation::draws_to})
     extend(before.*time, last.*time);
@@ -38,9 +33,14 @@ std::optional<Simulation> extrapolated(const Simulation& before, Simulation last
     for (std::size_t i = 0; i < to.compute_by_kind.size(); ++i)
       extend(from.compute_by_kind.at(i), to.compute_by_kind[i]);
   }
-  for (std::size_t link = 0; link < last.links.size(); ++link)
-    for (std::size_t i = 0; i < last.links[link].bytes.size(); ++i)
-      extend(before.links[link].bytes[i].second, last.links[link].bytes[i].second);
+  for (LinkUse& to : last.links) {
+    const auto from = std::ranges::find(before.links, to.link, &LinkUse::link);
+    if (from == before.links.end()) return std::nullopt;
+    for (auto& [whose, bytes] : to.bytes)
+      for (const auto& earlier : from->bytes)
+        if (earlier.first == whose) extend(earlier.second, bytes);
+  }
+  std::ranges::stable_sort(last.links, std::greater(), &LinkUse::seconds_at_capacity);
   return last;
 }
 

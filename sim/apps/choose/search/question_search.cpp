@@ -646,8 +646,11 @@ void QuestionSearch::try_without_headroom() {
   });
   std::ranges::stable_sort(crowded_, {}, &Candidate::likely);
   int trials = 0;
+  const std::int64_t begin = work();
   for (const Candidate& candidate : crowded_) {
-    if (result_.riskier || ++trials > kLastTries || deadline_.has_passed()) return;
+    if (result_.riskier || ++trials > kLastTries || deadline_.has_passed() ||
+        has_spent(kMaxSimulationWork / 2, begin))
+      return;
     // The rules were not checked if the plan's weights alone seemed too large.
     if (!space_.resized(candidate.plan)) continue;
     try {
@@ -655,6 +658,8 @@ void QuestionSearch::try_without_headroom() {
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kUnsupported) throw;
     }
+    if (result_.riskier && result_.riskier->figure * (1 + kEqualWithin) > best.figure)
+      result_.riskier.reset();
     if (result_.riskier) result_.riskier->bound = candidate.bound;
   }
 }

@@ -92,8 +92,9 @@ FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
     if (plan.question == fastest.question &&
         plan.figure <= fastest.figure * (1 + options.caution_within()))
       near.push_back(&plan);
+  const FoundPlan& safest = *std::ranges::min(near, {}, &FoundPlan::risk);
   const auto doubts = [&](const FoundPlan* plan) {
-    return std::pair(!plan->is_safe(), options.unmeasured(plan->plan));
+    return std::pair(plan->is_riskier_than(safest), options.unmeasured(plan->plan));
   };
   const FoundPlan* const best = std::ranges::min(near, {}, [&](const FoundPlan* plan) {
     return std::pair(doubts(plan), plan->cautious_figure());
@@ -107,7 +108,7 @@ FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
   if (!own || own->figure > std::max(fastest.figure * equal, chosen.figure)) return chosen;
   // A plan that has run is known to fit.
   const bool has_run = result.questions[own->question].published.step_time > Seconds(0);
-  return has_run || own->is_safe() || !chosen.is_safe() ? *own : chosen;
+  return has_run || !own->is_riskier_than(chosen) ? *own : chosen;
 }
 
 bool is_same_choice(const FoundPlan& a, const FoundPlan& b) {

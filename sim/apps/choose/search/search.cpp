@@ -155,6 +155,13 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
     if (options.techniques.framework == Framework::kAccelerate &&
         !options.techniques.context_parallel) {
       options.techniques.context_parallel = true;
+      // Context parallelism has no launch script, so activation offload alone comes first.
+      SearchOptions exportable = options;
+      exportable.admits = [admits = options.admits](const Plan& plan) {
+        return plan.cp == 1 && (!admits || admits(plan));
+      };
+      Answer offloading = answer_question(question, index, exportable, deadline, known);
+      if (offloading.has_plan()) return offloading;
       return or_last_resort(std::move(answer),
                             answer_question(question, index, options, deadline, std::move(known)));
     }
@@ -186,10 +193,11 @@ void add_part(SearchResult& all, SearchResult part) {
   for (FoundPlan& plan : part.plans) all.plans.push_back(std::move(plan));
 }
 
-/// The most costly memory-saving technique that a search's fastest plan uses.
-enum class Burden : std::uint8_t { kNone, kSharding, kOffload, kDoesNotFit };
+/// The most costly memory-saving technique that a fine-tuning search's fastest plan uses.
+enum class Burden : std::uint8_t { kNone, kSharding, kOffload, kNoScript, kDoesNotFit };
 
 Burden burden_of(const Plan& plan) {
+  if (plan.cp > 1) return Burden::kNoScript;
   if (plan.replicas.offload != Offload::kNone) return Burden::kOffload;
   return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
 }
@@ -227,13 +235,14 @@ class EconomySearch {
         index_(index),
         options_(options),
         deadline_(deadline),
-        first_(first.result.plans.empty() ? std::nullopt : std::optional(fastest_of(first))),
+        rival_(to_beat(first)),
         best_(std::move(first)) {}
 
   /// Returns the search result that needs the least sharding or offloading (the lowest Burden).
   /// Settings that are not needed to reach that result are disabled again.
   Answer run() && {
     std::vector<const Economy*> tried, adopted;
+    std::optional<FoundPlan> beaten;
     for (const Economy& economy : options_.economies) {
       const Burden burden = burden_of(best_);
       if (burden == Burden::kNone) break;
@@ -241,8 +250,11 @@ class EconomySearch {
           !economy.apply(changed) || adds_problems(question_, changed, options_))
         continue;
       tried.push_back(&economy);
-      if (adopts(tried, std::less<>())) adopted = tried;
+      if (!adopts(tried, std::less<>())) continue;
+      adopted = tried;
+      beaten = std::exchange(rival_, to_beat(best_));
     }
+    rival_ = std::move(beaten);
     for (std::size_t i = adopted.size(); i-- > 1;) {
       std::vector<const Economy*> fewer = adopted;
       fewer.erase(fewer.begin() + static_cast<std::ptrdiff_t>(i - 1));
@@ -252,6 +264,12 @@ class EconomySearch {
   }
 
  private:
+  /// Any plan that can be exported beats one that cannot.
+  static std::optional<FoundPlan> to_beat(const Answer& answer) {
+    return burden_of(answer) >= Burden::kNoScript ? std::nullopt
+                                                  : std::optional(fastest_of(answer));
+  }
+
   Scenario with(const std::vector<const Economy*>& chosen) const {
     Scenario changed = question_;
     for (const Economy* economy : chosen) economy->apply(changed);
@@ -274,18 +292,18 @@ class EconomySearch {
     return answer;
   }
 
-  /// Returns whether `answer` takes at most `factor` times as long as the initial search's plan, if
-  /// there was one, without giving up memory headroom.
+  /// Returns whether `answer` takes at most `factor` times as long as `rival_`, if there is one,
+  /// without giving up memory headroom.
   bool is_within(double factor, const Answer& answer) const {
     return !answer.result.plans.empty() &&
-           (!first_ || (fastest_of(answer).figure <= factor * first_->figure &&
+           (!rival_ || (fastest_of(answer).figure <= factor * rival_->figure &&
                         answer.result.headroom >= best_.result.headroom));
   }
 
   /// Searches with the memory-saving settings in `chosen`. Stores the result in best_ and returns
   /// true if all of these hold:
   /// - It needs less sharding or offload (Burden) than best_, as judged by `compares`.
-  /// - It beats the initial search's plan, if there was one, by the fraction kSearchMargin, without
+  /// - It beats `rival_`, if there is one, by the fraction kSearchMargin, without
   /// giving up memory headroom.
   /// - Its fastest plan needs the last setting in `chosen` to fit in memory.
   template <typename Compare>
@@ -299,13 +317,13 @@ class EconomySearch {
     SearchOptions lighter = options_;
     lighter.admits = is_lighter;
     lighter.aim = SearchAim::kFirstFit;
-    if (first_ && plan_problems(*changed, fastest_of(best_).plan).empty()) {
+    if (rival_ && plan_problems(*changed, fastest_of(best_).plan).empty()) {
       // The best plan so far still fits, so the search below would not resort to more than it did.
       lighter.relaxes = false;
       lighter.headroom = best_.result.headroom;
       lighter.techniques = best_.result.techniques;
     }
-    if (first_ && !is_within(1 + kSearchMargin, answer_for(*changed, lighter))) return false;
+    if (rival_ && !is_within(1 + kSearchMargin, answer_for(*changed, lighter))) return false;
     Answer answer = answer_for(*changed, options_);
     if (!is_within(1 / (1 + kSearchMargin), answer) || !is_lighter(fastest_of(answer).plan) ||
         !needs_last(answer, chosen))
@@ -319,7 +337,7 @@ class EconomySearch {
   const std::size_t index_;
   const SearchOptions& options_;
   const Deadline& deadline_;
-  const std::optional<FoundPlan> first_;
+  std::optional<FoundPlan> rival_;  ///< the plan that a further setting has to beat
   Answer best_;
 };
 

@@ -140,6 +140,10 @@ struct FoundPlan {
   double risk = 0;    ///< the chance of running out of memory
 
   bool is_safe() const { return risk < kSafeChance; }
+  /// Chances are stated in steps of 5 %, so two unsafe plans must differ by half of that.
+  bool is_riskier_than(const FoundPlan& other) const {
+    return !is_safe() && (other.is_safe() || risk > other.risk + kSafeChance / 2);
+  }
   double cautious_figure() const { return figure * risk_allowance(risk); }
 };
 

@@ -1,7 +1,6 @@
 #include "sim/apps/choose/search/search_text.h"
 
 #include <algorithm>
-#include <cmath>
 
 #include "sim/apps/choose/search/plan_table.h"
 #include "sim/apps/choose/search/ranking.h"
@@ -71,11 +70,11 @@ std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>
   if (&chosen == &first) return "";
   if (first.is_own && first.plan->memory_share > 1 - result.headroom)
     return "Your plan leaves less than " + percent(result.headroom) + " of the memory free.";
-  const std::string gain = "Row 1 is " +
-                           number_text(100 * (1 - first.plan->figure / chosen.plan->figure), 2) +
-                           " % " + noun(result.goal) + ", but ";
+  const double lead = 100 * (1 - first.plan->figure / chosen.plan->figure);
+  const std::string gain = "Row 1 is " + (lead < 1 ? "under 1" : printed("%.0f", lead)) + " % " +
+                           noun(result.goal) + ", but ";
   const bool is_riskier = result.riskier && first.plan == &*result.riskier;
-  if (!first.plan->is_safe() && (chosen.plan->is_safe() || is_riskier))
+  if (first.plan->is_riskier_than(*chosen.plan))
     return gain + "riskier (" + chance_text(first.plan->risk) + " of memory).";
   if (is_riskier)
     return gain + "leaves less than " + percent(result.headroom) + " of the memory free.";
@@ -83,7 +82,7 @@ std::string choice_reason(const SearchResult& result, const std::vector<PlanRow>
   const Framework framework = result.techniques.framework;
   if (unmeasured_options(framework, first.plan->plan) >
       unmeasured_options(framework, chosen.plan->plan))
-    return gain + "relies on options whose gain no published runs have measured.";
+    return gain + "has more options whose gain no published runs have measured.";
   const bool avoids_tight =
       first.plan->memory_share > kTightFrom && first.plan->risk > chosen.plan->risk;
   return row + " is the simplest plan" + within +
@@ -330,12 +329,11 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
   const FoundPlan& best = why.plans.front();
   text += "The best takes " + to_text(best.expected_step_time);
   if (!result.plans.empty()) {
-    const double behind = best.figure / result.plans.front().figure - 1;
-    const bool is_best =
-        best.figure <= std::ranges::min(result.plans, {}, &FoundPlan::figure).figure;
-    text += is_best ? ", and no other plan is " + noun(result.goal)
-                    : printed(", %.1f %% %s than the recommended plan", 100 * std::abs(behind),
-                              behind < 0 ? "better" : "worse");
+    const double ratio =
+        best.figure / std::ranges::min(result.plans, {}, &FoundPlan::figure).figure;
+    text += ratio <= 1
+                ? ", and no other plan is " + noun(result.goal)
+                : ", " + printed("%.1f %%", 100 * (ratio - 1)) + " worse than the overall best";
   }
   return text + ": " + best.report->facts->plan_summary + ".";
 }

@@ -84,7 +84,7 @@ std::optional<Recommendation> first_plan(const Scenario& question, const SearchO
     if (result.plans.empty()) return std::nullopt;
     const FoundPlan& best = result.plans.front();
     return Recommendation{best.plan, best.report->facts->plan_summary, result.economies.front(),
-                          best.expected_step_time};
+                          best.expected_step_time, best.risk};
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported) throw;
     return std::nullopt;
@@ -172,6 +172,14 @@ std::optional<Recommendation> quick_recommendation(const Scenario& question,
   SearchOptions options = quick_options(question);
   options.economies = std::move(economies);
   return first_plan_with_growing_effort(question, std::move(options));
+}
+
+std::optional<Recommendation> recommendation_below(const Scenario& question, Seconds to_beat) {
+  SearchOptions options = quick_options(question);
+  options.to_beat = to_beat.value();
+  options.aim = SearchAim::kNearBest;
+  options.finds_supported = options.relaxes = false;
+  return first_plan(question, options);
 }
 
 std::optional<Plan> quick_plan(const Scenario& question) {

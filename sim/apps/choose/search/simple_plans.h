@@ -20,12 +20,16 @@ struct Recommendation {
   std::string summary = {};                 ///< one-line description of the plan, for reports
   std::vector<std::string> economies = {};  ///< memory-saving settings, as --set arguments
   Seconds expected_step_time = {};
+  double risk = 0;  ///< the chance of running out of memory
 };
 
 /// Runs a short search for `question`, a scenario without a plan, and returns the recommended plan.
 /// Returns nullopt if no plan fits in memory, or if the search does not support the scenario.
 std::optional<Recommendation> quick_recommendation(const Scenario& question,
                                                    std::vector<Economy> economies);
+
+/// Like quick_recommendation(), but gives up on plans that must simulate slower than `to_beat`.
+std::optional<Recommendation> recommendation_below(const Scenario& question, Seconds to_beat);
 
 /// Returns the plan of quick_recommendation() without memory-saving settings. It is faster if that
 /// plan takes long to simulate, because its time is not needed.
