@@ -64,7 +64,10 @@ def count_parameters(args: Any, chunk: Any) -> int:
     """Returns the parameters of a virtual stage on all of its ranks, without the vocabulary's padding."""
     total = 0
     for name, weight in chunk.named_parameters():
-        is_split = getattr(weight, "tensor_model_parallel", False)
+        # Transformer Engine does not mark the weights that it creates on the meta device.
+        owner, _, leaf = name.rpartition(".")
+        mode = getattr(chunk.get_submodule(owner), "parallel_mode", None)
+        is_split = getattr(weight, "tensor_model_parallel", False) or (leaf == "weight" and mode in ("column", "row"))
         if name.endswith(("word_embeddings.weight", "output_layer.weight")):
             total += 0 if getattr(weight, "shared", False) else args.vocab_size * weight.shape[1]
         elif ".experts." in name:
