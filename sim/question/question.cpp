@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/apps/interop/importers/fine_tuning/rl_methods.h"
+#include "sim/apps/interop/importers/own_keys.h"
 #include "sim/apps/rl/rl/rl_scenario.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
@@ -223,7 +224,7 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
 }
 
 Scenario ScenarioSource::load(const Library& library) const {
-  Scenario loaded = load_changed_scenario(scenario, library, changes);
+  Scenario loaded = load_with_imported_keys(scenario, library, changes);
   for (const Note& warning : notes.warnings()) loaded.add_input_warning(warning);
   return loaded;
 }

@@ -22,7 +22,7 @@ constexpr OwnKeysCase kOwnKeysCases[] = {
      "--global-batch-size 64, --overlap-grad-reduce",
      "plan.micro_batch_size=1 plan.recompute=full; plan.tp=2 plan.sequence_parallel=true plan.pp=2 "
      "plan.schedule=interleaved plan.virtual_stages=2; plan.cp=2 plan.zero_stage=1 "
-     "plan.overlap_grad_reduce=null plan.recompute=mlp+layernorm"},
+     "plan.overlap_grad_reduce=null plan.recompute=mlp+layernorm; plan.offload_activations=true"},
     {"megatron-bridge", "run.yaml",
      "model.num_layers: 32, model.hidden_size: 4096, model.num_attention_heads: 32, "
      "model.seq_length: 2048, model.bf16: true, train.micro_batch_size: 4, "
@@ -90,6 +90,8 @@ std::string imported_after_edits(const OwnKeysCase& one, const std::string& line
   std::string edits = one.config + (line.empty() ? "" : "," + line.substr(line.find(':') + 1));
   for (std::size_t at = 0; (at = edits.find(", ")) != std::string::npos;)
     edits.replace(at, 2, "\n");
+  for (std::size_t at = 0; (at = edits.find(" and ")) != std::string::npos;)
+    edits.replace(at, 5, " in the next key's file\n");
   RunInput input{
       .format = one.format,
       .options = {.topology = "dgx-h100", .num_gpus = 8, .model = "llama3-8b", .seq_len = 2048}};
@@ -143,6 +145,10 @@ TEST(OwnKeys, NamesSettingsWithoutAKeyAndSkipsUnknownFrameworks) {
   Scenario scenario =
       parse_scenario(imported_after_edits(kOwnKeysCases[0]), Library{STEPCAST_SOURCE_DIR});
   scenario.imported_from = "trainer";
+  EXPECT_EQ(in_imported_keys(scenario, {"plan.micro_batch_size=1"}), "");
+  scenario.software.framework = Framework::kAccelerate;
+  const std::string fsdp = in_imported_keys(scenario, {"plan.zero_stage=3"});
+  EXPECT_NE(fsdp.find("FSDP and fsdp_config.fsdp_version: 2 and "), std::string::npos) << fsdp;
   EXPECT_EQ(in_imported_keys(scenario, {"plan.micro_batch_size=1", "plan.prefetch=2"}),
             "in the Trainer's arguments: per_device_train_batch_size: 1, "
             "gradient_accumulation_steps: 8; no known key for plan.prefetch=2");
@@ -150,6 +156,27 @@ TEST(OwnKeys, NamesSettingsWithoutAKeyAndSkipsUnknownFrameworks) {
     scenario.imported_from = name;
     EXPECT_EQ(in_imported_keys(scenario, {"plan.tp=2"}), "");
   }
+}
+
+TEST(OwnKeys, WordTheNearestPlanOfAnError) {
+  const auto expect_keys = [](const auto& load) {
+    try {
+      load();
+      ADD_FAILURE() << "tp 3 is accepted";
+    } catch (const Error& error) {
+      EXPECT_EQ(error.kind(), ErrorKind::kInfeasible);
+      EXPECT_NE(
+          error.problems().back().message.find("in Megatron-LM: --tensor-model-parallel-size"),
+          std::string::npos)
+          << error.what();
+    }
+  };
+  const OwnKeysCase& megatron = kOwnKeysCases[0];
+  expect_keys([&] { imported_after_edits(megatron, ": --tensor-model-parallel-size 3"); });
+  expect_keys([&] {
+    load_with_imported_keys(imported_after_edits(megatron), Library{STEPCAST_SOURCE_DIR},
+                            {"plan.tp=3"});
+  });
 }
 
 }  // namespace

@@ -5,28 +5,32 @@
 #include <map>
 
 #include "sim/apps/interop/importers/key_tables.h"
+#include "sim/base/messages/problem_codes.h"
 #include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/predict/load/load_scenario.h"
 
 namespace stepcast {
 namespace {
 
 struct KeyDialect {
   std::string_view name, title, tables;
+  /// The stacks to which the keys apply, by their `software.framework` or `software.name`.
+  std::string_view software = "accelerate unsloth";
 };
 constexpr KeyDialect kKeyDialects[] = {
-    {"megatron-lm", "Megatron-LM", "megatron_lm megatron_core deepspeed"},
-    {"megatron-bridge", "Megatron-Bridge", "nemo megatron_core"},
-    {"nemo", "NeMo", "nemo megatron_core"},
-    {"torchtitan", "torchtitan 0.2", "torchtitan"},
-    {"nanotron", "nanotron", "nanotron"},
-    {"deepspeed", "DeepSpeed", "deepspeed"},
+    {"megatron-lm", "Megatron-LM", "megatron_lm megatron_core deepspeed", "megatron-lm Megatron-*"},
+    {"megatron-bridge", "Megatron-Bridge", "nemo megatron_core", "megatron-lm"},
+    {"nemo", "NeMo", "nemo megatron_core", "megatron-lm"},
+    {"torchtitan", "torchtitan 0.2", "torchtitan", "torchtitan"},
+    {"nanotron", "nanotron", "nanotron", "nanotron"},
+    {"deepspeed", "DeepSpeed", "deepspeed", "Megatron-DeepSpeed"},
     {"axolotl", "Axolotl", "axolotl trainer deepspeed"},
     {"llama-factory", "LLaMA-Factory", "llama_factory trainer deepspeed"},
     {"ms-swift", "ms-swift", "ms_swift trainer deepspeed"},
     {"trl", "TRL", "trl trainer deepspeed"},
     {"trainer", "the Trainer's arguments", "trainer deepspeed"},
-    {"torchtune", "torchtune", "torchtune"}};
+    {"torchtune", "torchtune", "torchtune", "torchtune"}};
 
 using FieldTexts = std::map<std::string, std::string>;
 
@@ -84,16 +88,36 @@ std::string advised_keys(std::string_view tables, const std::string& field, Fiel
   return "?";
 }
 
+/// Joins `edits` with commas. Consecutive edits of another file name it once: "a and b in X's
+/// file".
+std::string joined_edits(const std::vector<std::string>& edits) {
+  std::string line;
+  for (const std::string& edit : edits) {
+    const std::string file = edit.ends_with("'s file") ? edit.substr(edit.rfind(" in ")) : "";
+    if (!file.empty() && line.ends_with(file))
+      line.replace(line.size() - file.size(), file.size(), " and ");
+    else if (!line.empty())
+      line += ", ";
+    line += edit;
+  }
+  return line;
+}
+
 }  // namespace
 
 std::string in_imported_keys(const Scenario& before, const std::vector<std::string>& settings) {
   const auto* const dialect =
       std::ranges::find(kKeyDialects, before.imported_from, &KeyDialect::name);
   if (dialect == std::end(kKeyDialects)) return "";
+  if (!is_listed(name_of(before.software.framework), dialect->software) &&
+      !is_listed(before.software.name, dialect->software))
+    return "";
   FieldTexts defaults;
   add_field_texts("plan.", plan_fields(), Plan{}, defaults);
-  FieldTexts run = {{"imported_from", before.imported_from},
-                    {"num_gpus", std::to_string(before.num_gpus)}};
+  FieldTexts run = {
+      {"imported_from", before.imported_from},
+      {"num_gpus", std::to_string(before.num_gpus)},
+      {"offloaded_layers", std::to_string(std::max<std::int64_t>(before.model.num_layers - 2, 1))}};
   add_field_texts("plan.", plan_fields(), before.plan, run);
   add_field_texts("training.", training_fields(), before.training, run);
   add_field_texts("stack.traits.", trait_fields(), before.traits, run);
@@ -112,7 +136,7 @@ std::string in_imported_keys(const Scenario& before, const std::vector<std::stri
   for (const std::string field : {"plan.dp", "microbatches", "shard_groups"})
     if (run[field] != run["old." + field]) add(fields, field);
 
-  std::string line, unknown;
+  std::string unknown;
   for (std::size_t next = 0; next < fields.size();) {  // "+field" appends to `fields`
     const std::string field = fields[next++];
     for (const std::string& key : split_at(advised_keys(dialect->tables, field, run), ",")) {
@@ -130,9 +154,26 @@ std::string in_imported_keys(const Scenario& before, const std::vector<std::stri
         add(edits, edit);
     }
   }
-  for (const std::string& edit : edits) line += (line.empty() ? "" : ", ") + edit;
+  std::string line = joined_edits(edits);
   line += (line.empty() || unknown.empty() ? "" : "; ") + unknown;
   return line.empty() ? "" : "in " + std::string(dialect->title) + ": " + line;
+}
+
+Scenario load_with_imported_keys(const std::string& name_or_path, const Library& library,
+                                 const std::vector<std::string>& changes) {
+  try {
+    return load_changed_scenario(name_or_path, library, changes);
+  } catch (const Error& error) {
+    std::vector<Problem> problems = error.problems();
+    const auto nearest = std::ranges::find(problems, problem_code::kNearestPlan, &Problem::code);
+    if (nearest == problems.end() || nearest->remedies.empty()) throw;
+    const std::string keys =
+        in_imported_keys(load_changed_open_scenario(name_or_path, library, changes).scenario,
+                         nearest->remedies.front().settings);
+    if (keys.empty()) throw;
+    nearest->message += "; " + keys;
+    throw Error(error.kind(), std::move(problems));
+  }
 }
 
 }  // namespace stepcast

@@ -11,7 +11,7 @@ namespace stepcast {
 /// Returns one line that applies `settings`, overrides such as "plan.tp=4", to the files from which
 /// `before` was imported: "in nanotron: parallelism.tp: 4, ...". It keeps the global batch, and
 /// ends with the settings that have no known key. Returns "" if `before.imported_from` names no
-/// known framework, or if nothing has to change.
+/// known framework, if the stack is of another framework, or if nothing has to change.
 ///
 /// The wording of a setting is the first row of KeyTables::advice that matches it:
 /// - `what` lists fields, or patterns of "field=value" with "_" for a space.
@@ -21,5 +21,9 @@ namespace stepcast {
 ///   field, and "{source}" the first key in KeyTables::sources. "+field" adds the edits of another
 ///   field. "-" means that no key is needed, and "?" that none is known.
 std::string in_imported_keys(const Scenario& before, const std::vector<std::string>& settings);
+
+/// Loads a scenario like load_changed_scenario(), and adds that line to an error's nearest plan.
+Scenario load_with_imported_keys(const std::string& name_or_path, const Library& library,
+                                 const std::vector<std::string>& changes);
 
 }  // namespace stepcast

@@ -1,7 +1,9 @@
 #include "sim/apps/interop/importers/run_import.h"
 
 #include <algorithm>
+#include <bit>
 #include <filesystem>
+#include <numeric>
 
 #include "sim/apps/interop/importers/deepspeed/deepspeed.h"
 #include "sim/apps/interop/importers/fine_tuning/fine_tuning_run.h"
@@ -430,6 +432,27 @@ void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
       {{"options", joined_options(run.guessed)}}));
 }
 
+/// Adds the nearest plan to `problems` if the replicas of `run` do not divide its GPUs.
+void add_plan_for_all_gpus(const FrameworkRun& run, const RunInput& input,
+                           std::vector<Problem>& problems) {
+  FrameworkOptions options = input.options;
+  const std::int64_t gpus = options.num_gpus != 0 ? options.num_gpus : run.num_gpus;
+  const std::int64_t replica = run.plan.tp * run.plan.cp * run.plan.pp;
+  if (gpus % replica == 0) return;
+  // Only whole replicas can be written. Their number divides the GPUs, since it may set the batch.
+  const auto replicas = std::bit_floor(std::max<std::uint64_t>(gpus / replica, 1));
+  options.num_gpus = replica * std::gcd(gpus, static_cast<std::int64_t>(replicas));
+  try {
+    load_with_imported_keys(scenario_text(run, options), *options.library,
+                            {"num_gpus=" + std::to_string(gpus)});
+  } catch (const Error& error) {
+    for (const Problem& found : error.problems())
+      if (found.code == problem_code::kNearestPlan)
+        problems.push_back(
+            {.file = input.file, .path = found.path, .message = found.message, .code = found.code});
+  }
+}
+
 /// Writes `run` as a scenario and parses it back, as other commands will. Errors are rewritten to
 /// name the settings of the imported file instead of scenario fields.
 Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const std::string& name) {
@@ -445,6 +468,7 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
       const std::string keys = in_imported_keys(asked, problem.remedies.front().settings);
       if (!keys.empty()) problem.message += "; " + keys;
     }
+    if (is_infeasible) add_plan_for_all_gpus(run, input, problems);
     throw with_unknown_causes(
         in_terms_of_settings({error.kind(), std::move(problems)}, name, input.file, run.sources),
         is_infeasible ? run.unknown : std::vector<UnknownSetting>());
