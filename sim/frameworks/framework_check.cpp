@@ -151,10 +151,10 @@ void FrameworkCheck::check_deepep(bool is_first_version) {
   require(capability == 0 || capability >= (is_first_version && !leaves_node ? 80 : 90),
           "Hopper or later, or in its first version a single node of Ampere");
   if (!is_first_version) return;
-  // Buffer.get_dispatch_config() has a row for each of these sizes.
-  constexpr std::int64_t kRanks[] = {2, 4, 8, 16, 24, 32, 64, 128, 144, 160};
+  // These sizes have both a row in Buffer.get_dispatch_config() and kernels (SWITCH_RDMA_RANKS).
+  constexpr std::int64_t kRanks[] = {2, 4, 8, 16, 32, 64, 128, 144, 160};
   require(std::ranges::binary_search(kRanks, ranks),
-          "an ep of 2, 4, 8, 16, 24, 32, 64, 128, 144 or 160");
+          "an ep of 2, 4, 8, 16, 32, 64, 128, 144 or 160");
   require(has_deepep_hosts(scenario_, plan_), "8 GPUs on each host");
   const Experts& experts = scenario_.model.experts;
   require(experts.per_token <= 32, "at most 32 experts per token");

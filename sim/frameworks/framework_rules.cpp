@@ -15,7 +15,8 @@ namespace {
 /// `plan`.
 std::vector<Problem> check_deepspeed_engine(const Scenario& scenario, const Plan& plan) {
   constexpr std::string_view kNoOverlap = "does not have this overlap; remove it";
-  FrameworkCheck check("DeepSpeed 0.19", scenario, plan);
+  const bool is_current = scenario.traits.deepspeed_engine;
+  FrameworkCheck check(is_current ? "DeepSpeed 0.19" : "DeepSpeed", scenario, plan);
   check.check_deepspeed_zero();
   check.reject_if(plan.pp > 1 && plan.zero_stage > 1, "plan.zero_stage",
                   "has no ZeRO-2 or ZeRO-3 in a pipeline; use zero_stage 1, or pp 1");
@@ -40,7 +41,11 @@ std::vector<Problem> check_deepspeed_engine(const Scenario& scenario, const Plan
                   "does not have this dispatcher; use \"all_to_all\"");
   check.reject_if(experts.overlap, "plan.ep_overlap", kNoOverlap);
   check.reject_if(experts.shared_overlap, "plan.shared_expert_overlap", kNoOverlap);
-  return std::move(check).take();
+  std::vector<Problem> problems = std::move(check).take();
+  // With these stacks, --cpu-optimizer is imported as offload "optimizer" at every stage.
+  if (!is_current)
+    std::erase_if(problems, [](const Problem& problem) { return problem.path == "plan.offload"; });
+  return problems;
 }
 
 }  // namespace
@@ -59,7 +64,8 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
     case Framework::kUnsloth:
       return check_unsloth(scenario, plan);
     case Framework::kAny:
-      if (scenario.software.framework == framework && scenario.traits.deepspeed_engine)
+      if (scenario.software.framework == framework &&
+          (scenario.traits.deepspeed_engine || scenario.software.name == "Megatron-DeepSpeed"))
         return check_deepspeed_engine(scenario, plan);
   }
   return {};
@@ -80,6 +86,11 @@ std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& sce
                  : plan.cp_exchange == ContextExchange::kUlysses;
     return !problem.path.starts_with("plan") && problem.path != "training.base_weights";
   });
+  FrameworkCheck ignored(kMegatronVersion, scenario, plan);
+  ignored.reject_if(
+      framework == Framework::kMegatron && megatron_ignores_tp_overlap(scenario, plan),
+      "plan.tp_overlap", "turns this overlap off for a model with latent attention; remove it");
+  for (Problem& problem : std::move(ignored).take()) problems.push_back(std::move(problem));
   return problems;
 }
 

@@ -16,7 +16,7 @@ std::vector<Problem> check_framework(Framework framework, const Scenario& scenar
 
 /// Returns the reasons why `framework` itself cannot run the scenario with `plan`. They concern the
 /// parallelism plan or quantized base weights. Unlike check_framework(), omits the problems that
-/// only prevent stepcast from exporting a configuration.
+/// only prevent stepcast from exporting a configuration, and adds settings that it ignores.
 std::vector<Problem> reasons_not_to_run(Framework framework, const Scenario& scenario,
                                         const Plan& plan);
 

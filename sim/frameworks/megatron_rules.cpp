@@ -165,8 +165,6 @@ class MegatronCheck : public FrameworkCheck {
     check_peer_memory();
     reject_if(size_of(training_.precision) == 4, "plan.tp_overlap",
               "has no buffers for overlap in fp32; remove it");
-    reject_if(model_.latent_attention.is_used(), "plan.tp_overlap",
-              "turns this overlap off for a model with latent attention; remove it");
     if (size_of(training_.precision) > 1) return;
     const ScaleRecipe recipe = training_.formats.recipe;
     reject_if(recipe == ScaleRecipe::kBlockwise || training_.precision == Dtype::kFp4,
@@ -232,15 +230,16 @@ class MegatronCheck : public FrameworkCheck {
 
   void check_fsdp2() {
     const NumberFormats& formats = training_.formats;
-    reject_if(plan_.experts.ranks > 1, "plan.ep",
-              "has no expert parallelism with PyTorch's FSDP2; use 1");
+    reject_if(
+        plan_.experts.ranks > 1, "plan.ep",
+        "has no expert parallelism with PyTorch's FSDP2; use 1, or set stack.traits.fsdp2=false");
     reject_if(plan_.sharers() < plan_.dp * plan_.cp, "plan.shard_group",
-              "has no HSDP with PyTorch's FSDP2; remove it");
+              "has no HSDP with PyTorch's FSDP2; remove it, or set stack.traits.fsdp2=false");
     reject_if(model_.tied_embeddings || training_.precision == Dtype::kFp16 ||
                   formats.has_half_moments() || formats.low_precision_gather,
               "plan.zero_stage",
               "runs PyTorch's FSDP2 only without tied embeddings, fp16, 16-bit moments and "
-              "low_precision_gather; use 1");
+              "low_precision_gather; use 1, or set stack.traits.fsdp2=false");
   }
 
   void check_offload() {
@@ -331,16 +330,45 @@ class MegatronCheck : public FrameworkCheck {
     reject_if(replicas_.offload_activations, "plan.offload_activations",
               "is not exported with both offload and CUDA graphs; set the stack's launch to "
               "\"eager\"");
-    if (!captures_dropless_experts(scenario_, plan_)) return;
-    const bool has_fused_experts =
-        scenario_.stack.grouped_gemm &&
-        (model_.gated_mlp || model_.activation == Activation::kSquaredRelu);
-    reject_if(
-        plan_.experts.dispatcher != ExpertPlan::Dispatcher::kByNode ||
-            plan_.experts.capacity_factor > 0 || !has_fused_experts,
-        "plan.dispatcher",
-        "captures a whole step with dropless MoE only with \"by_node\", grouped GEMMs, and a gated "
-        "MLP or squared ReLU; use those, or set the stack's launch to \"captured_layers\"");
+    if (captures_dropless_experts(scenario_, plan_)) check_captured_experts();
+  }
+
+  /// Mirrors _is_fused_impl_supported(), and the graph-safe path of GroupedLinear in Transformer
+  /// Engine 2.17. A gated GELU is exported as quick GELU.
+  bool has_fused_experts() const {
+    const std::int64_t capability = scenario_.topology.device.cuda_features().compute_capability;
+    const bool is_microscaled =
+        training_.precision == Dtype::kFp4 ||
+        (training_.precision == Dtype::kFp8 && training_.formats.recipe == ScaleRecipe::kMxfp8);
+    const bool has_format =
+        size_of(training_.precision) == 2 ? capability >= 90 : is_microscaled && capability >= 100;
+    const Activation activation = model_.activation;
+    return scenario_.stack.grouped_gemm && has_format && capability <= 110 &&
+           (model_.gated_mlp ? activation == Activation::kSwiglu || activation == Activation::kGelu
+                             : activation == Activation::kSquaredRelu);
+  }
+
+  void check_captured_experts() {
+    const ExpertPlan& experts = plan_.experts;
+    const auto require = [&](bool holds, std::string_view path, std::string_view what) {
+      if (!holds)
+        reject_if(true, path,
+                  "captures a whole step with dropless MoE only with " + std::string(what) +
+                      " set the stack's launch to \"captured_layers\"");
+      return holds;
+    };
+    if (!require(has_fused_experts(), "plan.dispatcher",
+                 "grouped GEMMs, with SwiGLU, quick GeGLU or squared ReLU, and in 16 bits on "
+                 "compute capability 9.0 to 11.0 or in MXFP8 or NVFP4 on 10.0 to 11.0;"))
+      return;
+    FrameworkCheck hybrid_ep(kMegatronVersion, scenario_, plan_);
+    hybrid_ep.check_deepep(/*is_first_version=*/false);
+    if (!require(std::move(hybrid_ep).take().empty(), "plan.dispatcher",
+                 "HybridEP, which needs activations in bf16, NVLink, and RDMA between nodes;"))
+      return;
+    require(experts.dispatcher == ExpertPlan::Dispatcher::kByNode && experts.capacity_factor == 0,
+            "plan.dispatcher",
+            "\"by_node\", an ep above 1, etp 1 and no capacity_factor; use those, or");
   }
 
   const Scenario& scenario_;
@@ -365,6 +393,11 @@ bool captures_dropless_experts(const Scenario& scenario, const Plan& plan) {
 bool megatron_uses_hybrid_ep(const Scenario& scenario, const Plan& plan) {
   return scenario.topology.node.gpus > 8 || !has_deepep_hosts(scenario, plan) ||
          captures_dropless_experts(scenario, plan);
+}
+
+bool megatron_ignores_tp_overlap(const Scenario& scenario, const Plan& plan) {
+  return plan.tp > 1 && plan.tp_overlap == TensorOverlap::kRing &&
+         scenario.model.latent_attention.is_used();
 }
 
 std::vector<Problem> check_megatron(const Scenario& scenario, const Plan& plan) {

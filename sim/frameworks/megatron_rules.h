@@ -21,6 +21,9 @@ bool captures_dropless_experts(const Scenario& scenario, const Plan& plan);
 /// assumes hosts of 8 GPUs and cannot be captured in a CUDA graph.
 bool megatron_uses_hybrid_ep(const Scenario& scenario, const Plan& plan);
 
+/// Returns whether Megatron-LM starts with the plan's `tp_overlap`, but turns it off.
+bool megatron_ignores_tp_overlap(const Scenario& scenario, const Plan& plan);
+
 /// Returns every reason why Megatron-LM cannot run the scenario with `plan`.
 std::vector<Problem> check_megatron(const Scenario& scenario, const Plan& plan);
 

@@ -25,14 +25,13 @@ std::string titan_schedules_text() {
 struct TitanFamily {
   std::string_view name;
   std::int64_t vocab_size = 0, head_dim = 0;
-  std::int64_t max_seq_len = 0;  ///< torchtitan's main branch rejects longer sequences.
   QkNorm qk_norm = QkNorm::kNone;
   LatentAttention latent_attention = {};
 };
 constexpr TitanFamily kTitanFamilies[] = {
-    {"llama3", 128'256, 128, 131'072},
-    {"qwen3", 151'936, 128, 40'960, QkNorm::kPerHead},
-    {"deepseek_v3", 129'280, 192, 16'384, QkNorm::kNone, {1536, 512, 128, 64, 128}}};
+    {"llama3", 128'256, 128},
+    {"qwen3", 151'936, 128, QkNorm::kPerHead},
+    {"deepseek_v3", 129'280, 192, QkNorm::kNone, {1536, 512, 128, 64, 128}}};
 
 constexpr Experts kDeepseekExperts{.count = 256,
                                    .per_token = 8,
@@ -161,10 +160,6 @@ class TorchtitanCheck : public FrameworkCheck {
               "export torchtitan");
     reject_if(!is_main_ && training_.loss == Loss::kChunked, "training.loss",
               "has no chunked loss; use \"fused\", or export torchtitan-main");
-    reject_if(is_main_ && titan_model_ && titan_model_->flavor != kCustomTitanFlavor &&
-                  training_.seq_len > family_named(titan_model_->name).max_seq_len,
-              "training.seq_len",
-              "limits sequences to the model's context length; use fewer tokens");
   }
 
   void check_precision() {

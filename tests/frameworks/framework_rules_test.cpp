@@ -119,8 +119,34 @@ TEST(FrameworkRules, OfTransformerEngine) {
        {"plan.cp_exchange", {"gemma3-27b", R"("cp": 2, "cp_exchange": "ring")"}},
        {"plan.tp_overlap", {m, ring, "", "", "rtx5090-8", 8}},
        {"plan.tp_overlap", {m, ring, R"("precision": "fp8", "fp8_recipe": "blockwise")"}},
-       {"plan.tp_overlap", {"deepseek-v2-lite", ring}},
        {"", {m, ring, R"("precision": "mxfp8")", "", "dgx-b200"}}});
+  const Scenario latent = ExportCase{"deepseek-v2-lite", ring}.under("megatron-core");
+  EXPECT_EQ(paths_of(reasons_not_to_run(Framework::kMegatron, latent, latent.plan)),
+            "plan.tp_overlap");
+  EXPECT_NE(launch_script(latent).find("turns --tp-comm-overlap off"), std::string::npos);
+}
+
+TEST(FrameworkRules, OfCapturedExperts) {
+  const std::string m = "qwen3-30b-a3b", ep = R"("ep": 8, "dispatcher": "by_node")";
+  const std::string captured = R"("launch": "captured")";
+  expect_broken_rules("megatron-core",
+                      {{"", {m, ep, "", captured}},
+                       {"", {m, ep, R"("precision": "mxfp8")", captured, "dgx-b200"}},
+                       {"plan.dispatcher", {m, ep, R"("precision": "fp8")", captured}}});
+}
+
+TEST(FrameworkRules, NameAFixThatWorks) {
+  const auto names = [](const ExportCase& example, const char* fix) {
+    const Scenario scenario = example.under("megatron-core");
+    return check_framework(Framework::kMegatron, scenario, scenario.plan).at(0).message.find(fix) !=
+           std::string::npos;
+  };
+  const std::string m = "qwen3-30b-a3b", ep = R"("ep": 8)", captured = R"("launch": "captured")";
+  EXPECT_TRUE(names({m, ep, "", captured}, "by_node"));
+  EXPECT_FALSE(names({m, ep, "", captured, "dgx-a100-80g"}, "by_node"));
+  EXPECT_FALSE(names({m, ep, R"("precision": "fp16")", captured}, "by_node"));
+  EXPECT_TRUE(names({"llama3.2-1b", R"("zero_stage": 3)", "", R"("traits": {"fsdp2": true})"},
+                    "stack.traits.fsdp2=false"));
 }
 
 TEST(FrameworkRules, OfDeepEp) {
@@ -133,6 +159,10 @@ TEST(FrameworkRules, OfDeepEp) {
                                 {"plan.dispatcher", {m, ep + "8", "", "", "rtx5090-8", 8}},
                                 {"", {m, ep + "8", "", "", "dgx-a100-80g"}},
                                 {"plan.dispatcher", {m, ep + "16", "", "", "dgx-a100-80g"}}});
+  Scenario three_nodes = ExportCase{m, ep + "8"}.under("megatron-core");
+  three_nodes.plan.experts.ranks = 24;
+  EXPECT_EQ(paths_of(check_framework(Framework::kMegatron, three_nodes, three_nodes.plan)),
+            "plan.dispatcher");
   const ExportCase rack{m, ep + "64", "", "", "gb200-nvl72"};
   expect_broken_rules("torchtitan", {{"plan.dispatcher", rack}});
   expect_broken_rules("megatron-core",
@@ -144,6 +174,10 @@ TEST(FrameworkRules, OfDeepEp) {
 
 TEST(FrameworkRules, OfDeepspeedsEngine) {
   const std::string m = "llama3-8b", moe = "qwen3-30b-a3b";
+  for (const char* stack : {"megatron-deepspeed", "megatron-deepspeed-2024"})
+    expect_broken_rules(stack, {{"", {m, R"("pp": 2, "zero_stage": 1)"}},
+                                {"plan.overlap_grad_reduce",
+                                 {m, R"("pp": 2, "zero_stage": 1, "overlap_grad_reduce": true)"}}});
   expect_broken_rules("deepspeed",
                       {{"plan.offload", {m, R"("zero_stage": 3, "offload": "optimizer")"}},
                        {"", {m, R"("zero_stage": 3, "offload": "gradients")"}},
@@ -212,6 +246,15 @@ TEST(FrameworkRules, OfTheTrainer) {
                        {"plan.offload", {m, zero3 + R"("offload": "optimizer")", "", deepspeed}},
                        {"plan.shard_group", {m, zero3 + R"("shard_group": 8)", "", deepspeed}},
                        {"training.precision", {m, R"("dp": 64)", R"("precision": "fp8")"}}});
+}
+
+TEST(FrameworkRules, TheTrainerRunsTheLeastOffload) {
+  for (const char* switches : {"", R"("sharding": "deepspeed")", R"("traits": {"fsdp2": false})"}) {
+    Scenario scenario =
+        ExportCase{"llama3-8b", R"("zero_stage": 3)", "", switches}.under("transformers");
+    scenario.plan.replicas.offload = least_offload(scenario.plan, scenario.traits);
+    EXPECT_EQ(paths_of(check_framework(Framework::kAccelerate, scenario, scenario.plan)), "");
+  }
 }
 
 TEST(FrameworkRules, AreWarningsOfCheckIfTheyConcernThePlan) {

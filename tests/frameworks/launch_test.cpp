@@ -162,6 +162,8 @@ TEST(Launch, MegatronKeepsTheRotarySettingsOfTheConfiguration) {
                {"--rotary-base 50000 --rope-type yarn --rotary-scaling-factor 40 --mscale 1 "
                 "--mscale-all-dim 1 ",
                 "seq_aux_loss --moe-aux-loss-coeff 0.0001 "});
+  expect_parts(script("deepseek-v3", R"({"routed_scaling_factor": 2.5})"),
+               {"--moe-router-topk-scaling-factor 2.5 "}, {"- --moe-router-topk-scaling-factor"});
   // Megatron-LM has YaRN's flags only for latent attention.
   expect_parts(script("llama3-8b", yarn), {"- The model's yarn scaling of RoPE by a factor of 40"},
                {"--rope-type"});
@@ -183,9 +185,9 @@ TEST(Launch, TorchtitanResumesAndKeepsTheRotarySettings) {
   const Scenario moe = ExportCase{"qwen3-30b-a3b", plan}.under("torchtitan");
   expect_parts(launch_script(moe, options), {"build_optimizers_with_moe_load_balancing"},
                {"moe_force_load_balance"});
-  expect_parts(
-      torchtitan_script(moe, TitanVersion::kMain, options),
-      {"- RoPE and the epsilon of the norms are those", "config.checkpoint.enable = True\n"});
+  expect_parts(torchtitan_script(moe, TitanVersion::kMain, options),
+               {"- The document mask", "- RoPE and the epsilon of the norms are those",
+                "config.checkpoint.enable = True\n"});
 }
 
 TEST(Launch, NamesTheContainerAndThePackages) {
@@ -273,7 +275,14 @@ TEST(Launch, SlurmGetsATimeLimitAndWholeRacks) {
       static_cast<std::int64_t>(Seconds(86400) / predict(scenario).report.step_time_high);
   expect_parts(
       launch_script(scenario, {.launcher = Launcher::kSlurm, .steps = steps, .dataset = "d"}),
-      {"--time=1-06:30:00\n", "--requeue\n"});
+      {"--time=1-06:30:00\n", "--requeue\n", "partition's limit"}, {"--nodelist"});
+  const auto on_gpus = [](int gpus) {
+    ExportCase example{"llama3-8b", R"("zero_stage": 1)", "", "", "gb200-nvl72", gpus};
+    return launch_script(example.under("megatron-core"), Launcher::kSlurm);
+  };
+  // 6 is the greatest common divisor of 24 trays and the 18 of a rack.
+  expect_parts(on_gpus(96), {"--segment=6\n", "assumes 18 trays in each rack"});
+  expect_parts(on_gpus(4), {}, {"--segment", "consecutive"});
 }
 
 TEST(Launch, ScriptsRunWhatWasPredicted) {
@@ -291,10 +300,14 @@ TEST(Launch, ScriptsRunWhatWasPredicted) {
                {"backend hybridep ", "--moe-paged-stash ", "NVTE_CUTEDSL_FUSED_GROUPED_MLP=1\n"});
   expect_parts(started_under("torchtitan", {"deepseek-v3", fsdp}), {"attn_mask_type = \"causal\""});
   expect_parts(started_under("torchtitan", {m, fsdp, R"("loss": "chunked")"}),
-               {"get_causal_mask_mod()"});
+               {"query // SEQ_LEN"});
   expect_parts(started_under("transformers", {"llama3-70b", fsdp + R"(, "offload": "weights")"}),
                {"FSDP_OFFLOAD_PARAMS=true\n", "return pooled_model(options)"});
-  expect_parts(launch_script(ExportCase{m, R"("dp": 64)"}.under("nemo")), {"recipes of NeMo"});
+  expect_parts(launch_script(ExportCase{m, R"("dp": 64)"}.under("nemo")),
+               {"recipes of NeMo", "THIS_FILE --topology "});
+  expect_parts(
+      launch_script(ExportCase{m, fsdp, "", "", "mi300x-8x400"}.under("primus-torchtitan")),
+      {"is for Primus"});
 }
 
 TEST(Launch, RealRunsLoadAndSaveTheirWeights) {
@@ -313,8 +326,9 @@ TEST(Launch, RealRunsLoadAndSaveTheirWeights) {
 TEST(Launch, TheSetupNamesDevicesAndPackages) {
   const ExportCase moe{"deepseek-v3", R"("zero_stage": 3, "ep": 8, "dispatcher": "by_node")",
                        R"("precision": "fp8")"};
-  expect_parts(launch_script(moe.under("torchtitan")),
-               {"--device /dev/infiniband --ulimit memlock=-1 ", "DeepEP@v1.2.1", "'torchao'"});
+  expect_parts(
+      launch_script(moe.under("torchtitan")),
+      {"--device /dev/infiniband --ulimit memlock=-1 ", "DeepEP@v1.2.1", "'torchao==0.16.*'"});
   const ExportCase delta{.model = "qwen3.5-9b", .plan = R"("dp": 8)", .num_gpus = 8};
   expect_parts(launch_script(delta.under("transformers")), {"'flash-linear-attention'"},
                {"infiniband"});
@@ -353,12 +367,20 @@ TEST(Launch, TorchtitanNeedsTheMainBranchForAChunkedLoss) {
        R"(["layers.63", "norm", "lm_head"])"});
 }
 
+TEST(Launch, TorchtitanMainExtendsRopeToTheSequence) {
+  Scenario scenario = ExportCase{"qwen3-14b", R"("zero_stage": 3)"}.under("torchtitan");
+  scenario.training.seq_len = 131072;
+  expect_parts(torchtitan_script(scenario, TitanVersion::kMain, {}),
+               {"SEQ_LEN = 131072\n", "rope.max_context_length = SEQ_LEN\n"});
+}
+
 TEST(Launch, TorchtitanMainPadsTheTokensOfQuantizedExperts) {
   const ExportCase moe{"qwen3-30b-a3b",
                        R"("dp": 64, "zero_stage": 3, "ep": 16, "dispatcher": "by_node")",
                        R"("precision": "mxfp8")", "", "dgx-b200"};
   expect_parts(torchtitan_script(moe.under("torchtitan"), TitanVersion::kMain, {}),
-               {"pad_multiple=128", "moe_comm_backend=\"hybridep\""});
+               {"'torchao==0.18.*'", "HYBRID_EP_MULTINODE=1", "pad_multiple=128",
+                "moe_comm_backend=\"hybridep\""});
 }
 
 TEST(Launch, TorchtitanGetsSizesThatItHasNoFlavorFor) {

@@ -26,6 +26,11 @@ struct JobHosts {
 
   std::int64_t max_gpus() const { return std::ranges::max(gpus); }
   bool are_equal() const { return std::ranges::min(gpus) == max_gpus(); }
+  /// Returns the number of trays that Slurm keeps inside one rack. It allocates only whole
+  /// segments.
+  std::int64_t segment() const {
+    return trays_per_rack > 0 ? std::gcd(std::ssize(gpus), trays_per_rack) : 1;
+  }
 };
 
 JobHosts hosts_of_job(const Scenario& scenario) {
@@ -65,8 +70,10 @@ std::string job_heading(const Scenario& scenario, const TrainingJob& job, const 
     lines.push_back("Run it on " + counted(std::ssize(hosts.gpus), "node") +
                     ", each with its NODE_RANK and the MASTER_ADDR of the first.");
   if (hosts.trays_per_rack > 0)
-    lines.push_back("A node is assumed to be a tray of " + counted(kTrayGpus, "GPU") + ", with " +
-                    std::to_string(hosts.trays_per_rack) + " consecutive ones in each rack.");
+    lines.push_back("A node is assumed to be a tray of " + counted(kTrayGpus, "GPU") +
+                    (hosts.trays_per_rack > 1 ? ", with " + std::to_string(hosts.trays_per_rack) +
+                                                    " consecutive ones in each rack."
+                                              : "."));
   if (scenario.software.framework != job.framework)
     lines.push_back("The prediction is for other software: " + software_of(scenario) + ".");
   if (const double watts = scenario.stack.power_limit_watts; watts > 0)
@@ -148,7 +155,8 @@ std::string sbatch_time_limit(Seconds run_time) {
       std::min(std::ceil(kStartMinutes + kMargin * run_time.value() / 60), kMinutesOfYear));
   return printed("#SBATCH --time=%d-%02d:%02d:00\n", minutes / (24 * 60), minutes / 60 % 24,
                  minutes % 60) +
-         "# The time limit is the prediction with a margin; `sbatch --time` overrides it.\n";
+         "# The time limit is the prediction with a margin. Slurm does not start a job above its\n"
+         "# partition's limit (sinfo -o '%P %l'); `sbatch --time` sets a shorter one.\n";
 }
 
 }  // namespace
@@ -160,16 +168,19 @@ std::string sbatch_options(const Scenario& scenario, Seconds run_time, bool resu
   const auto add = [&](const std::string& option) { text += "#SBATCH --" + option + "\n"; };
   add("job-name=stepcast");
   add("nodes=" + std::to_string(nodes));
-  // Slurm keeps each segment inside one rack, and allocates only whole segments.
-  if (hosts.trays_per_rack > 1)
-    add("segment=" + std::to_string(std::gcd(nodes, hosts.trays_per_rack)));
+  if (hosts.segment() > 1) add("segment=" + std::to_string(hosts.segment()));
   add("ntasks-per-node=1");
   add((runs_on_cpus(scenario) ? "cpus-per-task=" : "gpus-per-node=") +
       std::to_string(hosts.max_gpus()));
   for (const char* option : {"exclusive", "mem=0", "output=%x-%j.log"}) add(option);
   if (resumes)
     for (const char* option : {"requeue", "open-mode=append"}) add(option);
-  return text + sbatch_time_limit(run_time);
+  text += sbatch_time_limit(run_time);
+  if (hosts.segment() < hosts.trays_per_rack)
+    text += "# The prediction assumes " + std::to_string(hosts.trays_per_rack) +
+            " trays in each rack, but --segment must divide the nodes.\n"
+            "# Slurm may spread the job over more racks, so choose the trays with --nodelist.\n";
+  return text;
 }
 
 std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& options) {

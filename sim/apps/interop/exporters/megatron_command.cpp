@@ -262,8 +262,11 @@ std::string megatron_command(const Scenario& scenario, const LaunchOptions& opti
     job.comments.insert(job.comments.end(),
                         {"The prediction is for the recipes of " + software.name +
                              ". This script has their switches, but not their",
-                         "tuning for each GPU, so it may be slower. `stepcast import auto` of it "
-                         "gives its own scenario."});
+                         "tuning for each GPU, so it may be slower. To get its own scenario:",
+                         "  stepcast import auto THIS_FILE --topology CLUSTER -o run.json"});
+  if (megatron_ignores_tp_overlap(scenario, scenario.plan))
+    job.comments.emplace_back(
+        "Latent attention turns --tp-comm-overlap off, so the job may be slower than predicted.");
   add_megatron_run(scenario, options, job);
   add_megatron_layer_spec(model, job);
   return job_script(scenario, job, options);

@@ -51,6 +51,13 @@ void add_megatron_constants(const Model& model, const ModelConstants& constants,
     job.arguments.push_back("--norm-epsilon " + number_text(*constants.norm_epsilon));
   else
     job.to_set.emplace_back("--norm-epsilon (default 1e-5), if the model has another value.");
+  if (!model.experts.are_used()) return;
+  if (constants.routed_scaling_factor)
+    job.arguments.push_back("--moe-router-topk-scaling-factor " +
+                            number_text(*constants.routed_scaling_factor));
+  else
+    job.to_set.emplace_back(
+        "--moe-router-topk-scaling-factor, if the model has a routed_scaling_factor.");
 }
 
 /// Adds the flags of the MoE load-balancing loss. If config.json has no loss coefficient, the
@@ -64,8 +71,7 @@ void add_megatron_balancing(const Experts& experts, const ModelConstants& consta
                           std::string(experts.balance_bias ? "seq_aux_loss" : "aux_loss") +
                           " --moe-aux-loss-coeff " + number_text(coefficient));
   job.to_set.emplace_back(
-      "--moe-aux-loss-coeff, if the experts stay less balanced than the prediction assumes, and "
-      "--moe-router-topk-scaling-factor, if the model has a routed_scaling_factor.");
+      "--moe-aux-loss-coeff, if the experts stay less balanced than the prediction assumes.");
 }
 
 void add_megatron_data_set(const Scenario& scenario, const LaunchOptions& options,

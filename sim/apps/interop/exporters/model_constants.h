@@ -24,7 +24,8 @@ struct ModelConstants {
   double rotary_fraction = 1;  ///< fraction of each head's dimensions that RoPE rotates
   RopeScaling scaling;
   std::optional<double> norm_epsilon;
-  std::optional<double> aux_loss_coefficient;  ///< weight of the MoE load-balancing loss; positive
+  std::optional<double> aux_loss_coefficient;   ///< weight of the MoE load-balancing loss; positive
+  std::optional<double> routed_scaling_factor;  ///< multiplies the weights of the chosen experts
   /// The model's name if the constants come from a stepcast model file, and empty if they come from
   /// a config.json. The exported script names this model in a warning, because a checkpoint derived
   /// from the model may have different RoPE settings.

@@ -3,6 +3,7 @@
 #include "sim/apps/interop/exporters/trainer_program.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/frameworks/megatron_rules.h"
 #include "sim/frameworks/torchtitan_rules.h"
 #include "sim/topology/network_kinds.h"
 
@@ -72,9 +73,9 @@ std::vector<PythonPackage> packages_of_job(const Scenario& scenario, const Train
   }
   if (job.framework == Framework::kTorchtitan) {
     packages.push_back({"torchtitan", "torchtitan"});
-    // torchtitan 0.2.2 imports modules that later releases of torchao lack.
+    // Each version of torchtitan imports modules that other releases of torchao lack.
     if (scenario.training.precision == Dtype::kFp8)
-      packages.push_back({"torchao", "torchao==0.16.*"});
+      packages.push_back({"torchao", job.uses_main_branch ? "torchao==0.18.*" : "torchao==0.16.*"});
   }
   if (job.framework == Framework::kAccelerate) add_trainer_packages(packages, scenario);
   if (!runs_on_cpus(scenario)) add_recurrent_packages(packages, scenario, job.framework);
@@ -84,7 +85,8 @@ std::vector<PythonPackage> packages_of_job(const Scenario& scenario, const Train
 }
 
 /// Returns sentences about the software that the setup commands cannot install by themselves.
-std::vector<std::string> setup_remarks(const Scenario& scenario, Framework framework) {
+std::vector<std::string> setup_remarks(const Scenario& scenario, const TrainingJob& job) {
+  const Framework framework = job.framework;
   std::vector<std::string> lines;
   const auto add_if = [&](bool condition, const char* line) {
     if (condition) lines.emplace_back(line);
@@ -107,6 +109,11 @@ std::vector<std::string> setup_remarks(const Scenario& scenario, Framework frame
   if (needs_port) return lines;
   add_if(leaves_node,
          "Between nodes, DeepEP needs GPU-initiated RDMA (IBGDA) and the libraries in its README.");
+  const bool is_hybrid = is_megatron
+                             ? megatron_uses_hybrid_ep(scenario, scenario.plan)
+                             : job.uses_main_branch && scenario.training.precision == Dtype::kFp8;
+  add_if(is_hybrid && leaves_node,
+         "Build DeepEP with HYBRID_EP_MULTINODE=1, which HybridEP needs for RDMA between hosts.");
   add_if(topology.device.generation == "ampere", "Build DeepEP with DISABLE_SM90_FEATURES=1.");
   add_if(is_megatron,
          "Megatron-LM's docker/Dockerfile.ci.dev has the patch and the variables to build DeepEP "
@@ -207,7 +214,7 @@ std::vector<std::string> node_setup(const Scenario& scenario, const TrainingJob&
   }
   std::vector<std::string> lines = {title + ":"};
   for (const std::string& command : commands) lines.push_back("  " + command);
-  for (std::string& line : setup_remarks(scenario, framework)) lines.push_back(std::move(line));
+  for (std::string& line : setup_remarks(scenario, job)) lines.push_back(std::move(line));
   if (uses_pyxis)
     lines.insert(
         lines.end(),

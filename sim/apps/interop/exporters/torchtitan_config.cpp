@@ -25,6 +25,12 @@ std::vector<std::string> titan_settings_to_set(const Scenario& scenario, TitanVe
   if (needs_tokenizer_variable(options))
     entries.insert(entries.begin(),
                    "TOKENIZER (required): the folder of the model's tokenizer.json.");
+  if (!options.dataset.empty() &&
+      (version == TitanVersion::kMain || scenario.model.latent_attention.is_used()))
+    entries.emplace_back(
+        "The document mask, which is turned off as predicted, so tokens attend to earlier "
+        "documents of their sequence. A comment in the Python module below says how to restore "
+        "it.");
   for (std::string& entry : titan_constants(scenario, version, options).to_set)
     entries.push_back(std::move(entry));
   return entries;
@@ -58,6 +64,11 @@ TrainingJob titan_job(const Scenario& scenario, TitanVersion version,
                   .environment = titan_environment(scenario, options),
                   .to_set = titan_settings_to_set(scenario, version, options),
                   .uses_main_branch = version == TitanVersion::kMain};
+  if (const Software& software = scenario.software;
+      software.framework == job.framework && software.name == "Primus")
+    job.comments.emplace_back(
+        "The prediction is for Primus. This script lacks its kernels and tuning, so it may be "
+        "slower.");
   if (std::string origin = rope_origin_text(read_model_constants(options.model_config));
       !origin.empty() && !options.checkpoint.empty() && !job.uses_main_branch)
     job.comments.push_back(std::move(origin));
@@ -178,8 +189,10 @@ std::string titan_python_module(const Scenario& scenario, const LaunchOptions& o
          "\n\ndef job() -> Trainer.Config:\n"
          "    config = Trainer.Config()\n"
          "    config.model_spec = model_registry(" +
-         model_registry_arguments(scenario, model) + ")\n    config.loss = " + loss +
-         "\n    config.activation_checkpoint = " + checkpointing +
+         model_registry_arguments(scenario, model) +
+         ")\n    for layer in config.model_spec.model.layers:\n"
+         "        layer.attention.rope.max_context_length = SEQ_LEN\n    config.loss = " +
+         loss + "\n    config.activation_checkpoint = " + checkpointing +
          "\n    config.dataloader = data.GrainDataLoader.Config(\n"
          "        dataset=data.ConcatThenSplitPackingConfig(dataset=DATASETS[\"c4_test\"]))\n"
          "    config.optimizer = optimizer.default_adamw(lr=" +

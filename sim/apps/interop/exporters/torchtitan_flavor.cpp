@@ -127,7 +127,7 @@ std::string main_layers(const Model& model, const std::string& family) {
 /// Returns Python code that defines a custom flavor for torchtitan's main branch, where a flavor is
 /// a function. The generated function starts from a built-in flavor that matches the model's tied
 /// or untied embeddings, and overrides its dimensions.
-std::string main_flavor(const Model& model, const std::string& family, std::int64_t seq_len) {
+std::string main_flavor(const Model& model, const std::string& family) {
   const bool is_deepseek = family == "deepseek_v3";
   const std::string flavors =
       is_deepseek ? "family.deepseekv3_configs" : "family." + family + "_configs";
@@ -146,8 +146,7 @@ std::string main_flavor(const Model& model, const std::string& family, std::int6
          std::to_string(model.vocab_size) +
          "\n    rope = model.layers[0].attention.rope\n    rope.dim = " +
          std::to_string(is_deepseek ? model.latent_attention.rotary_head_dim : model.head_dim) +
-         "\n    rope.max_context_length = max(rope.max_context_length, " + std::to_string(seq_len) +
-         ")\n    model.layers = family." + main_layers(model, family) +
+         "\n    model.layers = family." + main_layers(model, family) +
          "\n    )\n    return model\n\n\n" + flavors + "[\"" + std::string(kCustomTitanFlavor) +
          "\"] = sized_model\n";
 }
@@ -158,9 +157,8 @@ std::string custom_titan_flavor(const Scenario& scenario, TitanVersion version) 
   const TitanModel titan = find_titan_model(scenario.model, version).value();
   if (titan.flavor != kCustomTitanFlavor) return "";
   const std::string family(titan.name);
-  return version == TitanVersion::kMain
-             ? main_flavor(scenario.model, family, scenario.training.seq_len)
-             : release_flavor(scenario.model, family);
+  return version == TitanVersion::kMain ? main_flavor(scenario.model, family)
+                                        : release_flavor(scenario.model, family);
 }
 
 }  // namespace stepcast
