@@ -249,6 +249,13 @@ class Rl(unittest.TestCase):
         self.stepcast("export verl best.json --set rl.padded=true --set plan.cp=2 --set plan.cp_exchange=ulysses -o -",
                       6)
 
+    def test_an_export_follows_the_rules_of_megatron(self) -> None:
+        self.stepcast("search --rl --model gpt-oss-20b --stack megatron-core --topology h100 --gpus 16 -o best.json")
+        self.stepcast("export verl best.json --set stack.launch=captured -o -")
+        for exchange in "ring", "ulysses":
+            plan = json.dumps({"dp": 8, "cp": 2, "cp_exchange": exchange, "ep": 8, "zero_stage": 1})
+            self.assertIn("attention sinks", self.stepcast(f"export verl best.json --set 'plan={plan}' -o -", 6).stderr)
+
     def test_an_exported_choice_imports_as_itself(self) -> None:
         for stack in "transformers", "megatron-core":
             found = self.answer(f"search {QUESTION} --stack {stack} --topology h100 --gpus 4 -o best.json")

@@ -14,6 +14,7 @@
 #include "sim/base/messages/audience.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/frameworks/framework_rules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -84,6 +85,14 @@ std::vector<Plan> trainer_plans(const RlScenario& question) {
   return plans;
 }
 
+/// Returns whether Megatron-Core rejects the plan's ring attention, so that it cannot be exported.
+bool lacks_ring_attention(const Scenario& trainer, const Plan& plan) {
+  return trainer.software.framework == Framework::kMegatron &&
+         std::ranges::any_of(
+             reasons_not_to_run(Framework::kMegatron, trainer, plan),
+             [](const Problem& problem) { return problem.path == "plan.cp_exchange"; });
+}
+
 /// Returns the GPU memory that any phase may use: `capacity` minus a safety margin.
 Bytes memory_limit(Bytes capacity, double headroom) {
   return capacity - std::max(kRlMemoryRisk,
@@ -114,6 +123,8 @@ class RlSearch {
     });
     for (const Plan& plan : plans) {
       if (!same_plan(pattern_.applied_to(plan), plan)) continue;
+      if (lacks_ring_attention(tried_.trainer, plan) && pattern_.applied_to(Plan{}).cp == 1)
+        continue;
       std::optional<RlChoice> best;
       tried_.trainer.plan = plan;
       // Try full recomputation first: if the plan does not fit with it, it cannot fit without.

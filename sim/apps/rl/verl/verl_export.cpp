@@ -10,6 +10,7 @@
 #include "sim/apps/rl/verl/verl_trainers.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/frameworks/framework_rules.h"
 #include "sim/plan/adapters.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/stage_plan.h"
@@ -196,6 +197,30 @@ class VerlOverrides {
       for (const char* const setting : {"moe_token_dispatcher_type=flex", "moe_enable_deepep=True"})
         transformer(setting);
     add_stages();
+    check_megatron_core();
+  }
+
+  /// Applies Megatron's rules to what the script runs: verl's defaults replace the stack's
+  /// switches, and every field of the plan that is not written.
+  void check_megatron_core() {
+    Scenario run = scenario_.trainer;
+    run.stack.captured = run.traits.layer_graphs = false;
+    run.traits.flash_attention = run.traits.loss_parallel = true;
+    Plan plan{.tp = plan_.tp, .pp = plan_.pp, .dp = plan_.dp, .cp = plan_.cp, .zero_stage = 1};
+    plan.cp_exchange = ContextExchange::kRing;
+    plan.experts.ranks = plan_.experts.ranks;
+    plan.experts.dispatcher = plan_.experts.dispatcher;
+    bool has_ring = true;
+    for (Problem& problem : reasons_not_to_run(Framework::kMegatron, run, plan)) {
+      problem.file = run.file;
+      if (problem.path == "plan.cp_exchange")
+        has_ring = false;
+      else
+        problems_.add(std::move(problem));
+    }
+    require(has_ring, "plan.cp",
+            "writes only ring attention for Megatron-Core, which has no sliding window or "
+            "attention sinks; use 1");
   }
 
   void transformer(const std::string& setting) {
