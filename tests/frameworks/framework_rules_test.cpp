@@ -252,7 +252,7 @@ TEST(FrameworkRules, TheTrainerRunsTheLeastOffload) {
   for (const char* switches : {"", R"("sharding": "deepspeed")", R"("traits": {"fsdp2": false})"}) {
     Scenario scenario =
         ExportCase{"llama3-8b", R"("zero_stage": 3)", "", switches}.under("transformers");
-    scenario.plan.replicas.offload = least_offload(scenario.plan, scenario.traits);
+    scenario.plan.replicas.offload = least_offload(scenario, scenario.plan);
     EXPECT_EQ(paths_of(check_framework(Framework::kAccelerate, scenario, scenario.plan)), "");
   }
 }
