@@ -50,9 +50,10 @@ def deepspeed_config(case: Json) -> Json:
             "zero_optimization": {**zero_config(scenario), **case.get("config", {})}}
 
 
-def ranks_to_record(scenario: Json) -> list[int]:
-    """In stage 2, the ranks own different tensors: the first one the embedding, and the last one the head."""
-    return [0, scenario["num_gpus"] - 1] if scenario["plan"]["zero_stage"] == 2 else [0]
+def ranks_to_record(case: Json) -> list[int]:
+    """In stage 2, the first rank owns the embedding and the last one the head. A case may name others."""
+    scenario = case["scenario"]
+    return [0, scenario["num_gpus"] - 1, *case.get("more_ranks", [])] if scenario["plan"]["zero_stage"] == 2 else [0]
 
 
 def capture(stepcast: str, cases: list[Json], gpus: int) -> dict[str, Json]:
@@ -60,7 +61,7 @@ def capture(stepcast: str, cases: list[Json], gpus: int) -> dict[str, Json]:
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "cases.json")
         runs = [{**case, "deepspeed": deepspeed_config(case), "rank": rank}
-                for case in cases for rank in ranks_to_record(case["scenario"])]
+                for case in cases for rank in ranks_to_record(case)]
         file.write_text(json.dumps(runs))
         # The exit code is ignored, because no case runs the three steps that a capture file needs.
         run = subprocess.run([stepcast, "capture", "--topology", "dgx-h200", "--gpus", str(gpus), "--force", "-o",
@@ -89,7 +90,8 @@ def record(options: argparse.Namespace) -> None:
             print(name)
             for origin, size in figures.pop("largest")[:None if options.largest else 0]:
                 print(f"  {size / 1e6:8.0f} MB  {origin}")
-            table["versions"] = figures.pop("versions")
+            # A checkout of DeepSpeed that is not installed does not know its version.
+            table["versions"] |= {key: text for key, text in figures.pop("versions").items() if text != "0.0.0"}
             cases[name].update(figures)
             missing.remove(name)
         write_table(table, options.table)

@@ -25,10 +25,12 @@ COLLECTIVE = re.compile(r"\d+\s+\S+\s+(all_reduce|all_gather|reduce_scatter|all_
 KNOWN_DIFFERENCES = [
     # DeepSpeed gathers this model's MoE block as one leaf module, and keeps it longer (__params_to_release).
     (r"deepspeed/zero3-moe", "all_gather|bytes_sent", 0, 0.1),
+    # This rank has the end of the embedding and the first layers, and holds all their gradients in full.
+    (r".*deepspeed-mix-4", "peak_bytes", -0.06, 0),
     # stepcast holds all prefetched weights and queued gradients for a layer's entire pass.
     (r"megatron_fsdp/zero3-70b-full", "peak_bytes", 0, 0.05),
     # The gathered embedding and head, and the inputs of recomputed MoE layers, count only during the step.
-    (r"megatron_(fsdp/zero3-.*|core/moe-.*-full|mixes/mix[15])", "resident_bytes", -0.35, 0),
+    (r"megatron_(fsdp/zero3-.*|core/moe-.*-full|mixes/mix(1|5|9|11))", "resident_bytes", -0.35, 0),
 ]
 Sections = dict[str, list[str]]
 

@@ -23,8 +23,12 @@ class GatherReplay {
       if (!model.graphs[graph].has_backward_kernels()) continue;
       const std::vector<std::size_t>& tensors = modules_[graph].tensors;
       add_uses(Pass::kBackward, graph, std::vector(kModulesWithoutWeights, kNoWeight));
+      if (tensors.empty()) continue;
+      // The backward pass of the last tensor starts the recomputation, and holds that tensor.
+      add_uses(Pass::kBackward, graph, {tensors.back()});
+      uses_.back().is_held = modules_[graph].recomputes;
       if (modules_[graph].recomputes) add_uses(Pass::kBackward, graph, tensors);
-      add_uses(Pass::kBackward, graph, {tensors.rbegin(), tensors.rend()});
+      add_uses(Pass::kBackward, graph, {tensors.rbegin() + 1, tensors.rend()});
     }
   }
 
@@ -67,7 +71,7 @@ class GatherReplay {
     std::size_t graph, tensor;
     std::int64_t elements_before;  ///< the sum over all earlier uses
     std::size_t next = kNever;     ///< the next use of the same tensor
-    bool gathers = false;
+    bool gathers = false, is_held = false;
   };
 
   void add_module(const GraphInstance& graph) {
@@ -119,7 +123,7 @@ class GatherReplay {
   bool is_reused(std::size_t use) const {
     const std::size_t next = uses_[use].next;
     if (next == kNever) return false;
-    return next == use + 1 || next < prefetched_ ||
+    return uses_[use].is_held || next < prefetched_ ||
            uses_[next].elements_before - uses_[use + 1].elements_before <
                step_.traits.reuse_distance();
   }
