@@ -67,15 +67,16 @@ TEST(GraphCache, ChangesNoProgram) {
 }
 
 TEST(NeedsTime, SkipsOnlyASimulationThatDecidesNothing) {
-  const OpenScenario open = gpt_22b_on("dgx-a100-80g", 32);
+  OpenScenario open = gpt_22b_on("dgx-a100-80g", 32);
+  // A plan that may run out of memory is always simulated, since a safe one may be nearly as fast.
+  open.scenario.model.num_layers = 8;
   const SearchResult compared = search({open}, {.effort = 0.2, .needs_time = false});
   EXPECT_FALSE(compared.unrivaled);
   EXPECT_EQ(search_json(compared), search_json(search({open}, {.effort = 0.2})));
   ASSERT_GT(compared.plans.size(), 1u);
 
   SearchOptions tiny{.effort = 1e-4};  // Any one simulation exceeds this budget.
-  for (const FoundPlan& found : compared.plans)
-    if (found.is_safe()) tiny.shortlist.push_back(found.plan);
+  for (const FoundPlan& found : compared.plans) tiny.shortlist.push_back(found.plan);
   const SearchResult timed = search({open}, tiny);
   tiny.needs_time = false;
   const SearchResult untimed = search({open}, tiny);

@@ -231,7 +231,8 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
                        (stage.host_parts.pinned_rounding > stage.on_host - stage.host_capacity
                             ? "it may fit without pin_memory; "
                             : "") +
-                       "--ignore-memory predicts anyway" + shared_host_text(scenario) + ". " +
+                       "--ignore-memory predicts anyway" + shared_host_text(scenario) + "\n" +
+                       scenario.file + ": " +
                        (scenario.recorded ? "Try a larger shard group, or remove offload"
                                           : remedies_text(scenario, remedies, activity, arguments)),
             .code = problem_code::kOutOfHostMemory,

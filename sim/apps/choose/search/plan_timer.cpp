@@ -75,8 +75,8 @@ Simulation PlanTimer::run(const Job& job) {
 }
 
 std::optional<Simulation> PlanTimer::run_shortened(const Scenario& scenario) {
-  // A round has one microbatch for each stage. The three runs together have nine rounds.
-  constexpr std::int64_t kFirstRounds = 2, kLastRounds = 4, kLeastRounds = 16;
+  // A round has one microbatch for each stage. Virtual stages need two to overlap their passes.
+  constexpr std::int64_t kLastRounds = 4, kLeastRounds = 16;
   const Plan& plan = scenario.plan;
   const std::int64_t round = plan.dp * plan.micro_batch_size * plan.pp;
   const std::int64_t rounds = scenario.training.global_batch_size / round;
@@ -85,15 +85,17 @@ std::optional<Simulation> PlanTimer::run_shortened(const Scenario& scenario) {
     return std::nullopt;
   Scenario shortened = scenario;
   std::vector<Simulation> runs;
-  for (std::int64_t count = kFirstRounds; count <= kLastRounds; ++count) {
+  for (std::int64_t count = plan.virtual_stages > 1 ? 2 : 1; count <= kLastRounds; ++count) {
     shortened.training.global_batch_size = count * round;
     if (!plan_problems(shortened, plan).empty()) return std::nullopt;
     runs.push_back(run(lower_scenario(shortened, ProgramUse::kTimeOnly)));
     simulated_share_ += static_cast<double>(count) / static_cast<double>(rounds);
+    if (runs.size() < 3) continue;
+    if (std::abs((runs[0].step_time + runs[2].step_time) / runs[1].step_time - 2) <= 1e-9)
+      return extrapolated(runs[1], runs[2], static_cast<double>(rounds - count));
+    runs.erase(runs.begin());
   }
-  if (std::abs((runs[0].step_time + runs[2].step_time) / runs[1].step_time - 2) > 1e-9)
-    return std::nullopt;
-  return extrapolated(runs[1], runs[2], static_cast<double>(rounds - kLastRounds));
+  return std::nullopt;
 }
 
 Report PlanTimer::report(const Scenario& scenario, const Job& job, const Report& memory,

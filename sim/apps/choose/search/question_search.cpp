@@ -513,7 +513,9 @@ void QuestionSearch::try_variant(const Plan& plan) {
 /// Tries to improve the best plan by changing one minor option at a time, such as
 /// reshard_after_forward. Whenever this finds a better plan, it starts over from that plan.
 void QuestionSearch::try_switches() {
-  if (exceeds_short_budget(work_of_best_)) return;
+  // A switch gains too little to be worth a trial of several times this phase's budget.
+  if (exceeds_short_budget(work_of_best_) || has_spent(2 * kMaxSwitchWork, work() - work_of_best_))
+    return;
   const std::int64_t begin = work();
   for (std::optional<std::size_t> from; best_ != from;) {
     from = best_;

@@ -155,9 +155,6 @@ class RlSearch {
     for (rl.token_budget = least;; rl.token_budget *= 2) {
       const Scenario update = update_scenario(tried_, lengths_);
       if (!plan_problems(update, update.plan).empty()) break;
-      // verl has its own FSDP backend, but Megatron-Core's rules apply as they are.
-      if (update.software.framework == Framework::kMegatron && !objections_to_plan(update).empty())
-        break;
       const TrainerMemory memory = trainer_memory(tried_, lengths_);
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
