@@ -371,10 +371,13 @@ class DefaultsChooser : AssumedValues {
       const bool varies = is_open && stack_->software.memory_options.contains(option);
       return std::min(number_set(given_, path, varies ? open : 1), gpus);
     };
-    const bool searches_cp = is_open && stack_->software.framework != Framework::kAny &&
-                             !model.attention_sinks && !has_recurrent_mixer(model);
+    const auto length = static_cast<std::int64_t>(seq_len_);
+    const bool searches_cp = is_open && stack_->software.framework == Framework::kMegatron &&
+                             length % kLeastTokensPerCpRank == 0 && !model.attention_sinks &&
+                             !has_recurrent_mixer(model);
     const std::int64_t sharing =
-        degree("plan.tp", MemoryOption::kTensorParallel, std::gcd(model.num_kv_heads, 8)) *
+        degree("plan.tp", MemoryOption::kTensorParallel,
+               std::gcd(std::gcd(model.num_kv_heads, 8), length % 2 == 0 ? length / 2 : 1)) *
         degree("plan.cp", MemoryOption::kContextParallel,
                searches_cp ? power_of_two_below(seq_len_ / kLeastTokensPerCpRank) : 1);
     const std::int64_t others = std::max<std::int64_t>(

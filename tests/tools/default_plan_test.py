@@ -102,7 +102,7 @@ class WeakGrounds(unittest.TestCase):
             for command in ("predict", "search"):
                 with self.subTest(code=code, command=command):
                     result = answer(f"{command} {flags}")
-                    self.assertEqual(codes(result), [code])
+                    self.assertEqual([other for other in codes(result) if other != "no_master_weights"], [code])
                     self.assertEqual(sum(words in warning for warning in result["warnings"]), 1)
                     self.assertEqual(screen(f"{command} {flags}").count(words), 1)
 

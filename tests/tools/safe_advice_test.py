@@ -108,6 +108,15 @@ class Suggestions(unittest.TestCase):
         self.assertRegex(text, "in LLaMA-Factory: .*quantization_bit: 4")
 
 
+class OwnKeys(unittest.TestCase):
+    def test_they_include_the_flags_and_keep_the_batch(self) -> None:
+        job = {"model": "llama3-8b", "topology": "dgx-h100", "num_gpus": 8, "stack": "transformers",
+               "imported_from": "llama-factory", "plan": {"micro_batch_size": 4},
+               "training": {"global_batch_size": 64, "seq_len": 2048}}
+        self.assertRegex(screen("predict", job, "--mbs", 1),
+                         "per_device_train_batch_size: 1.*gradient_accumulation_steps: 8")
+
+
 class Recommendations(unittest.TestCase):
     def test_a_default_plan_is_safe_if_a_safe_plan_is_near(self) -> None:
         for seed in sampled(range(int(os.environ.get("STEPCAST_DEFAULTS", 3)))):

@@ -78,7 +78,7 @@ std::optional<Problem> nearest_plan_advice(const Scenario& asked) {
   if (const auto saving =
           overridden_fields(settings_between(*valid, *fitting), std::not_fn(is_outside_plan));
       !saving.empty())
-    problem.message += "\n  To fit in memory, it also changes " + joined_with_and(saving) + ".";
+    problem.message += "\n  To fit in memory, it also changes " + joined_with_and(saving);
   return problem;
 }
 

@@ -35,18 +35,9 @@ MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activi
   return find_memory_remedies(scenario, options);
 }
 
-/// Words `settings` for the file from which `scenario` was imported. That file lacks the plan
-/// fields that the command line has set, so they are added.
 std::string own_wording(const Scenario& scenario, const Changes& settings,
                         const ScenarioArguments* arguments) {
-  if (scenario.imported_from.empty()) return "";
-  Changes all;
-  for (const FieldRow<Plan>& row : plan_fields())
-    if (const std::string path = "plan." + std::string(row.spec.key);
-        row.spec.pinnable && arguments && arguments->sets(path))
-      all.push_back(path + "=" + value_text(row.spec, row.get(scenario.plan)));
-  all.insert(all.end(), settings.begin(), settings.end());
-  return in_imported_keys(scenario, all);
+  return in_keys_of_file(arguments ? arguments->name() : "", find_library(), scenario, settings);
 }
 
 /// Returns the remarks on `remedy` and its wording for the user's own file, each after `separator`.

@@ -174,8 +174,8 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
     Document document = search_document(result, arguments.detail(), why);
     const FoundPlan& selected = *rows[row].plan;
     if (questions.size() == 1 && result.own && !rows[row].is_own)
-      if (const std::string keys = in_imported_keys(
-              first,
+      if (const std::string keys = in_keys_of_file(
+              workload.source().scenario, library, first,
               settings_between(first, with_found_plan(result.questions.front(), selected.plan)));
           !keys.empty())
         document.optional(Need::kHigh)

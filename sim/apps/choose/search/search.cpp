@@ -196,16 +196,6 @@ void add_part(SearchResult& all, SearchResult part) {
 /// The most costly memory-saving technique that a fine-tuning search's fastest plan uses.
 enum class Burden : std::uint8_t { kNone, kSharding, kOffload, kNoScript, kDoesNotFit };
 
-Burden burden_of(const Plan& plan) {
-  if (plan.cp > 1) return Burden::kNoScript;
-  if (plan.replicas.offload != Offload::kNone) return Burden::kOffload;
-  return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
-}
-
-Burden burden_of(const Answer& answer) {
-  return answer.result.plans.empty() ? Burden::kDoesNotFit : burden_of(fastest_of(answer).plan);
-}
-
 /// Returns whether the modified scenario `changed` violates more rules than the original,
 /// `question`. Both are checked with a plain data-parallel plan, first for validity and then
 /// against the training framework's restrictions.
@@ -264,8 +254,18 @@ class EconomySearch {
   }
 
  private:
+  Burden burden_of(const Plan& plan) const {
+    if (plan.cp > 1 && !options_.techniques.context_parallel) return Burden::kNoScript;
+    if (plan.replicas.offload != Offload::kNone) return Burden::kOffload;
+    return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
+  }
+
+  Burden burden_of(const Answer& answer) const {
+    return answer.result.plans.empty() ? Burden::kDoesNotFit : burden_of(fastest_of(answer).plan);
+  }
+
   /// Any plan that can be exported beats one that cannot.
-  static std::optional<FoundPlan> to_beat(const Answer& answer) {
+  std::optional<FoundPlan> to_beat(const Answer& answer) const {
     return burden_of(answer) >= Burden::kNoScript ? std::nullopt
                                                   : std::optional(fastest_of(answer));
   }

@@ -9,6 +9,8 @@
 #include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/predict/repair/plan_repair.h"
+#include "sim/scenario/references.h"
 
 namespace stepcast {
 namespace {
@@ -159,6 +161,20 @@ std::string in_imported_keys(const Scenario& before, const std::vector<std::stri
   return line.empty() ? "" : "in " + std::string(dialect->title) + ": " + line;
 }
 
+std::string in_keys_of_file(const std::string& file, const Library& library,
+                            const Scenario& current, const std::vector<std::string>& settings) {
+  if (current.imported_from.empty() || file.empty()) return in_imported_keys(current, settings);
+  Scenario before = current;
+  Problems ignored;
+  if (const auto plan =
+          open_own_or_named(file, library, &Library::scenario_file).root().member("plan"))
+    before.plan = read_plan(*plan, ignored);
+  before.plan.dp = current.plan.dp;
+  std::vector<std::string> all = settings_between(before, current);
+  all.insert(all.end(), settings.begin(), settings.end());
+  return in_imported_keys(before, all);
+}
+
 Scenario load_with_imported_keys(const std::string& name_or_path, const Library& library,
                                  const std::vector<std::string>& changes) {
   try {
@@ -167,9 +183,9 @@ Scenario load_with_imported_keys(const std::string& name_or_path, const Library&
     std::vector<Problem> problems = error.problems();
     const auto nearest = std::ranges::find(problems, problem_code::kNearestPlan, &Problem::code);
     if (nearest == problems.end() || nearest->remedies.empty()) throw;
-    const std::string keys =
-        in_imported_keys(load_changed_open_scenario(name_or_path, library, changes).scenario,
-                         nearest->remedies.front().settings);
+    const std::string keys = in_keys_of_file(
+        name_or_path, library, load_changed_open_scenario(name_or_path, library, changes).scenario,
+        nearest->remedies.front().settings);
     if (keys.empty()) throw;
     nearest->message += "; " + keys;
     throw Error(error.kind(), std::move(problems));

@@ -22,6 +22,11 @@ namespace stepcast {
 ///   field. "-" means that no key is needed, and "?" that none is known.
 std::string in_imported_keys(const Scenario& before, const std::vector<std::string>& settings);
 
+/// Like in_imported_keys(), but `current` is the scenario `file` with overrides. The imported files
+/// lack those, so the line also has the overrides of the plan.
+std::string in_keys_of_file(const std::string& file, const Library& library,
+                            const Scenario& current, const std::vector<std::string>& settings);
+
 /// Loads a scenario like load_changed_scenario(), and adds that line to an error's nearest plan.
 Scenario load_with_imported_keys(const std::string& name_or_path, const Library& library,
                                  const std::vector<std::string>& changes);
