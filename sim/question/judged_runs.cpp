@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <tuple>
 
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/plain_text.h"
@@ -80,11 +81,21 @@ MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
 void add_judged_run(MeasuredRun run, std::vector<MeasuredRun>& runs) {
   const auto is_repeated = [&](const MeasuredRun& known) {
     const Published &a = known.scenario.published, &b = run.scenario.published;
-    return a.step_time == b.step_time && a.peak_memory == b.peak_memory &&
-           a.reserved_memory == b.reserved_memory &&
-           known.report.step_time == run.report.step_time &&
-           // Two logs with one median can still differ over time.
-           (run.times.intervals.empty() || a.source == b.source);
+    const auto figures = [](const MeasuredRun& of) {
+      const Published& measured = of.scenario.published;
+      return std::tie(measured.step_time, measured.peak_memory, measured.reserved_memory,
+                      of.report.step_time);
+    };
+    if (figures(known) != figures(run)) return false;
+    // Two logs with one median can still differ over time.
+    if (!run.times.intervals.empty() &&
+        (a.source != b.source || known.times.intervals != run.times.intervals))
+      return false;
+    return run.is_superseded ||
+           (a.out_of_memory == b.out_of_memory && a.memory_kind == b.memory_kind &&
+            a.partial_memory == b.partial_memory && known.times.failure == run.times.failure &&
+            (known.times.is_logged || !run.times.is_logged) &&
+            known.report.expected_step_time == run.report.expected_step_time);
   };
   if (std::ranges::none_of(runs, is_repeated)) runs.push_back(std::move(run));
 }

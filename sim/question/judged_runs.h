@@ -11,7 +11,7 @@ namespace stepcast {
 MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
                        const MeasurementContext& context);
 
-/// Appends `run` to `runs`, unless they have the same measurement of the same job.
+/// Appends `run` to `runs`, unless one of them equals it in all that can fail a check.
 void add_judged_run(MeasuredRun run, std::vector<MeasuredRun>& runs);
 
 /// Adds the verdicts as notes. Of many runs, only those outside their intervals get a note each.

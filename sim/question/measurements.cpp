@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/copy_json.h"
 #include "sim/base/plain_text.h"
@@ -35,7 +36,7 @@ ProbeUse add_probe_profiles(const std::string& folder, const MeasurementContext&
     context.notes.leave_out(
         "probes_of_other_gpu",
         folder + ": " + other + "; run stepcast probe with the topology of that machine",
-        {{"folder", folder}});
+        {{"folder", folder}, {"file", folder}});
     return ProbeUse::kNotAtAll;
   }
   if (context.topology.empty()) {
@@ -103,7 +104,8 @@ void join_typed_memory(std::vector<RunScenario>& runs) {
     return run.is_of_job && run.scenario.published.step_time > Seconds(0);
   };
   const auto is_only_memory = [&](const RunScenario& run) {
-    return run.is_of_job && !is_timed(run) && run.scenario.published.peak_memory > Bytes(0);
+    return run.is_of_job && !is_timed(run) && !run.times.is_logged &&
+           !run.scenario.published.out_of_memory && run.scenario.published.peak_memory > Bytes(0);
   };
   if (std::ranges::count_if(runs, is_timed) != 1 ||
       std::ranges::count_if(runs, is_only_memory) != 1)
@@ -139,6 +141,22 @@ std::string short_text(const Error& error) {
   return problems.front().text() + (problems.size() > 1 ? "; " + problems.back().text() : "");
 }
 
+/// Returns whether `file` is only the second output stream of a job: it has neither steps nor a
+/// failure, and is a standard error, or the standard output beside one that has the steps.
+bool is_quiet_stream(const std::string& file) {
+  try {
+    if (!is_listed(file, "*.err *stderr *stderr.log") &&
+        !(file.ends_with(".out") &&
+          read_training_log(std::filesystem::path(file).replace_extension(".err")).has_steps))
+      return false;
+    const TrainingLog log = read_training_log(file);
+    return !log.has_steps && !log.times->ending.warning() &&
+           std::ranges::none_of(log.times->series, &RecordSeries::shows_training);
+  } catch (const Error&) {
+    return false;
+  }
+}
+
 /// Calls `work` on the run in `files`. An error becomes a warning, unless the user named that run.
 void try_run(const RunFiles& files, const MeasurementContext& context,
              const std::function<void()>& work) {
@@ -149,6 +167,9 @@ void try_run(const RunFiles& files, const MeasurementContext& context,
   } catch (const Error& error) {
     if (files.is_named) throw;
     const std::string& file = files.log.empty() ? files.file : files.log;
+    if (is_quiet_stream(file))
+      return context.notes.leave_out(kNoTrainingRun, file + ": has neither steps nor an error",
+                                     {{"file", file}});
     const std::string text = short_text(error);
     const bool names_file = error.problems().front().file.starts_with(file);
     context.notes.leave_out(kUnreadableRun, names_file ? text : file + ": " + text,
@@ -206,7 +227,7 @@ void adopt_similar_runs(MeasuredRuns& all, const AskedJob& asked) {
 /// job. A regression check must not pass on such a run.
 void note_unused_baseline(const MeasuredRun& run, const MeasurementContext& context) {
   const std::optional<Scenario> job = context.job->scenario();
-  if (job && !job->software.measured_runs.empty() && !run.is_probe)
+  if (job && !job->software.measured_runs.empty())
     context.notes.name_source(
         kLogContradictsJob,
         run.name + ": is a run of another job, so the stored runs are not its baseline",
@@ -317,8 +338,12 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
   const std::size_t earlier_notes = context.notes.all().size();
   FoundRuns found;
   UserMeasurements all;
-  for (const std::string& path : paths)
-    is_finding(path) ? all.judged.findings.push_back(path) : find_runs(path, found, context.notes);
+  for (const std::string& path : paths) {
+    if (is_finding(path))
+      all.judged.findings.push_back(path);
+    else if (!find_runs(path, found, context.notes) && paths.size() > 1)
+      context.notes.leave_out(kUnreadableRun, path + ": holds no run", {{"file", path}});
+  }
   if (found.runs.size() > kMostOwnRuns)
     reject_measured(paths, "has " + std::to_string(found.runs.size()) +
                                " files, but --measured takes at most " +
@@ -330,8 +355,10 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
   // An answer that is about a run needs neither a correction from it nor a warning about it.
   const bool is_about_run =
       context.shows_verdicts && std::ranges::any_of(all.judged.runs, &MeasuredRun::is_of_job);
-  if (context.shows_verdicts && !is_about_run && !all.judged.runs.empty())
-    note_unused_baseline(all.judged.runs.front(), context);
+  const auto other = std::ranges::find_if(
+      all.judged.runs, [](const MeasuredRun& run) { return !run.is_of_job && !run.is_probe; });
+  if (context.shows_verdicts && other != all.judged.runs.end())
+    note_unused_baseline(*other, context);
   if (paths.size() > all.judged.findings.size() && runs.empty() && all.profiles.empty() &&
       !is_about_run) {
     note_verdicts(all.judged, context.notes);

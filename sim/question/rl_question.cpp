@@ -8,6 +8,7 @@
 #include <set>
 #include <tuple>
 
+#include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/verl/verl_import.h"
 #include "sim/base/named_by.h"
@@ -226,6 +227,14 @@ MeasuredRun judged_rl_run(const std::string& name, const RlScenario& run,
   return judged;
 }
 
+/// Returns a warning if `argument` is the log of a failed run, or a pair with such a log.
+std::optional<Note> failure_in_rl_log(const std::string& argument) {
+  for (const std::string& file : {argument, argument.substr(argument.find('+') + 1)})
+    if (std::error_code failed; std::filesystem::is_regular_file(file, failed))
+      return read_training_log(file).times->ending.warning();
+  return std::nullopt;
+}
+
 /// Collects measured RL runs. Each run is simulated and must pass the same plausibility checks as
 /// other measured runs (run_checks.h).
 class RlRuns {
@@ -238,7 +247,12 @@ class RlRuns {
     const RlScenario run = measured_rl_run(file, context_, response_length_);
     const RlPrediction prediction = finish_prediction(run, rl_work(run));
     const Seconds measured = run.rl.measured.step_time, simulated = prediction.report.step_time;
-    add_judged_run(judged_rl_run(file, run, prediction), judged.runs);
+    MeasuredRun one = judged_rl_run(file, run, prediction);
+    if (const auto failure = failure_in_rl_log(file)) {
+      context_.notes.add(note_about_file(file, *failure));
+      one.times.failure = failure->text;
+    }
+    add_judged_run(std::move(one), judged.runs);
     Observation step;
     step.regime = prediction.report.regime;
     step.time_ratio = measured / simulated;

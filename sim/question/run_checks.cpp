@@ -107,8 +107,8 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
     const auto [first, is_new] = first_files.emplace(to_json(std::vector{figures}), run.file);
     if (!is_new)
       notes.leave_out("repeated_run",
-                      run.file + ": has the same run and measurement as " + first->second +
-                          ", which counts once",
+                      run.file + ": has the same job and figures as " + first->second +
+                          ", so it does not correct the prediction again",
                       {{"file", run.file}, {"same_as", first->second}});
     return !is_new;
   });

@@ -199,6 +199,14 @@ bool is_part_of_run(const std::filesystem::path& folder) {
           std::filesystem::exists(folder / "tokenizer_config.json", failed));
 }
 
+/// Returns whether `folder` has only the events of the evaluations of a run in a folder beside it.
+bool holds_evaluation_events(const std::filesystem::path& folder) {
+  std::error_code failed;
+  return is_listed(folder.filename().string(), "val valid validation eval evaluation test") &&
+         std::filesystem::is_directory(folder.parent_path() / "train", failed) &&
+         std::ranges::all_of(sorted_entries(folder), is_event_file);
+}
+
 void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, Notes& notes) {
   const bool is_one_run = is_run_folder(folder), has_probes = is_probe_folder(folder);
   std::vector<SortedFile> files;
@@ -232,7 +240,11 @@ void add_runs_in_folder(const std::filesystem::path& folder, FoundRuns& found, N
   }
   std::ranges::move(runs, std::back_inserter(found.runs));
   for (const std::filesystem::path& subfolder : subfolders)
-    add_runs_in_folder(subfolder, found, notes);
+    if (holds_evaluation_events(subfolder))
+      notes.leave_out(kNoTrainingRun, subfolder.string() + ": holds evaluations",
+                      {{"file", subfolder.string()}});
+    else
+      add_runs_in_folder(subfolder, found, notes);
 }
 
 /// Returns the files of the training run to which `path` belongs. A log is paired with the scenario
@@ -290,8 +302,8 @@ std::vector<std::string> event_files_in(const std::string& folder) {
   return files;
 }
 
-void find_runs(const std::string& path, FoundRuns& found, Notes& notes) {
-  const std::size_t before = found.runs.size();
+bool find_runs(const std::string& path, FoundRuns& found, Notes& notes) {
+  const std::size_t before = found.runs.size(), probes_before = found.probe_folders.size();
   std::error_code failed;
   if (path.empty() || path == "-" || std::filesystem::is_fifo(path, failed))
     throw Error(
@@ -314,6 +326,7 @@ void find_runs(const std::string& path, FoundRuns& found, Notes& notes) {
   }
   if (found.runs.size() == before + 1 && (!is_folder || found.runs.back().file == path))
     found.runs.back().is_named = true;
+  return found.runs.size() > before || found.probe_folders.size() > probes_before;
 }
 
 }  // namespace stepcast

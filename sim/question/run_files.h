@@ -9,6 +9,9 @@
 
 namespace stepcast {
 
+/// The code of the warning about a skipped file or folder that is known to hold no training steps.
+inline constexpr std::string_view kNoTrainingRun = "no_training_run";
+
 struct RunFiles {
   /// A scenario, a configuration, a log, or the folder of a run. Empty for a typed value alone.
   std::string file = {};
@@ -39,7 +42,7 @@ std::vector<std::string> event_files_in(const std::string& folder);
 
 /// Adds the runs in `path` to `found`. `path` is a typed value, a file, a pair "FILE+LOG" or
 /// "FILE+VALUE", or a folder, which is searched recursively. Skipped files are reported in `notes`.
-/// Throws Error(kIo) if a folder cannot be listed.
-void find_runs(const std::string& path, FoundRuns& found, Notes& notes);
+/// Returns whether `path` has a run or probes. Throws Error(kIo) if a folder cannot be listed.
+bool find_runs(const std::string& path, FoundRuns& found, Notes& notes);
 
 }  // namespace stepcast

@@ -207,15 +207,33 @@ class ExitCodes(Case):
         self.stepcast(f"{check} '{good}GiB allocated'")
         self.assertIn("fails the check", self.stepcast(f"{check} '{1.055 * good}GiB allocated'", 8).stdout)
 
-    def test_frequent_stalls_fail_but_a_single_one_does_not(self) -> None:
+    def test_stalls_fail_by_their_total_time(self) -> None:
         self.write("many.log", loop_log(50 * (3 * [self.time] + [9 * self.time])))
         verdict = json.loads(self.stepcast("predict job.json --measured many.log --fail-if slower --json", 8).stdout)
         run = verdict["verdicts"][0]
         self.assertEqual((run["inside"], run["time"]["outcome"], run["causes"][0]["code"]),
                          (False, "inside", "data_loader"))
         self.assertAlmostEqual(run["sustained"]["time"]["ratio"], (3 + 9) / 4, delta=0.05)
-        self.write("one.log", loop_log(99 * [self.time] + [400 * self.time] + 99 * [self.time]))
-        self.stepcast("predict job.json --measured one.log --fail-if slower")
+        for stall, code in ((20, 0), (400, 8)):
+            self.write("one.log", loop_log(99 * [self.time] + [stall * self.time] + 99 * [self.time]))
+            self.stepcast("validate job.json --measured one.log --fail-if slower", code)
+
+    def test_no_run_hides_another(self) -> None:
+        check = f"validate job.json --fail-if faster --measured {self.time}s --measured"
+        (self.folder / "empty").mkdir()
+        for other in (f"{self.time}s,oom", "20GiB,oom", "empty"):
+            self.stepcast(f"{check} {other}", 8)
+
+    def test_a_folder_names_what_it_skips(self) -> None:
+        check = "validate job.json --measured logs --fail-if slower"
+        self.write("logs/slurm-1.out", loop_log(30 * [self.time]))
+        (self.folder / "logs/train").mkdir()
+        self.write("logs/validation/events.out.tfevents.1", "")
+        for text, code in (("Loading modules\n", 0), ("Killed\n", 8)):
+            self.write("logs/slurm-1.err", text)
+            run = self.stepcast(check, code)
+            for name in ("slurm-1.err", "logs/validation"):
+                self.assertIn(name, run.stderr + run.stdout)
 
     def test_a_log_that_ends_in_an_error_fails(self) -> None:
         for error, headline in (("torch.OutOfMemoryError: CUDA out of memory.", "More memory"),

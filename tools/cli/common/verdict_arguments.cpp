@@ -1,8 +1,8 @@
 #include "tools/cli/common/verdict_arguments.h"
 
 #include <algorithm>
+#include <set>
 
-#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/base/words.h"
 #include "sim/question/measurements.h"
 #include "tools/cli/common/progress.h"
@@ -11,9 +11,16 @@
 namespace stepcast::cli {
 namespace {
 
+/// Returns whether `note` says that a run, or a part of one, has no trustworthy verdict.
 bool fails_any_check(const Note& note) {
-  return is_one_of(note.code, {kUnreadableRun, kRunOfOtherGpu, kLogContradictsJob, kImplausibleRun,
-                               kLogEndsInError});
+  return is_one_of(note.code,
+                   {kUnreadableRun, kRunOfOtherGpu, kLogContradictsJob, kImplausibleRun,
+                    "probes_of_other_gpu", "several_runs", "copies_differ", "unread_part_of_log"});
+}
+
+int report_failed_run(const std::string& name, const std::string& failure) {
+  print_note(source_note("failed_verdict", "failed: " + name + ": " + failure, {{"file", name}}));
+  return kFailedVerdict;
 }
 
 }  // namespace
@@ -74,11 +81,8 @@ int VerdictArguments::exit_code(std::span<const NamedVerdict> verdicts) const {
     has_memory |= verdict && has_comparable_memory(*verdict);
     if (const std::string failure =
             verdict ? rule.failure_of(*verdict) : "see the warning about it";
-        !failure.empty()) {
-      print_note(
-          source_note("failed_verdict", "failed: " + name + ": " + failure, {{"file", name}}));
-      code = kFailedVerdict;
-    }
+        !failure.empty())
+      code = report_failed_run(name, failure);
   }
   if (code != 0) return code;
   for (const std::string& condition : conditions_) {
@@ -95,13 +99,21 @@ int VerdictArguments::exit_code(std::span<const NamedVerdict> verdicts) const {
 
 int VerdictArguments::exit_code(std::span<const Assessment> assessments,
                                 std::span<const Note> notes) const {
-  std::vector<NamedVerdict> verdicts;
+  if (!is_given()) return 0;
+  std::vector<NamedVerdict> passed;
+  std::set<std::string> failed;
+  const auto fail = [&](const std::string& name, const std::string& failure) {
+    if (failed.insert(name).second) report_failed_run(name, failure);
+  };
   for (const Assessment& one : assessments)
-    if (!one.run->is_superseded) verdicts.emplace_back(one.run->name, one.decisive_verdict());
+    if (!one.failure.empty())
+      fail(one.run->name, one.failure);
+    else if (!one.run->is_superseded)
+      passed.emplace_back(one.run->name, one.decisive_verdict());
   for (const Note& note : notes)
     if (fails_any_check(note))
-      verdicts.emplace_back(field_value(note.fields, "file"), std::nullopt);
-  return exit_code(verdicts);
+      fail(std::string(field_value(note.fields, "file")), "see the warning about it");
+  return failed.empty() ? exit_code(passed) : kFailedVerdict;
 }
 
 }  // namespace stepcast::cli

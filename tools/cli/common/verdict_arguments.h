@@ -33,7 +33,7 @@ class VerdictArguments {
   /// These print each failure on standard error, and return the command's exit code. They throw
   /// Error(kUsage) if --fail-if has no measurement to check, because such a check could never fail.
   int exit_code(std::span<const NamedVerdict> verdicts) const;
-  /// A run that `notes` report as unreadable, contradictory or crashed fails too.
+  /// A run that `notes` report as contradictory or not wholly read fails too.
   int exit_code(std::span<const Assessment> assessments, std::span<const Note> notes = {}) const;
 
  private:

@@ -69,8 +69,8 @@ WireFields wire_field(std::string_view message, std::uint64_t number) {
   return {};
 }
 
-/// Returns the number in a Summary.Value, or NaN if it has anything but one float or double.
-double scalar_in(std::string_view value) {
+/// Returns the number in a Summary.Value, or nothing if it has anything but one float or double.
+std::optional<double> scalar_in(std::string_view value) {
   constexpr std::uint64_t kFloat = 1, kDouble = 2;
   if (const WireFields simple = wire_field(value, kValueSimple); !simple.bytes.empty())
     return little_endian<float>(simple.bytes);
@@ -81,7 +81,7 @@ double scalar_in(std::string_view value) {
     if (dtype == kFloat && bytes.size() == sizeof(float)) return little_endian<float>(bytes);
     if (dtype == kDouble && bytes.size() == sizeof(double)) return little_endian<double>(bytes);
   }
-  return NAN;
+  return std::nullopt;
 }
 
 double date_of_event(std::string_view event) {
@@ -93,7 +93,8 @@ void record_event(std::string_view event, TimesRecorder& recorder) {
   const auto step = static_cast<double>(wire_field(event, kEventStep).integer);
   for (WireFields value{wire_field(event, kEventSummary).bytes}; value.next();) {
     const std::string_view tag = wire_field(value.bytes, kValueTag).bytes;
-    const double scalar = scalar_in(value.bytes);
+    const double scalar = scalar_in(value.bytes).value_or(kMaxLoggedNumber);
+    if (!std::isfinite(scalar) && is_nonfinite_loss(tag, "nan")) recorder.note_nonfinite_loss();
     if (std::abs(scalar) < kMaxLoggedNumber && step < kMaxLoggedNumber)
       recorder.add_scalar(tag, scalar, step, date_of_event(event));
   }

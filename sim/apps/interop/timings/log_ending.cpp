@@ -1,43 +1,185 @@
 #include "sim/apps/interop/timings/log_ending.h"
 
+#include <algorithm>
+#include <charconv>
 #include <utility>
 
-namespace stepcast {
+#include "sim/apps/interop/timings/log_text.h"
+#include "sim/base/plain_text.h"
 
-void LogEnding::add(std::string_view text, std::int64_t line) {
-  static constexpr std::pair<std::string_view, Cause> kSigns[] = {
-      {"Traceback (most recent call last)", Cause::kError},
-      {"Watchdog caught collective", Cause::kError},
-      {"Segmentation fault", Cause::kError},
-      {"(core dumped)", Cause::kError},
-      {"CUDA error: ", Cause::kError},
-      {"oom_kill", Cause::kError},
-      {"oom-kill", Cause::kError},
-      {": Exited with exit code", Cause::kError},
-      {"DUE TO NODE FAILURE", Cause::kError},
-      {"KeyboardInterrupt", Cause::kInterrupt},
-      {"SignalException", Cause::kInterrupt},
-      {"CUDA out of memory", Cause::kOutOfMemory},
-      {"CUDA error: out of memory", Cause::kOutOfMemory},
-      {"HIP out of memory", Cause::kOutOfMemory}};
-  const auto has = [&](std::string_view part) { return text.find(part) != std::string_view::npos; };
-  // Python continues after the traceback that follows one of these lines.
-  if (std::exchange(ignores_traceback_, has("Exception ignored") || has("Logging error"))) return;
-  for (const auto& [sign, cause] : kSigns)
-    if (cause > cause_ && has(sign)) {
-      cause_ = cause;
-      line_ = line;
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kTracebackHeading = "Traceback (most recent call last)";
+
+bool has_any_phrase(std::string_view text, std::initializer_list<std::string_view> phrases) {
+  return std::ranges::any_of(phrases, [&](std::string_view phrase) {
+    return text.find(phrase) != std::string_view::npos;
+  });
+}
+
+/// Returns the nonzero exit status that `text` reports, or 0. A signal is negative, as in Python.
+int reported_exit_status(std::string_view text) {
+  if (!has_any_phrase(text, {"ode", "ODE", "tatus", "ignal"})) return 0;
+  const std::string lower = lower_case(text);
+  for (const std::string_view label :
+       {"exit code", "exitcode", "exit_code", "exit status", "return code", "returncode",
+        "errorcode", "with code", "with status", "on signal", "by signal", "with signal",
+        "got signal", "caught signal", "received signal"}) {
+    std::string_view rest = text_after(lower, label).value_or("");
+    rest.remove_prefix(std::min(rest.find_first_not_of(" :=("), rest.size()));
+    std::int16_t status = 0;
+    std::from_chars(rest.data(), rest.data() + rest.size(), status);
+    // A larger number is a status of HTTP.
+    constexpr int kLargestOfSignal = 192, kMinusOne = 255;
+    if (status != 0 && (status <= kLargestOfSignal || status == kMinusOne))
+      return label.ends_with("signal") ? -status : status;
+  }
+  return 0;
+}
+
+/// Returns whether `text` reports an exception, as in "ValueError: no data". A metric, such as
+/// "Test Error: 3 %" or "MeanSquaredError: 0.3", is none.
+bool reports_exception(std::string_view text) {
+  for (const std::string_view ending : {"Error", "Exception", "StopIteration"}) {
+    const std::size_t at = text.find(ending);
+    if (at == std::string_view::npos ||
+        (ending == "Error" && (at == 0 || !is_ascii_letter(text[at - 1]))))
+      continue;
+    const std::string_view rest = text.substr(at + ending.size());
+    const std::size_t end = rest.find_first_not_of(": 0123456789");
+    if (end == std::string_view::npos || (rest.starts_with(':') && rest[end] != '.')) return true;
+  }
+  return false;
+}
+
+/// Returns whether `text` names a fatal signal as shells do: last, or before a padded command.
+bool reports_fatal_signal(std::string_view text) {
+  return std::ranges::any_of(
+      std::array{"Killed", "Terminated", "Aborted", "Hangup"}, [&](const char* name) {
+        const auto rest = text_after(text, name);
+        return rest && (rest->size() <= 2 || rest->starts_with("  ") || rest->starts_with(':'));
+      });
+}
+
+/// Removes the name at the end of `text`, with the punctuation after it, and returns that name.
+std::string_view take_last_name(std::string_view& text) {
+  text = text.substr(0, text.find_last_not_of(" \t:=\"'([+-") + 1);
+  const std::string_view name = text.substr(text.find_last_of(" \t:=\"'([{,;|") + 1);
+  text.remove_suffix(name.size());
+  return name;
+}
+
+}  // namespace
+
+bool is_nonfinite_loss(std::string_view name, std::string_view value) {
+  if (value.empty() || is_ascii_digit(value[0]) ||
+      !is_listed(lower_case(value), "nan -nan inf -inf infinity -infinity"))
+    return false;
+  std::string words = lower_case(name);
+  std::ranges::replace_if(
+      words, [](char c) { return !is_ascii_letter(c); }, ' ');
+  bool is_loss = false;
+  for (const std::string& word : split_at(words, " ")) {
+    // Records, limits and the results of evaluations start as placeholders.
+    if (is_listed(word,
+                  "best* lowest min max prev* scale* clip* threshold eval* val valid* test if"))
+      return false;
+    is_loss |= is_listed(word, "*loss loss* nll xent");
+  }
+  return is_loss;
+}
+
+void LogEnding::check_losses(std::string_view text, std::int64_t line) {
+  if (nonfinite_line_) return;
+  for (const std::string_view start : {"nan", "NaN", "NAN", "inf", "Inf"})
+    for (std::size_t at = text.find(start, 1); at != std::string_view::npos;
+         at = text.find(start, at + 1)) {
+      if (is_ascii_letter(text[at - 1]) || text[at - 1] == '_') continue;
+      const std::string_view value =
+          text.substr(at, text.find_first_of(" \t,;|\"'()]}.!", at) - at);
+      std::string_view before = text.substr(0, at), name = take_last_name(before);
+      if (is_listed(name, "tensor Array array np.float* is")) name = take_last_name(before);
+      // Megatron-LM only counts such losses, and Transformers logs them as 0.
+      const bool is_hidden = name == "of"
+                                 ? count_after(text, "number of nan iterations", " ") > 0
+                                 : name == "grad_norm" && number_after(text, "loss", "") == 0.0;
+      if (is_hidden || (is_nonfinite_loss(name, value) &&
+                        !is_listed(lower_case(take_last_name(before)),
+                                   "best min lowest eval* val valid* test if")))
+        return note_nonfinite_loss(line);
     }
 }
 
+LogEnding::Sign LogEnding::sign_in(std::string_view text) const {
+  const auto has = [&](std::initializer_list<std::string_view> phrases) {
+    return has_any_phrase(text, phrases);
+  };
+  if (has({"CUDA out of memory", "CUDA error: out of memory", "HIP out of memory"}))
+    return kOutOfMemory;
+  if (has({"Segmentation fault", "Bus error", "Illegal instruction", "Floating point exception",
+           "CUDA error: ", "HIP error: ", "RESOURCE_EXHAUSTED", "terminate called after",
+           "Watchdog caught", "oom_kill", "oom-kill", "Out Of Memory", " DUE TO "}))
+    return kFault;
+  if (has({kTracebackHeading})) return kTraceback;
+  // The indented lines of a traceback quote source code.
+  if (lines_[kTraceback].last > 0 && text.substr(launcher_labels(text).size()).starts_with("    "))
+    return kNoSign;
+  constexpr int kSigint = -2, kSigintOfShell = 130;
+  const int status = reported_exit_status(text);
+  if (status == kSigint || status == kSigintOfShell || text.starts_with("^C") ||
+      has({"KeyboardInterrupt", "signal SIGINT", "sending Ctrl-C", " CANCELLED "}))
+    return kInterrupt;
+  if (status != 0 || reports_fatal_signal(text) ||
+      has({"SignalException", "ChildFailedError", "closing signal", "Killing subprocess",
+           "job killed", "non-zero exit", "non-zero status", "(core dumped)", "terminate called",
+           "Fatal Python error", "MPI_ABORT", "BAD TERMINATION"}))
+    return kExit;
+  // Programs survive many errors that they log as warnings, or before their first step.
+  const bool is_exception = reports_exception(text);
+  if (!(is_exception || (has_trained_ && has({"ERROR ", "ERROR:", "ERROR]", "FATAL", "CRITICAL",
+                                              ": error: ", "NCCL error", "SIGKILL", "SIGTERM",
+                                              "SIGSEGV", "SIGABRT"}))) ||
+      has({"Warning", "WARNING", "[W"}))
+    return kNoSign;
+  return is_exception && !has({"by peer", "Broken pipe", "EOFError", "exited", "by signal"})
+             ? kFault
+             : kExit;
+}
+
+void LogEnding::add(std::string_view text, std::int64_t line) {
+  // Python continues after the traceback and the exception that follow one of these lines.
+  const bool is_ignored = std::exchange(
+      ignores_traceback_, has_any_phrase(text, {"Exception ignored", "Logging error"}));
+  const Sign sign = sign_in(text);
+  if (sign == kNoSign) return;
+  const bool ends_ignored = std::exchange(ignores_exception_, is_ignored && sign == kTraceback);
+  if (ignores_exception_ || ((is_ignored || ends_ignored) && reports_exception(text))) return;
+  Lines& lines = lines_[sign];
+  lines = {.first = lines.first > 0 ? lines.first : line, .last = line};
+}
+
+// A step is reported only after the next line has been added, which may have a sign.
+void LogEnding::recover(std::int64_t line) {
+  has_trained_ = true;
+  for (Lines& lines : lines_)
+    if (lines.first < line) lines.first = lines.last = lines.last < line ? 0 : lines.last;
+}
+
 std::optional<Note> LogEnding::warning() const {
-  const std::string line = std::to_string(line_);
-  if (cause_ == Cause::kOutOfMemory)
-    return warning_note(kLogEndsOutOfMemory, "the run ends out of GPU memory (line " + line + ")",
-                        {{"line", line}});
-  if (cause_ == Cause::kError)
-    return warning_note(kLogEndsInError, "the run ends in an error (line " + line + ")",
-                        {{"line", line}});
+  const auto note = [](std::string_view code, const std::string& text, std::int64_t line) {
+    const std::string number = std::to_string(line);
+    return warning_note(code, line > 0 ? text + " (line " + number + ")" : text,
+                        {{"line", number}});
+  };
+  if (const std::int64_t line = lines_[kOutOfMemory].first; line > 0)
+    return note(kLogEndsOutOfMemory, "the run ends out of GPU memory", line);
+  const std::int64_t interrupt = lines_[kInterrupt].first;
+  for (const Sign sign : {kFault, kExit, kTraceback})
+    if (const std::int64_t line = lines_[sign].first;
+        line > 0 && (interrupt == 0 || sign == kFault || (sign == kExit && line < interrupt)))
+      return note(kLogEndsInError, "the run ends in an error", line);
+  if (nonfinite_line_) return note(kLossNotFinite, "the loss is not finite", *nonfinite_line_);
   return std::nullopt;
 }
 

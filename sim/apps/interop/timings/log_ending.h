@@ -1,6 +1,8 @@
-// Detects that a log ends in an error.
+// Detects that a log shows a failed run: an error after its last step, or a loss that is not
+// finite.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -11,25 +13,44 @@ namespace stepcast {
 
 /// The codes of the warnings about how a run ends.
 inline constexpr std::string_view kLogEndsInError = "log_ends_in_error",
-                                  kLogEndsOutOfMemory = "log_ends_out_of_memory";
+                                  kLogEndsOutOfMemory = "log_ends_out_of_memory",
+                                  kLossNotFinite = "loss_not_finite";
+
+/// Returns whether the field `name` is a training loss, and its `value` is NaN or infinite.
+bool is_nonfinite_loss(std::string_view name, std::string_view value);
 
 class LogEnding {
  public:
+  /// Looks for an error or an interrupt in a line that reports no step.
   void add(std::string_view text, std::int64_t line);
-  /// Forgets an error before `line`, at which training advances or starts again.
-  void recover(std::int64_t line) {
-    if (line > line_) cause_ = Cause::kNone;
-  }
-  /// Returns a warning if an error follows the last step.
+  /// Looks for a loss that is not finite in any line.
+  void check_losses(std::string_view text, std::int64_t line);
+  /// `line` is 0 in a binary file.
+  void note_nonfinite_loss(std::int64_t line) { nonfinite_line_ = nonfinite_line_.value_or(line); }
+  /// Forgets the errors and interrupts before `line`, at which training advances or starts again.
+  void recover(std::int64_t line);
+  /// Returns a warning if the run has failed.
   std::optional<Note> warning() const;
 
  private:
-  /// A later enumerator explains an earlier one, as an interrupt explains its traceback.
-  enum class Cause : std::uint8_t { kNone, kError, kInterrupt, kOutOfMemory };
+  enum Sign : std::uint8_t {
+    kTraceback,  ///< Any interrupt excuses it, since the exception at its end counts separately.
+    kExit,       ///< A process or its peer has gone. Only an earlier interrupt excuses that.
+    kFault,      ///< No interrupt excuses it.
+    kInterrupt,
+    kOutOfMemory,
+    kNoSign
+  };
+  /// The first and the last line with a sign since the latest step; 0: none.
+  struct Lines {
+    std::int64_t first = 0, last = 0;
+  };
 
-  Cause cause_ = Cause::kNone;
-  std::int64_t line_ = 0;
-  bool ignores_traceback_ = false;
+  Sign sign_in(std::string_view text) const;
+
+  std::array<Lines, kNoSign> lines_ = {};
+  std::optional<std::int64_t> nonfinite_line_;
+  bool has_trained_ = false, ignores_traceback_ = false, ignores_exception_ = false;
 };
 
 }  // namespace stepcast

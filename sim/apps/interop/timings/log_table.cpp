@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/apps/interop/timings/chinese_terms.h"
+#include "sim/apps/interop/timings/log_ending.h"
 #include "sim/apps/interop/timings/log_text.h"
 #include "sim/base/plain_text.h"
 
@@ -33,6 +34,15 @@ bool starts_with_digit(std::string_view cell) { return !cell.empty() && is_ascii
 void LogTable::offer_header(std::string_view line) {
   // A rule may separate the header from the first row.
   if (std::ranges::any_of(line, is_ascii_letter) || with_english_terms(line)) offered_ = line;
+}
+
+bool LogTable::has_nonfinite_loss() const {
+  for (std::size_t i = 0; i < cells_.size(); ++i)
+    if (is_nonfinite_loss(header_.metric && i == header_.value ? cells_[*header_.metric]
+                                                               : std::string_view(header_.names[i]),
+                          cells_[i]))
+      return true;
+  return false;
 }
 
 bool LogTable::read_row(std::string_view line, FieldScanner& scanner, LogRecord& record) {

@@ -15,6 +15,8 @@ class LogTable {
   /// Returns whether each row has one metric, named by a cell, as in MLflow's exports. That metric
   /// is the record's last field.
   bool has_metric_column() const { return header_.metric && header_.value; }
+  /// Returns whether the row that was just read has a loss that is NaN or infinite.
+  bool has_nonfinite_loss() const;
 
  private:
   struct Header {

@@ -22,6 +22,8 @@ struct StepInterval {
   /// program's timer omits. It is 0 if the log has no clock.
   Seconds untimed{0};
   Kind kind = Kind::kTraining;
+
+  bool operator==(const StepInterval&) const = default;
 };
 
 struct RunTimes {
@@ -43,6 +45,8 @@ struct RunTimes {
   /// Whether the times were computed from a throughput and the scenario's batch. A wrong batch size
   /// in the scenario then hardly changes the verdict.
   bool is_from_throughput = false;
+  bool is_logged = false;    ///< The figures come from a log, and were not typed.
+  std::string failure = {};  ///< how the log shows that the run has failed, or empty
 };
 
 }  // namespace stepcast

@@ -143,6 +143,7 @@ void TimesRecorder::reset_scanned(std::string_view text) {
 }
 
 void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
+  times_.ending.check_losses(text, line_);
   while (const std::optional<BarDrawing> bar = parse_bar(text)) {
     reset_scanned(text.substr(0, text.size() - bar->rest.size()));
     add_bar(*bar, is_nested_bar);
@@ -154,6 +155,7 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   const bool is_row = table_.read_row(text, scanner_, scanned_);
   if (!is_row) scanner_.scan(text, scanned_);
   if (!scanned_.has_loss) times_.ending.add(text, line_);
+  if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
   note_peaks();
   if (const LogField* steps = scanned_.find(FieldRole::kStepsPerEpoch))
     times_.steps_per_epoch = steps->value;

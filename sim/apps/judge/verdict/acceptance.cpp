@@ -19,7 +19,7 @@ std::string Acceptance::failure_of(const Verdict& verdict) const {
                    tolerance ? "the tolerance is" : "the interval ends at",
                    100 * std::abs((is_above ? value.high : value.low) / value.predicted - 1));
   };
-  if (verdict.out_of_memory && (slower || more_memory)) return "it ran out of memory";
+  if (verdict.out_of_memory && is_given()) return "it ran out of memory";
   std::string text = verdict.time ? failure("step time", *verdict.time, slower, faster) : "";
   if (text.empty() && has_comparable_memory(verdict))
     text = failure("peak memory", *verdict.memory, more_memory, less_memory);

@@ -18,6 +18,7 @@ struct Acceptance {
   /// The allowed relative deviation from the prediction. If unset, the 90 % interval applies.
   std::optional<double> tolerance = {};
 
+  bool is_given() const { return slower || faster || more_memory || less_memory; }
   /// Returns why `verdict` fails, or "" if it passes.
   std::string failure_of(const Verdict& verdict) const;
 };

@@ -18,9 +18,10 @@ struct Assessment {
   RunHistory history = {};
   std::optional<CauseRanking> causes = {};
   /// The verdict on the pace that the run sustains, if the median step in `verdict` hides that
-  /// pace: the steps after a lasting slowdown, or the mean step of a run with many stalls.
+  /// pace: the steps after a lasting slowdown, or the mean step of a run with stalls.
   std::optional<Verdict> sustained = {};
-  std::string failure = {};  ///< why the run fails the Acceptance, or empty
+  bool is_mean_sustained = false;  ///< whether `sustained` has the mean, and not the last steps
+  std::string failure = {};        ///< why the run fails the Acceptance, or empty
   /// The remedies if the run ran out of memory, and otherwise a much faster plan, if there is one.
   std::vector<ProblemRemedy> better = {};
 

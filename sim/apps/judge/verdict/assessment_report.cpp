@@ -79,8 +79,9 @@ std::string memory_line(const Verdict& verdict) {
 /// Returns a sentence that says why the verdict is not that on the median step, or "".
 std::string sustained_text(const Assessment& assessment) {
   if (!assessment.sustained) return "";
+  if (assessment.is_mean_sustained) return "That is the mean, with stalls and slow phases.";
   return assessment.history.slows_down() ? slowdown_text(assessment.history)
-                                         : "That is the mean, with stalls and slow phases.";
+                                         : "That is the time of the last steps.";
 }
 
 /// Returns the first failure among `all` as a sentence, or "".
@@ -184,7 +185,7 @@ void write_reading(JsonWriter& json, const MeasuredRun& run) {
 std::string run_verdict_text(const Assessment& assessment) {
   const Verdict& verdict = assessment.decisive_verdict();
   const char* const pace =
-      assessment.history.slows_down() ? ", after its slowdown" : ", with its stalls";
+      assessment.is_mean_sustained ? ", with its stalls" : ", after its slowdown";
   std::string text = assessment.run->name + (assessment.sustained ? pace : "") + ": " +
                      (verdict.time ? time_verdict_text(*verdict.time) : "");
   if (verdict.memory && (!verdict.time || verdict.memory_outcome() != Outcome::kInside))

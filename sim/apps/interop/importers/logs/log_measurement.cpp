@@ -235,7 +235,11 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario,
         log.format != LogFormat::kMegatron && log.format != LogFormat::kTorchtitan)
       measure_peaks(read_peaks(*log.times, job, stated), result);
     warn_of_unread(log, stated, result.notes);
-    if (const auto failure = log.times->ending.warning()) result.notes.push_back(*failure);
+    result.times.is_logged = true;
+    if (const auto failure = log.times->ending.warning()) {
+      result.notes.push_back(*failure);
+      result.times.failure = failure->text;
+    }
   }
   if (result.figures.step_time == Seconds(0) && result.figures.peak_memory == Bytes(0))
     result.figures = {};

@@ -130,9 +130,16 @@ TrainingLog completed_log(TrainingLog log, const TrainingLog& other) {
   complete(&TrainingLog::rl_sign);
   log.versions.insert(other.versions.begin(), other.versions.end());
   if (log.model.config.empty()) log.model = other.model;
+  const auto failed = log.times && log.times->ending.warning() ? log.times : other.times;
   if (!log.has_steps && (other.has_steps || !log.times)) {
     log.times = other.times;
     log.has_steps = other.has_steps;
+  }
+  // A failure counts in any file of a run, whichever file gives the step times.
+  if (failed && failed != log.times && failed->ending.warning()) {
+    LoggedTimes times = *log.times;
+    times.ending = failed->ending;
+    log.times = std::make_shared<const LoggedTimes>(std::move(times));
   }
   if (other.format != LogFormat::kTrainer) return log;
   if (log.format == LogFormat::kProgressBar) log.format = other.format;

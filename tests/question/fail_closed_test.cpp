@@ -1,0 +1,176 @@
+// Takes logs from their text to the result of --fail-if.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "sim/apps/judge/verdict/assessment.h"
+#include "sim/base/file_io.h"
+#include "sim/base/numerics/random_draws.h"
+#include "sim/base/printed.h"
+#include "sim/question/judged_runs.h"
+#include "sim/stepcast.h"
+#include "tests/support/scratch_folder.h"
+
+namespace stepcast {
+namespace {
+
+constexpr double kHealthyStep = 0.2;
+constexpr std::array kCrashTexts = {
+    "Killed\n",
+    "run.sh: line 3: 71 Killed      python train.py\n",
+    "Bus error\n",
+    "srun: error: node1: task 3: Terminated\n",
+    "['train.py'] exits with return code = -9\n",
+    "terminate called without an active exception\n",
+    "RESOURCE_EXHAUSTED: no memory\n",
+    "Traceback (most recent call last):\nKeyError: 3\n",
+    "SignalException: Process 7 got signal: 15\n",
+    "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT noon DUE TO TIME LIMIT ***\n",
+    "CUDA out of memory.\n",
+    "loss: nan\n",
+    "{'train/loss': tensor(-inf)}\n",
+    "{'loss': 0.0, 'grad_norm': nan}\n"};
+constexpr std::array kHarmlessTexts = {
+    "Traceback (most recent call last):\nKeyboardInterrupt\nRuntimeError: Connection closed by "
+    "peer\n",
+    "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT noon ***\nsrun: error: n1: task 0: "
+    "Terminated\n",
+    "Exception ignored in: f\nTraceback (most recent call last):\n  File \"a.py\"\nOSError: "
+    "closed\n",
+    "finished with exit code 0\n",
+    "Test Error: 3 %, MeanSquaredError: 0.3\n",
+    "best loss: inf, loss_scale: inf, loss info, number of nan iterations: 0 |\n"};
+
+struct PlantedLog {
+  std::vector<double> steps = std::vector(120, kHealthyStep);
+  std::string ending = {};
+  std::size_t checkpoint = 60;  ///< the index of the step that follows a checkpoint
+
+  std::string text() const {
+    std::string lines;
+    for (std::size_t i = 0; i < steps.size(); ++i)
+      lines += printed("%sstep %zu loss 3.1 step_time %.4f s\n",
+                       i == checkpoint ? "saving checkpoint\n" : "", i + 1, steps[i]);
+    return lines + ending;
+  }
+};
+
+class FailClosed : public testing::Test {
+ protected:
+  FailClosed() {
+    const Library library{STEPCAST_SOURCE_DIR};
+    job_.scenario = resolve({.flags = {"model=gpt2-small", "topology=h100", "num_gpus=2",
+                                       "training.seq_len=1024", "training.global_batch_size=2",
+                                       "plan.micro_batch_size=1"}},
+                            library)
+                        .load(library);
+    job_.report = predict(job_.scenario).report;
+    job_.report.expected_step_time = Seconds(kHealthyStep);
+    job_.report.step_time_low = Seconds(0.8 * kHealthyStep);
+    job_.report.step_time_high = Seconds(1.5 * kHealthyStep);
+  }
+
+  /// All logs get one name, as those of several nodes may have.
+  bool fails(const std::vector<std::string>& logs,
+             const Acceptance& acceptance = {.slower = true}) {
+    MeasuredRuns all;
+    for (const std::string& log : logs) {
+      LogMeasurement read =
+          measurement_of(read_training_log(folder_.write("train.log", log)), job_.scenario);
+      MeasuredRun run = job_;
+      run.scenario.published = std::move(read.figures);
+      run.times = std::move(read.times);
+      add_judged_run(std::move(run), all.runs);
+    }
+    return !assessments_of(all, acceptance).front().failure.empty();
+  }
+
+ private:
+  ScratchFolder folder_;
+  MeasuredRun job_{};
+};
+
+/// Adds a slowdown, stalls, a crash, an interrupt or another run.
+void add_random_event(std::vector<PlantedLog>& logs, RandomDraws& draws) {
+  const auto below = [&](std::size_t bound) { return draws.next() % bound; };
+  PlantedLog& log = logs[below(logs.size())];
+  const std::size_t count = log.steps.size(), first = below(count), kind = below(8);
+  const double size = draws.uniform();
+  if (kind < 3) {
+    const std::size_t end = kind == 0 ? count : first + below(count - first);
+    for (std::size_t i = kind == 1 ? 0 : first; i < end; ++i) log.steps[i] *= 1 + size;
+  } else if (kind < 5) {
+    const std::size_t period = kind == 3 ? count : 2 + below(20);
+    for (std::size_t i = first; i < count; i += period)
+      log.steps[i] += size * kHealthyStep * static_cast<double>(period);
+  } else if (kind == 5) {
+    log.ending += size < 0.5 ? kCrashTexts[below(kCrashTexts.size())]
+                             : kHarmlessTexts[below(kHarmlessTexts.size())];
+  } else if (logs.size() < 3) {
+    logs.emplace(size < 0.5 ? logs.begin() : logs.end());
+  }
+}
+
+TEST_F(FailClosed, NothingThatIsAddedMakesAFailingRunPass) {
+  int failures = 0;
+  for (std::uint64_t seed = 0; seed < 100; ++seed) {
+    RandomDraws draws(seed);
+    Acceptance acceptance{.slower = true};
+    if (seed % 2 == 0) acceptance.tolerance = 0.05 + draws.uniform();
+    std::vector<PlantedLog> logs(1);
+    bool has_failed = false;
+    for (int event = 0; event < 8; ++event) {
+      add_random_event(logs, draws);
+      std::vector<std::string> texts(logs.size());
+      std::ranges::transform(logs, texts.begin(), &PlantedLog::text);
+      const bool fails_now = fails(texts, acceptance);
+      EXPECT_TRUE(fails_now || !has_failed) << "seed " << seed << ", event " << event;
+      has_failed = fails_now;
+    }
+    failures += has_failed ? 1 : 0;
+  }
+  EXPECT_GT(failures, 50);
+}
+
+TEST_F(FailClosed, AnInterruptExcusesOnlyItself) {
+  const std::string steps = PlantedLog().text();
+  for (const char* harmless : kHarmlessTexts) {
+    EXPECT_FALSE(fails({steps + harmless})) << harmless;
+    EXPECT_TRUE(fails({steps + harmless + "ValueError: no data\n"})) << harmless;
+    for (const char* crash : kCrashTexts)
+      EXPECT_TRUE(fails({steps + crash + harmless}, {.faster = true})) << crash << harmless;
+  }
+}
+
+TEST_F(FailClosed, ACheckpointOrTheWarmUpExcusesNoHang) {
+  for (const std::size_t step : {std::size_t{4}, PlantedLog().checkpoint})
+    for (const double seconds : {60, 7200}) {
+      PlantedLog log;
+      log.steps[step] = seconds;
+      EXPECT_EQ(fails({log.text()}), seconds > 600) << step;
+    }
+}
+
+TEST_F(FailClosed, EachTableNeedsFiniteLossesAndAStepTime) {
+  std::string table = "step,loss,step_time_s\n";
+  for (int step = 1; step < 30; ++step) table += printed("%d,3.1,0.200\n", step);
+  EXPECT_FALSE(fails({table}));
+  EXPECT_TRUE(fails({table + "30,NaN,0.200\n"}));
+  EXPECT_TRUE(fails({table, "step,loss\n1,3.1\n"}));
+}
+
+// tests/oracles/run_endings.py wrote these logs.
+TEST_F(FailClosed, OfRealRunsOnlyHealthyAndInterruptedOnesPass) {
+  for (const auto& entry :
+       std::filesystem::directory_iterator(STEPCAST_SOURCE_DIR "/tests/verdict/endings")) {
+    const std::string name = entry.path().stem();
+    std::string log = read_text_file(entry.path(), 1 << 20);
+    // A terminated mpirun prints nothing, so this log needs the line that the manual recommends.
+    if (name == "mpirun-hang-terminated") log += "exit code 124\n";
+    EXPECT_EQ(fails({log}), !name.ends_with("healthy") && !name.ends_with("interrupt")) << name;
+  }
+}
+
+}  // namespace
+}  // namespace stepcast
