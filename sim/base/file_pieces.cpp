@@ -11,13 +11,17 @@
 #include <climits>
 #include <csignal>
 #include <filesystem>
+#include <map>
+#include <mutex>
 #include <random>
 #include <system_error>
 
 #include "sim/base/error.h"
+#include "sim/base/input/input_file.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/printed.h"
+#include "sim/base/temporary_folder.h"
 
 namespace stepcast {
 namespace {
@@ -163,10 +167,51 @@ void ReplacingFile::commit() {
   sync_folder_of(target_);
 }
 
+namespace {
+
+std::mutex spool_mutex;
+std::map<std::string, Descriptor> spooled_inputs;
+
+std::string spooled_path_or(const std::string& path) {
+  const std::scoped_lock lock(spool_mutex);
+  const auto found = spooled_inputs.find(path);
+  return found == spooled_inputs.end() ? path
+                                       : "/proc/self/fd/" + std::to_string(found->second.number());
+}
+
+}  // namespace
+
+bool spool_if_piped(const std::string& path) {
+  const bool is_standard = path == "-" || path == "/dev/stdin";
+  if (std::error_code failed; !is_standard && !std::filesystem::is_fifo(path, failed)) return false;
+  if (spooled_path_or(path) != path) return true;
+  const Descriptor source(is_standard ? ::dup(STDIN_FILENO)
+                                      : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!source.is_open()) fail(path, "cannot open", errno);
+  if (::isatty(source.number()) != 0) fail(path, "is a terminal; pipe the text in, or name a file");
+  // The folder is removed at once, so an interrupt leaves nothing behind.
+  Descriptor copy(::open(TemporaryFolder("pipe").file("input").c_str(),
+                         O_WRONLY | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  std::string piece(kPieceOfStream, '\0');
+  std::uint64_t total = 0;
+  while (const ssize_t count = ::read(source.number(), piece.data(), piece.size())) {
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) fail(path, "cannot read", errno);
+    const auto size = static_cast<std::size_t>(count);
+    total += size;
+    if (total > kMaxInputBytes || ::write(copy.number(), piece.data(), size) != count)
+      fail(path, "piped text must fit into TMPDIR and into " +
+                     std::to_string(kMaxInputBytes >> 30) + " GiB; save it to a file");
+  }
+  const std::scoped_lock lock(spool_mutex);
+  spooled_inputs.emplace(path, std::move(copy));
+  return true;
+}
+
 /// Opens with O_NONBLOCK so that a named pipe is rejected below, instead of blocking until a writer
 /// connects.
 RegularFile::RegularFile(const std::string& path)
-    : path_(path), file_(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)) {
+    : path_(path), file_(::open(spooled_path_or(path).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)) {
   if (!file_.is_open()) fail(path_, "cannot open", errno);
   struct stat facts {};
   if (::fstat(file_.number(), &facts) != 0) fail(path_, "cannot open", errno);

@@ -62,6 +62,11 @@ class ReplacingFile {
   std::uint64_t unsynced_ = 0;  ///< bytes that were written since the last sync
 };
 
+/// If `path` is a pipe, or "-" for standard input, reads it to its end into an unnamed temporary
+/// file, which RegularFile opens in its place until the process ends. Returns whether `path` is
+/// such an input. Throws Error(kIo).
+bool spool_if_piped(const std::string& path);
+
 /// A regular file that is open for reading. The constructor throws Error(kIo) if the path cannot be
 /// opened or is a folder, pipe or device. Read errors also throw Error(kIo).
 class RegularFile {

@@ -8,6 +8,7 @@
 #include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
 #include "sim/base/copy_json.h"
+#include "sim/base/file_pieces.h"
 #include "sim/base/plain_text.h"
 #include "sim/predict/result/expectation.h"
 #include "sim/question/job_run.h"
@@ -339,6 +340,7 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
   FoundRuns found;
   UserMeasurements all;
   for (const std::string& path : paths) {
+    spool_if_piped(path);
     if (is_finding(path))
       all.judged.findings.push_back(path);
     else if (!find_runs(path, found, context.notes) && paths.size() > 1)

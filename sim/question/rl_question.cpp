@@ -11,6 +11,7 @@
 #include "sim/apps/interop/timings/times_recorder.h"
 #include "sim/apps/rl/rl/rl_prediction.h"
 #include "sim/apps/rl/verl/verl_import.h"
+#include "sim/base/file_pieces.h"
 #include "sim/base/named_by.h"
 #include "sim/base/output/output_path.h"
 #include "sim/base/quantity_text.h"
@@ -230,7 +231,8 @@ MeasuredRun judged_rl_run(const std::string& name, const RlScenario& run,
 /// Returns a warning if `argument` is the log of a failed run, or a pair with such a log.
 std::optional<Note> failure_in_rl_log(const std::string& argument) {
   for (const std::string& file : {argument, argument.substr(argument.find('+') + 1)})
-    if (std::error_code failed; std::filesystem::is_regular_file(file, failed))
+    if (std::error_code failed;
+        spool_if_piped(file) || std::filesystem::is_regular_file(file, failed))
       return read_training_log(file).times->ending.warning();
   return std::nullopt;
 }
@@ -244,6 +246,7 @@ class RlRuns {
 
   void add(const std::string& file, MeasuredRuns& judged) {
     if (context_.on_work) context_.on_work("simulating " + file);
+    spool_if_piped(file);
     const RlScenario run = measured_rl_run(file, context_, response_length_);
     const RlPrediction prediction = finish_prediction(run, rl_work(run));
     const Seconds measured = run.rl.measured.step_time, simulated = prediction.report.step_time;

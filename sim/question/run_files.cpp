@@ -7,6 +7,7 @@
 
 #include "sim/apps/interop/importers/logs/log_measurement.h"
 #include "sim/apps/interop/importers/run_folders.h"
+#include "sim/base/file_pieces.h"
 #include "sim/base/json_document.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
@@ -277,7 +278,7 @@ std::optional<RunFiles> run_of_pair(const std::string& text) {
     const std::string file = text.substr(0, plus), log = text.substr(plus + 1);
     if (is_typed_value(log) && !is_typed_value(file))
       return RunFiles{.file = file, .is_scenario = true, .typed = log};
-    if (!std::filesystem::exists(log, failed)) continue;
+    if (!spool_if_piped(log) && !std::filesystem::exists(log, failed)) continue;
     const RunFileKind kind = sorted_file(file).kind;
     return RunFiles{.file = file,
                     .log = log,
@@ -305,11 +306,10 @@ std::vector<std::string> event_files_in(const std::string& folder) {
 bool find_runs(const std::string& path, FoundRuns& found, Notes& notes) {
   const std::size_t before = found.runs.size(), probes_before = found.probe_folders.size();
   std::error_code failed;
-  if (path.empty() || path == "-" || std::filesystem::is_fifo(path, failed))
+  if (path.empty())
     throw Error(
         ErrorKind::kIo,
-        "--measured \"" + path +
-            "\" must be a file, a folder or a value such as 6.42s; save piped text to a file first",
+        "--measured \"\" must be a file, a folder, a value such as 6.42s, or - for a piped log",
         {"--measured"});
   const bool is_folder = std::filesystem::is_directory(path, failed);
   if (is_folder) {
@@ -318,6 +318,8 @@ bool find_runs(const std::string& path, FoundRuns& found, Notes& notes) {
     const std::span added = std::span(found.runs).subspan(before);
     if (std::ranges::any_of(added, &RunFiles::is_scenario))
       for (RunFiles& run : added) run.may_be_of_job = false;
+  } else if (spool_if_piped(path)) {
+    found.runs.push_back({.file = path, .may_be_of_job = true});
   } else {
     const std::optional<RunFiles> pair = run_of_pair(path);
     found.runs.push_back(pair                   ? *pair

@@ -218,6 +218,13 @@ class ExitCodes(Case):
             self.write("one.log", loop_log(99 * [self.time] + [stall * self.time] + 99 * [self.time]))
             self.stepcast("validate job.json --measured one.log --fail-if slower", code)
 
+    def test_a_log_can_be_piped(self) -> None:
+        for name, ending, code in (("-", "", 0), ("job.json+-", "", 0), ("<(cat)", "Killed\n", 8)):
+            run = subprocess.run(["bash", "-c", f'"$0" validate job.json --fail-if slower --measured {name}', STEPCAST],
+                                 input=loop_log(30 * [self.time]) + ending, capture_output=True, text=True,
+                                 cwd=self.folder, check=False)
+            self.assertEqual(run.returncode, code, run.stderr)
+
     def test_no_run_hides_another(self) -> None:
         check = f"validate job.json --fail-if faster --measured {self.time}s --measured"
         (self.folder / "empty").mkdir()
