@@ -1,10 +1,7 @@
 #include "sim/question/asked_job.h"
 
 #include <algorithm>
-#include <cmath>
-#include <tuple>
 
-#include "sim/predict/facts.h"
 #include "sim/question/default_plan.h"
 #include "sim/question/workload.h"
 
@@ -51,22 +48,6 @@ std::optional<Scenario> AskedJob::scenario() const {
     // The plan may still be chosen, and the command reports any other error when it loads the job.
     return std::nullopt;
   }
-}
-
-bool are_same_job(const Scenario& one, const Scenario& other) {
-  // Two descriptions of a job may differ a little, in the padding of the vocabulary or in the mean
-  // length of the samples.
-  constexpr double kTolerance = 0.05;
-  const auto agree = [](double a, double b) { return std::abs(a - b) <= kTolerance * a; };
-  const auto settings = [](const StepFacts& facts) {
-    const Regime& r = facts.regime;
-    return std::tie(r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp, r.cp,
-                    r.ep, r.zero_stage, r.adapters, r.offload, r.recompute, facts.global_batch_size,
-                    facts.precision);
-  };
-  const auto a = step_facts(one), b = step_facts(other);
-  return settings(*a) == settings(*b) && agree(a->tokens, b->tokens) &&
-         agree(a->regime.parameters, b->regime.parameters);
 }
 
 }  // namespace stepcast

@@ -35,8 +35,4 @@ class AskedJob {
   bool has_chosen_plan_ = false;
 };
 
-/// Returns whether two scenarios train a model of one size on the same batch, cluster and
-/// framework, with the same parallelism, precision and recomputation.
-bool are_same_job(const Scenario& one, const Scenario& other);
-
 }  // namespace stepcast

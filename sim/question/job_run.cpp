@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <tuple>
 
 #include "sim/apps/interop/importers/logs/gpu_name.h"
 #include "sim/predict/facts.h"
@@ -36,14 +37,21 @@ bool is_of_other_framework(const TrainingLog& log, const Scenario& job) {
          (framework == Framework::kMegatron || framework == Framework::kTorchtitan);
 }
 
-/// Returns whether `log` states the job's global batch size, and agrees with it on the GPUs and the
-/// model. Only settings such as the plan or the precision can then differ.
-bool has_work_of_job(const TrainingLog& log, const Scenario& job) {
+/// Returns what `log` states about the GPUs, the batch and the model, without settings such as the
+/// plan or the precision.
+TrainingLog work_stated_by(const TrainingLog& log) {
   using enum RunFact;
   TrainingLog work{.format = log.format};
   for (const RunFact fact : {kGpus, kGlobalBatch, kSeqLen, kLayers, kHiddenSize, kParameters})
     work.state(fact, log.stated(fact), 0);
-  return work.stated(kGlobalBatch) > 0 && contradictions(work, job).empty();
+  return work;
+}
+
+auto defining_settings(const StepFacts& facts) {
+  const Regime& r = facts.regime;
+  return std::tie(r.framework, r.gpu, r.cluster, r.gpus, r.micro_batch_size, r.tp, r.pp, r.cp, r.ep,
+                  r.zero_stage, r.adapters, r.offload, r.recompute, facts.global_batch_size,
+                  facts.precision);
 }
 
 RunScenario with_logged_times(RunScenario run, const TrainingLog& log,
@@ -64,30 +72,12 @@ RunScenario with_logged_times(RunScenario run, const TrainingLog& log,
   return run;
 }
 
-/// Returns whether `log`, which has the contradictions `problems` with `job`, still gets a verdict
-/// as a run of that job. One difference, or any in its settings, may be the very cause that the
-/// user looks for. More differences suggest the log of another job.
-bool is_judged_as_job(const TrainingLog& log, const Scenario& job,
-                      const std::vector<Problem>& problems, const MeasurementContext& context) {
-  if (problems.empty()) return true;
-  return context.shows_verdicts &&
-         (has_work_of_job(log, job) || (problems.size() == 1 && !is_of_other_framework(log, job)));
-}
-
-/// Returns the contradictions of `log` with `job`, including another GPU.
-std::vector<Problem> differences_from_job(const TrainingLog& log, const Scenario& job) {
-  std::vector<Problem> problems = contradictions(log, job);
-  if (const std::string gpu = other_gpu_text(log.gpu, job); !gpu.empty())
-    problems.push_back({.file = log.file, .message = gpu});
-  return problems;
-}
-
 /// Reads `log` as a run of the job, after its import has failed with `error`.
 RunScenario run_without_description(const std::string& name, TrainingLog log, const Error& error,
                                     const MeasurementContext& context) {
   RunScenario run = empty_run_of_job(name, context);
-  std::vector<Problem> problems = differences_from_job(log, run.scenario);
-  if (!is_judged_as_job(log, run.scenario, problems, context)) {
+  auto [match, problems] = match_with_job({.log = &log}, run.scenario, context);
+  if (match < (context.shows_verdicts ? JobMatch::kOtherSettings : JobMatch::kSame)) {
     problems.back().message +=
         ". Correct the job, or name the log with its own scenario, as in --measured FILE+" + name;
     std::ranges::copy(error.problems(), std::back_inserter(problems));
@@ -116,19 +106,50 @@ bool has_doubtful_import(const RunScenario& run, const TrainingLog& log) {
   return !implausibility(run, report, observation_of("", run.scenario, report)).empty();
 }
 
-/// Returns whether the job describes `run` better than its import does.
-bool job_replaces_guesses(const RunScenario& run, const TrainingLog& log,
-                          const MeasurementContext& context) {
-  const std::optional<Scenario> job = context.job->scenario();
-  if (!job || !contradictions(log, *job).empty()) return false;
-  // The tolerance covers adapters and a padded vocabulary.
-  constexpr double kTolerance = 0.05;
-  const double parameters = step_facts(*job)->regime.parameters;
-  return std::abs(step_facts(run.scenario)->regime.parameters / parameters - 1) < kTolerance &&
-         has_doubtful_import(run, log);
-}
-
 }  // namespace
+
+JobMatch match_with_job(const KnownRun& run, const Scenario& job,
+                        const MeasurementContext& context) {
+  using enum JobMatch::Kind;
+  std::vector<Problem> differences;
+  if (run.log != nullptr) differences = contradictions(*run.log, job);
+  if (run.log != nullptr && run.described == nullptr) {
+    if (const std::string gpu = other_gpu_text(run.log->gpu, job); !gpu.empty())
+      differences.push_back({.file = run.log->file, .message = gpu});
+    if (differences.empty()) return {kSame};
+    // One difference, or any in the settings, may be the very cause that the user looks for.
+    const TrainingLog work = work_stated_by(*run.log);
+    const bool is_near =
+        (work.stated(RunFact::kGlobalBatch) > 0 && contradictions(work, job).empty()) ||
+        (differences.size() == 1 && !is_of_other_framework(*run.log, job));
+    return {is_near ? kOtherSettings : kOtherJob, std::move(differences)};
+  }
+  if (run.described == nullptr || !differences.empty()) return {kOtherJob, std::move(differences)};
+
+  // The tolerance covers adapters, a padded vocabulary and the mean length of the samples.
+  constexpr double kTolerance = 0.05, kRounding = 1e-6;
+  const auto agree = [](double a, double b) { return std::abs(a - b) <= kTolerance * a; };
+  const Scenario& own = run.described->scenario;
+  const auto asked = step_facts(job), ran = step_facts(own);
+  const bool has_model = agree(asked->regime.parameters, ran->regime.parameters);
+  if (run.log != nullptr)
+    return {has_model && has_doubtful_import(*run.described, *run.log) ? kSame : kOtherJob};
+  if (has_model && agree(asked->tokens, ran->tokens) &&
+      defining_settings(*asked) == defining_settings(*ran)) {
+    const Report predicted = predict(job).report;
+    const double difference = std::abs(predicted.step_time / run.simulated - 1);
+    // An import lacks the user's calibration, which then explains the difference.
+    const bool is_calibrated = !job.software.measured_runs.empty() ||
+                               predicted.regime.is_calibrated || !context.network_profile.empty();
+    if (!run.described->import_command.empty())
+      return {difference < kTolerance || is_calibrated ? kSame : kOtherSettings};
+    // Any difference from a scenario that the user wrote is a deliberate change.
+    if (difference < kRounding) return {kSame};
+  }
+  const bool has_size = own.num_gpus == job.num_gpus &&
+                        own.training.global_batch_size == job.training.global_batch_size;
+  return {has_size ? kSameSize : kOtherJob};
+}
 
 RunScenario read_run(const RunFiles& files, const Changes& profiles,
                      const MeasurementContext& context) {
@@ -155,8 +176,12 @@ RunScenario read_run(const RunFiles& files, const Changes& profiles,
     if (!log.rl_sign.empty()) throw;
     return run_without_description(name, log, error, context);
   }
-  if ((files.log.empty() || described->scenario.published.guessed) &&
-      job_replaces_guesses(*described, logs.read(name), context)) {
+  const std::optional<Scenario> job = files.log.empty() || described->scenario.published.guessed
+                                          ? context.job->scenario()
+                                          : std::nullopt;
+  if (job &&
+      match_with_job({.log = &logs.read(name), .described = &*described}, *job, context).kind ==
+          JobMatch::kSame) {
     RunScenario run = with_logged_times(empty_run_of_job(name, context), logs.read(name), context);
     if (const std::string& logged = described->scenario.stack.name;
         logged != run.scenario.stack.name)

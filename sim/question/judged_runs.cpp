@@ -1,42 +1,16 @@
 #include "sim/question/judged_runs.h"
 
 #include <algorithm>
-#include <cmath>
 #include <tuple>
 
 #include "sim/apps/judge/verdict/assessment_report.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/question/job_run.h"
 #include "sim/report/held_out.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
-namespace {
-
-enum class JobMatch : std::uint8_t {
-  kOtherJob,
-  kOwnSettings,  ///< a run of the job, but its import knows the settings better
-  kSame,
-};
-
-/// Compares a run that came with its own description, and whose simulation is `simulated`, with
-/// `job`.
-JobMatch match_with_job(const RunScenario& run, const Report& simulated, const Scenario& job,
-                        const MeasurementContext& context) {
-  if (!are_same_job(job, run.scenario)) return JobMatch::kOtherJob;
-  const Report predicted = predict(job).report;
-  const double difference = std::abs(predicted.step_time / simulated.step_time - 1);
-  constexpr double kRounding = 1e-6, kMinorDifference = 0.05;
-  // Any difference from a scenario that the user wrote is a deliberate change.
-  if (run.import_command.empty())
-    return difference < kRounding ? JobMatch::kSame : JobMatch::kOtherJob;
-  // An import lacks the user's calibration, which then explains the difference.
-  const bool is_calibrated = !job.software.measured_runs.empty() ||
-                             predicted.regime.is_calibrated || !context.network_profile.empty();
-  return difference < kMinorDifference || is_calibrated ? JobMatch::kSame : JobMatch::kOwnSettings;
-}
-
-}  // namespace
 
 MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
                        const MeasurementContext& context) {
@@ -52,13 +26,17 @@ MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
       (!run.import_command.empty() || (run.is_stated && !run.times.intervals.empty()));
   std::optional<Scenario> job;
   if (context.job != nullptr && !run.is_of_job && !run.is_probe) job = context.job->scenario();
-  const JobMatch match = job ? match_with_job(run, simulated, *job, context) : JobMatch::kOtherJob;
-  judged.is_of_job |= match != JobMatch::kOtherJob;
+  const JobMatch::Kind match =
+      job ? match_with_job({.described = &run, .simulated = simulated.step_time}, *job, context)
+                .kind
+          : JobMatch::kOtherJob;
+  judged.is_of_job |= match >= JobMatch::kOtherSettings;
+  judged.resembles_job = match == JobMatch::kSameSize && judged.is_imported;
   if (match == JobMatch::kSame) {
     // The verdict then shows the figure that `predict` gives for the job without the run.
     judged.scenario = std::move(*job);
     judged.scenario.published = run.scenario.published;
-  } else if (match == JobMatch::kOwnSettings) {
+  } else if (match == JobMatch::kOtherSettings) {
     judged.scenario.run = job->run;
     judged.scenario.topology = job->topology;
     judged.scenario.rental_terms = job->rental_terms;
@@ -73,7 +51,7 @@ MeasuredRun judged_run(const RunScenario& run, const Report& simulated,
   // A new log or typed value that equals a stored run may well be another run with the same rounded
   // time. A regression check needs the stored run as its baseline then.
   if (run.is_stated) hold_out_own_run(judged.scenario, simulated);
-  if (match != JobMatch::kOtherJob || !judged.scenario.software.measured_runs.empty())
+  if (match >= JobMatch::kOtherSettings || !judged.scenario.software.measured_runs.empty())
     judged.report = predict(judged.scenario).report;
   return judged;
 }

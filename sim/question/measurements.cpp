@@ -213,17 +213,6 @@ std::vector<CheckedRun> read_found_runs(const FoundRuns& found, const Measuremen
   return runs;
 }
 
-/// Takes the imported runs that have the job's GPUs and batch as runs of the job. If no run can
-/// correct the prediction, the verdict on such a run is a better answer than an error.
-void adopt_similar_runs(MeasuredRuns& all, const AskedJob& asked) {
-  const std::optional<Scenario> job = asked.scenario();
-  if (!job) return;
-  for (MeasuredRun& run : all.runs)
-    run.is_of_job |= run.is_imported && !run.scenario.published.guessed &&
-                     run.scenario.num_gpus == job->num_gpus &&
-                     run.scenario.training.global_batch_size == job->training.global_batch_size;
-}
-
 /// Notes that the runs which the job's stack has stored are no baseline for `run`, a run of another
 /// job. A regression check must not pass on such a run.
 void note_unused_baseline(const MeasuredRun& run, const MeasurementContext& context) {
@@ -353,7 +342,9 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
                                " runs; name those nearest to your question");
   std::vector<CheckedRun> runs = read_found_runs(found, context, all);
   drop_repeated_and_outlying_runs(runs, context.notes);
-  if (runs.empty() && context.shows_verdicts) adopt_similar_runs(all.judged, *context.job);
+  // If no run can correct the prediction, a verdict on a similar run is better than an error.
+  if (runs.empty() && context.shows_verdicts)
+    for (MeasuredRun& run : all.judged.runs) run.is_of_job |= run.resembles_job;
   // An answer that is about a run needs neither a correction from it nor a warning about it.
   const bool is_about_run =
       context.shows_verdicts && std::ranges::any_of(all.judged.runs, &MeasuredRun::is_of_job);

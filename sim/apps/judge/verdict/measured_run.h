@@ -24,6 +24,8 @@ struct MeasuredRun {
   bool is_superseded = false;
   /// Whether the settings were read from the run's own log or configuration, without guesses.
   bool is_imported = false;
+  /// Whether this is an imported run of another job that has the asked job's GPUs and batch.
+  bool resembles_job = false;
 
   Verdict verdict() const {
     return verdict_of(scenario.published, report, scenario.software.measured_runs);
