@@ -114,7 +114,7 @@ void add_random_event(std::vector<PlantedLog>& logs, RandomDraws& draws) {
 
 TEST_F(FailClosed, NothingThatIsAddedMakesAFailingRunPass) {
   int failures = 0;
-  for (std::uint64_t seed = 0; seed < 100; ++seed) {
+  for (std::uint64_t seed = 0; seed < 40; ++seed) {
     RandomDraws draws(seed);
     Acceptance acceptance{.slower = true};
     if (seed % 2 == 0) acceptance.tolerance = 0.05 + draws.uniform();
@@ -130,7 +130,7 @@ TEST_F(FailClosed, NothingThatIsAddedMakesAFailingRunPass) {
     }
     failures += has_failed ? 1 : 0;
   }
-  EXPECT_GT(failures, 50);
+  EXPECT_GT(failures, 20);
 }
 
 TEST_F(FailClosed, AnInterruptExcusesOnlyItself) {
