@@ -317,17 +317,11 @@ void fit_to_header(const CsvTable& table, char separator, CsvRecord& record) {
 }
 
 DecimalMark mark_of(const CsvTable& table, char separator) {
-  bool point = false, comma = false;
+  MarkCounts counts;
   for (const CsvRecord& record : table.records)
-    for (const std::string& field : record.fields) {
-      const DecimalMark mark = decimal_mark_of(field);
-      point = point || mark == DecimalMark::kPoint;
-      comma = comma || mark == DecimalMark::kComma;
-    }
-  if (point && comma) return DecimalMark::kBoth;
-  if (comma) return DecimalMark::kComma;
+    for (const std::string& field : record.fields) counts.add(decimal_mark_of(field));
   // Spreadsheets that separate cells with commas use the point as the decimal mark.
-  return point || separator == ',' ? DecimalMark::kPoint : DecimalMark::kUnknown;
+  return counts.mark(separator == ',' ? DecimalMark::kPoint : DecimalMark::kUnknown);
 }
 
 }  // namespace

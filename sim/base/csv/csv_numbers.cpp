@@ -11,9 +11,9 @@ namespace {
 bool is_decimal_digit(char c) { return c >= '0' && c <= '9'; }
 
 /// The thousands separators other than point and comma: ordinary, no-break, narrow no-break and
-/// thin spaces, and straight and curved apostrophes.
-constexpr std::string_view kGroupMarks[] = {" ",  "\xC2\xA0",    "\xE2\x80\xAF", "\xE2\x80\x89",
-                                            "\'", "\xE2\x80\x99"};
+/// thin spaces, straight and curved apostrophes, and the underscore.
+constexpr std::string_view kGroupMarks[] = {
+    " ", "\xC2\xA0", "\xE2\x80\xAF", "\xE2\x80\x89", "\'", "\xE2\x80\x99", "_"};
 
 /// The parts of a number's text: "-1.024,5e3" has the sign "-", the digits "1.024,5" and the
 /// exponent "e3".
@@ -90,7 +90,53 @@ std::string plain(const NumberParts& parts, DecimalMark mark) {
   return parts.sign + whole + (fraction.empty() ? "" : "." + fraction.substr(1)) + parts.exponent;
 }
 
+std::size_t end_of_digits(std::string_view text, std::size_t at) {
+  while (at < text.size() && text[at] >= '0' && text[at] <= '9') ++at;
+  return at;
+}
+
+/// Parses a number in the syntax of from_chars().
+ParsedNumber parse_plain_number(std::string_view text) {
+  ParsedNumber number;
+  const char* const end = text.data() + text.size();
+  const auto [stop, error] = std::from_chars(text.data(), end, number.value);
+  if (error != std::errc() || stop != end || !std::isfinite(number.value))
+    return {.bad = BadNumber::kNoNumber};
+  const std::size_t point = end_of_digits(text, text[0] == '-' ? 1 : 0);
+  const std::size_t last =
+      point < text.size() && text[point] == '.' ? end_of_digits(text, point + 1) : point;
+  std::int16_t exponent = 0;
+  if (last < text.size())
+    std::from_chars(text.data() + last + (text[last + 1] == '+' ? 2 : 1), end, exponent);
+  const int place = exponent - static_cast<int>(last > point ? last - point - 1 : 0);
+  double power = 1;
+  for (int left = std::min(std::abs(place), 99); left > 0; --left) power *= 10;
+  number.resolution = place < 0 ? 1 / power : power;
+  return number;
+}
+
 }  // namespace
+
+std::string_view leading_number(std::string_view text, bool joins_words) {
+  std::size_t end = end_of_digits(text, 0);
+  const auto digits_after = [&](std::size_t size) {
+    return end_of_digits(text, end + size) - end - size;
+  };
+  if (end > 0 && end <= 3 && text[0] != '0' && end < text.size() &&
+      (joins_words || (text[end] != ' ' && text[end] != '_')))
+    for (const std::string_view mark : kGroupMarks)
+      while (end < text.size() && text[end] == mark[0] && text.substr(end).starts_with(mark) &&
+             digits_after(mark.size()) == 3)
+        end += mark.size() + 3;
+  while (end < text.size() && (text[end] == '.' || (text[end] == ',' && end > 0)) &&
+         digits_after(1) > 0)
+    end = end_of_digits(text, end + 1);
+  if (end > 0 && end + 1 < text.size() && (text[end] | 0x20) == 'e')
+    if (const std::size_t size = text[end + 1] == '-' || text[end + 1] == '+' ? 2 : 1;
+        digits_after(size) > 0)
+      end = end_of_digits(text, end + size);
+  return text.substr(0, end);
+}
 
 DecimalMark decimal_mark_of(std::string_view cell) {
   if (cell.find_first_of(".,") == std::string_view::npos || cell.size() > 40)
@@ -103,6 +149,10 @@ DecimalMark decimal_mark_of(std::string_view cell) {
 }
 
 ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark) {
+  // A log has millions of plain numbers, which need no copy.
+  if (mark == DecimalMark::kPoint)
+    if (const ParsedNumber number = parse_plain_number(cell); number.bad == BadNumber::kNone)
+      return number;
   const std::optional<NumberParts> parts = split(cell);
   if (!parts) return {.bad = BadNumber::kNoNumber};
   DecimalMark own = mark_of(*parts);
@@ -115,13 +165,7 @@ ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark) {
       return {.bad = BadNumber::kAmbiguous};
     own = mark;
   }
-  const std::string text = plain(*parts, own);
-  ParsedNumber number;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, number.value);
-  if (text.empty() || error != std::errc() || stop != end || !std::isfinite(number.value))
-    number.bad = BadNumber::kNoNumber;
-  return number;
+  return parse_plain_number(plain(*parts, own));
 }
 
 }  // namespace stepcast

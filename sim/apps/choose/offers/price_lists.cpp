@@ -199,7 +199,16 @@ class SheetReader {
       throw row.error(cell,
                       "is in the currency \"" + currency +
                           "\", and stepcast has no exchange rates; convert the prices to USD");
-    const QuotedPrice quoted = read_price(cell.text, sheet_.table.decimal_mark);
+    const MarkCounts& marks =
+        sheet_.marks[static_cast<std::size_t>(cell.column - sheet_.columns.data())];
+    const QuotedPrice quoted = read_price(cell.text, marks.mark(sheet_.table.decimal_mark));
+    const auto ambiguity = [&] {
+      return row.error(cell,
+                       "has a separator that may mark thousands or decimals; write it without "
+                       "thousands separators, or with two or four decimals");
+    };
+    if (quoted.needs_mark && !quoted.amount && read_price(cell.text, DecimalMark::kPoint).amount)
+      throw ambiguity();
     if (!quoted.amount)
       throw row.error(cell,
                       "is not one price; write it as in \"2.10\", \"$2.10/GPU/hr\" or "
@@ -215,6 +224,10 @@ class SheetReader {
       if (price.unit.gpus == 0) price.unit.gpus = unit.gpus;
       price.unit.rest.insert(price.unit.rest.end(), unit.rest.begin(), unit.rest.end());
     }
+    // Three decimals are usual only in the price of a short period.
+    if (quoted.needs_mark && marks.points + marks.commas == 0 && price.amount < 1000 &&
+        price.unit.hours >= 24)
+      throw ambiguity();
     return price;
   }
 

@@ -78,22 +78,6 @@ std::optional<Term> term_named(std::string_view word) {
   return std::nullopt;
 }
 
-/// Returns the length of the number with which `text` begins, such as "2,336.00" or "2.49e+00".
-std::size_t number_length(std::string_view text) {
-  std::size_t end = 0;
-  for (;;) {
-    end = std::min(text.find_first_not_of("0123456789", end), text.size());
-    const std::string_view rest = text.substr(end);
-    std::size_t mark = 0;  // the length of the separator before further digits
-    if (rest.starts_with("e+") || rest.starts_with("e-"))
-      mark = 2;
-    else if (rest.starts_with('.') || rest.starts_with(','))
-      mark = 1;
-    if (mark == 0 || !begins_with_digit(rest.substr(mark))) return end;
-    end += mark;
-  }
-}
-
 /// Returns the keyword for `symbol`: "per" for "/", "plus" for "+", and otherwise the symbol
 /// itself.
 std::string_view word_for_symbol(std::string_view symbol) {
@@ -113,7 +97,9 @@ QuoteWords quote_words(const std::string& text) {
     std::size_t size = 1;
     if (begins_with_digit(rest) || (first == '.' && begins_with_digit(rest.substr(1)) &&
                                     (words.empty() || words.back() == "$"))) {
-      size = number_length(rest);
+      size =
+          leading_number(rest, /*joins_words=*/lower.find_first_of(kLetters) == std::string::npos)
+              .size();
       words.push_back((first == '.' ? "0" : "") + std::string(rest.substr(0, size)));
     } else if (kLetters.find(rest[0]) != std::string_view::npos) {
       size = std::min(rest.find_first_not_of(kLetters), rest.size());
@@ -260,12 +246,9 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark) {
                  "tbc poa soon unavailable available sold stock waitlist reserve none");
     return price;
   }
-  ParsedNumber parsed = parse_table_number(*number, mark);
-  // If parsing fails, retry with the decimal mark that this number itself suggests. The table's
-  // decimal mark is inferred only from purely numeric cells, so it may be wrong here.
-  if (const DecimalMark own = decimal_mark_of(*number);
-      parsed.bad != BadNumber::kNone && own != DecimalMark::kUnknown)
-    parsed = parse_table_number(*number, own);
+  const ParsedNumber parsed = parse_table_number(*number, mark);
+  price.mark = decimal_mark_of(*number);
+  price.needs_mark = parse_table_number(*number, DecimalMark::kBoth).bad == BadNumber::kAmbiguous;
   const bool is_negative = text.find('-') < text.find_first_of("0123456789") &&
                            text.find_first_not_of("$-( ") == text.find_first_of("0123456789");
   if (parsed.bad != BadNumber::kNone || is_negative) return price;

@@ -67,6 +67,8 @@ struct QuotedPrice {
   bool is_withheld = false;           ///< The cell says "Contact sales" or the like.
   bool is_lowest = false;             ///< whether this is a starting price, as in "from $2"
   PriceUnit unit = {};
+  DecimalMark mark = DecimalMark::kUnknown;  ///< the decimal mark that the amount itself shows
+  bool needs_mark = false;  ///< The amount depends on the decimal mark, as "14.300" does.
 };
 
 QuotedPrice read_price(const std::string& text, DecimalMark mark);

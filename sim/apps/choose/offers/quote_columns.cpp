@@ -338,6 +338,9 @@ QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::stri
   const std::size_t gpu = gpu_column(sheet);
   for (std::size_t i = 0; i < sheet.columns.size(); ++i) {
     QuoteColumn& column = sheet.columns[i];
+    MarkCounts& marks = sheet.marks.emplace_back();
+    for (const CsvRecord& record : sheet.table.records)
+      marks.add(read_price(record.fields[i], DecimalMark::kUnknown).mark);
     column.field = field_of_column(column, sheet, fields);
     if (i == gpu)
       column.role = ColumnRole::kGpu;

@@ -39,8 +39,9 @@ struct QuoteColumn {
 
 struct QuoteSheet {
   CsvTable table;
-  std::vector<QuoteColumn> columns;  ///< one entry per column of `table`
-  GpuCatalog gpus = {};              ///< the known GPU models, for matching names in cells
+  std::vector<QuoteColumn> columns;    ///< one entry per column of `table`
+  GpuCatalog gpus = {};                ///< the known GPU models, for matching names in cells
+  std::vector<MarkCounts> marks = {};  ///< the decimal marks of each column's amounts
 };
 
 /// Reads the table in `path` and determines the role of each column. `fields` lists the valid JSON

@@ -59,26 +59,6 @@ void take_decimals(std::string_view& text, LogField& field) {
   field.resolution = 1 / divisor;
 }
 
-/// Parses a number such as "1,307.5" or "1.2e+04". `text` must start with a digit.
-LogField take_decimal(std::string_view& text) {
-  const bool may_have_groups = digits_at(text) <= 3 && text[0] != '0';
-  LogField field{.value = take_digits(text), .resolution = 1};
-  while (may_have_groups && digits_at(text, 1) == 3 && take_prefix(text, ","))
-    field.value = 1000 * field.value + take_digits(text);
-  if (text.starts_with('.') && digits_at(text, 1) > 0) take_decimals(text, field);
-  const char sign = char_at(text, 1);
-  const std::size_t exponent = sign == '-' || sign == '+' ? 2 : 1;
-  if ((char_at(text, 0) | 0x20) == 'e' && digits_at(text, exponent) > 0) {
-    text.remove_prefix(exponent);
-    double power = 1;
-    for (auto left = static_cast<int>(std::min(take_digits(text), 99.0)); left > 0; --left)
-      power *= 10;
-    for (double* part : {&field.value, &field.resolution})
-      *part = sign == '-' ? *part / power : *part * power;
-  }
-  return field;
-}
-
 std::optional<LogField> take_colon_time(std::string_view& text) {
   const std::size_t first = digits_at(text);
   if (first == 0 || char_at(text, first) != ':' || digits_at(text, first + 1) != 2) return {};
@@ -247,7 +227,7 @@ std::optional<LogField> take_duration(std::string_view& text) {
       text = rest;
       return time;
     }
-    const double count = take_decimal(rest).value;
+    const double count = take_point_number(rest).value;
     const double unit = take_unit_of_part(rest);
     if (unit == 0 || is_ascii_letter(char_at(rest, 0)) || (parts > 0 && unit >= sum.resolution))
       break;
@@ -300,37 +280,32 @@ const FieldMeaning& FieldScanner::take_suffix(std::string_view label, std::strin
   return plain;
 }
 
-std::optional<LogField> FieldScanner::take_field(std::string_view label, std::string_view& text) {
-  if (digits_at(text) == 0) return {};
+std::optional<LogField> FieldScanner::take_field(std::string_view label, std::string_view& text,
+                                                 NumberPlace place) {
+  if (digits_at(text, text.starts_with('.') ? 1 : 0) == 0) return {};
+  const FieldMeaning& named = meaning(label);
   std::optional<LogField> date = take_date(text);
   // After other words, a date without colons is usually part of the run's name.
   if (!date && (label.empty() || label == "time" || label == "timestamp"))
     date = take_date_without_colons(text);
   if (date) {
-    const FieldMeaning& named = meaning(label);
     date->meaning = named.role == FieldRole::kRemainingTime ? &meaning("") : &meaning(kStampName);
     return date;
   }
   if (std::optional<LogField> time = take_duration(text)) {
-    const FieldMeaning& named = meaning(label);
     const bool is_named = named.role == FieldRole::kRemainingTime ||
                           named.unit.measure == MeasuredUnit::Measure::kTime;
     time->meaning = is_named ? &meaning(label, "s") : &meaning(kStampName);
     return time;
   }
-  LogField field = take_decimal(text);
-  // The comma of "time 1,94 s" is a decimal comma, unlike those of "step 1,2" and "1,2,3".
-  if (text.starts_with(',') && field.resolution == 1 && digits_at(text, 1) > 0)
-    if (const char next = char_at(text, 1 + digits_at(text, 1));
-        (next == ' ' || is_ascii_letter(next)) && meaning(label).role < FieldRole::kTokenCounter &&
-        meaning(label).role != FieldRole::kEpoch)
-      take_decimals(text, field);
+  const ParsedNumber number = numbers_.take(text, named, place);
+  LogField field{.value = number.value, .resolution = number.resolution};
   std::string_view rest = text;
   skip_blanks(rest);
   if (field.resolution == 1 && (take_prefix(rest, "/") || take_prefix(rest, "of "))) {
     skip_blanks(rest);
     if (digits_at(rest) > 0) {
-      field.total = take_decimal(rest).value;
+      field.total = numbers_.take(rest, named, NumberPlace::kText).value;
       text = rest;
     }
   }
@@ -359,7 +334,13 @@ void FieldScanner::add_field(std::string_view label, bool is_negative, std::stri
     record.add({&meaning("epoch"), take_digits(text), 1});
     text.remove_prefix(2);
   }
-  LogField field = take_field(label, text).value_or(LogField{});
+  const bool follows_counter =
+      label.empty() && std::ranges::any_of(record.fields, [](const LogField& other) {
+        return other.meaning->role >= FieldRole::kTokenCounter || other.total > 0;
+      });
+  LogField field =
+      take_field(label, text, follows_counter ? NumberPlace::kAfterCounter : NumberPlace::kText)
+          .value_or(LogField{});
   if (is_negative) field.value = -field.value;
   if (record.fields.empty() && field.meaning->name.empty() && field.total == 0) {
     if (is_unix_time(field.value)) {
@@ -398,6 +379,9 @@ void FieldScanner::scan(std::string_view text, LogRecord& record) {
         at += digits_at(text, at);
         continue;
       }
+      // The point belongs to the number in "time .95", but not in "no.5" or "...5".
+      static constexpr CharacterSet kBeforePoint(" \t:=([|\"'~");
+      if (char_at(text, at - 1) == '.' && kBeforePoint.has(char_at(text, at - 2))) --at;
       text.remove_prefix(std::exchange(at, 0));
       add_field(label, is_negative, text, record);
     } else {

@@ -9,7 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "sim/apps/interop/timings/field_meaning.h"
+#include "sim/apps/interop/timings/log_numbers.h"
 #include "sim/apps/interop/timings/run_times.h"
 
 namespace stepcast {
@@ -47,10 +47,13 @@ class FieldScanner {
   /// and is left out.
   void scan(std::string_view text, LogRecord& record);
   /// Parses the value at the start of `text` as the field `label`, and advances `text` past it.
-  std::optional<LogField> take_field(std::string_view label, std::string_view& text);
+  std::optional<LogField> take_field(std::string_view label, std::string_view& text,
+                                     NumberPlace place = NumberPlace::kText);
   const FieldMeaning& meaning(std::string_view label, std::string_view suffix = {});
-  /// Returns whether the scanner remembers so many names that a new one should replace it.
+  /// Returns whether the scanner remembers so many names that it should forget them.
   bool is_full() const { return meanings_.size() > (1U << 15); }
+  /// Invalidates the meanings of all fields so far.
+  void forget_names() { meanings_.clear(); }
 
  private:
   void add_field(std::string_view label, bool is_negative, std::string_view& text,
@@ -58,6 +61,7 @@ class FieldScanner {
   const FieldMeaning& take_suffix(std::string_view label, std::string_view& text);
 
   std::unordered_map<std::uint64_t, FieldMeaning> meanings_;
+  LogNumbers numbers_;
 };
 
 }  // namespace stepcast

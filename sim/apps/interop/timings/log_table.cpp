@@ -27,7 +27,7 @@ void split_row(std::string_view line, std::string_view separator,
   }
 }
 
-bool starts_with_digit(std::string_view cell) { return !cell.empty() && is_ascii_digit(cell[0]); }
+bool starts_with_number(std::string_view cell) { return !leading_number(cell).empty(); }
 
 }  // namespace
 
@@ -73,17 +73,13 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
   if (cells_.size() != header.names.size()) return false;
   // Spaces also separate the words of a sentence, so most cells of such a row must be numbers.
   if (header.separator[0] == ' ' &&
-      3 * std::ranges::count_if(cells_, starts_with_digit) < 2 * std::ssize(cells_))
+      3 * std::ranges::count_if(cells_, starts_with_number) < 2 * std::ssize(cells_))
     return false;
   if (!line.ends_with(' ')) cells_.back() = {};
   LogRecord row{.text = record.text, .line = record.line};
   const auto add_cell = [&](std::string_view name, std::string_view cell) {
-    std::string with_point;
-    if (header.separator == ";") {
-      std::ranges::replace_copy(cell, std::back_inserter(with_point), ',', '.');
-      cell = with_point;
-    }
-    const std::optional<LogField> field = scanner.take_field(name, cell);
+    const std::optional<LogField> field = scanner.take_field(
+        name, cell, header.separator == ";" ? NumberPlace::kSemicolonCell : NumberPlace::kCell);
     if (field && (cell.empty() || field->meaning->role == FieldRole::kTimeStamp)) row.add(*field);
   };
   bool is_evaluation = false;
@@ -92,7 +88,7 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
     // Weights & Biases adds the extremes of each exported column.
     if (name.ends_with("__MIN") || name.ends_with("__MAX") || (header.metric && i == header.value))
       continue;
-    if (starts_with_digit(cells_[i]))
+    if (starts_with_number(cells_[i]))
       add_cell(name, cells_[i]);
     else
       is_evaluation |= is_listed(cells_[i], "val valid validation eval test");

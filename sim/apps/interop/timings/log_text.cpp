@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "sim/apps/interop/timings/log_numbers.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
@@ -60,12 +61,6 @@ class LineSplitter {
   std::int64_t number_ = 1;
 };
 
-/// Returns whether `text` starts with a comma and exactly three digits.
-bool starts_with_thousands(std::string_view text) {
-  return text.starts_with(',') &&
-         std::min(text.find_first_not_of(kDecimalDigits, 1), text.size()) == 4;
-}
-
 }  // namespace
 
 void for_each_log_line(ByteStream text, const std::function<void(const PlainLine&)>& take,
@@ -80,6 +75,10 @@ void for_each_log_line(ByteStream text, const std::function<void(const PlainLine
   splitter.end_line(/*is_complete=*/false);
 }
 
+void for_each_log_line(std::string_view text, const std::function<void(const PlainLine&)>& take) {
+  LineSplitter(take).add(text);
+}
+
 std::optional<std::string_view> text_after(std::string_view text, std::string_view label) {
   const std::size_t at = text.find(label);
   if (at == std::string_view::npos) return std::nullopt;
@@ -91,11 +90,11 @@ std::optional<double> take_number(std::string_view& text, double most) {
   double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc()) return std::nullopt;
+  std::string_view rest = text;
   text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-  for (; starts_with_thousands(text); text.remove_prefix(4)) {
-    int group = 0;
-    std::from_chars(text.data() + 1, text.data() + 4, group);
-    number = 1000 * number + group;
+  if (leading_number(rest).size() > rest.size() - text.size()) {
+    number = take_point_number(rest).value;
+    text = rest;
   }
   const bool is_cut =
       text.empty() ||

@@ -29,6 +29,8 @@ struct PlainLine {
 /// stops if `goes_on` returns false.
 void for_each_log_line(ByteStream text, const std::function<void(const PlainLine&)>& take,
                        const std::function<bool(std::uint64_t bytes)>& goes_on);
+/// Calls `take` with each complete line of `text`.
+void for_each_log_line(std::string_view text, const std::function<void(const PlainLine&)>& take);
 
 inline bool is_ascii_digit(char c) { return c >= '0' && c <= '9'; }
 inline bool is_ascii_letter(char c) { return (c | 0x20) >= 'a' && (c | 0x20) <= 'z'; }

@@ -97,6 +97,12 @@ bool LoggedTimes::has_field(std::string_view key) const {
          });
 }
 
+void TimesRecorder::preview(ByteStream& text) {
+  TimesRecorder trial;
+  for_each_log_line(text.peek(kPieceOfStream), [&](const PlainLine& line) { trial.add(line); });
+  scanner_ = std::move(trial.scanner_);
+}
+
 void TimesRecorder::add(const PlainLine& line) {
   std::string_view text = line.text;
   const std::string_view content =
@@ -139,7 +145,7 @@ void TimesRecorder::reset_scanned(std::string_view text) {
   scanned_ = {.fields = std::move(scanned_.fields), .text = text, .line = line_};
   if (!scanner_.is_full()) return;
   close_record();
-  scanner_ = {};
+  scanner_.forget_names();
 }
 
 void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {

@@ -32,6 +32,9 @@ struct LoggedTimes {
 
 class TimesRecorder {
  public:
+  /// Learns the separators of numbers from the start of `text`, without consuming it, so that later
+  /// values decide the first ones too. Call it before add().
+  void preview(ByteStream& text);
   /// Adds a line of a text log, a table, a JSON file or a Jupyter notebook.
   void add(const PlainLine& line);
   /// Adds a scalar of an event file. `date` is in seconds since 1970.

@@ -57,8 +57,10 @@ TrainingLog read_training_log(const std::string& file,
   UnslothBanner unsloth;
   PackageVersions versions;
   bool shows_checkpointing = false, is_json = false, is_unknown = false, is_searched = false;
+  ByteStream text = utf8_stream(bytes);
+  recorder.preview(text);
   for_each_log_line(
-      utf8_stream(bytes),
+      text,
       [&](const PlainLine& line) {
         // Skip comment lines, because scripts and configuration files may quote log output in them.
         if (line.text.starts_with('#')) return;
