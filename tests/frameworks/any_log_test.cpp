@@ -241,6 +241,15 @@ TEST(AnyLog, WithoutTimesItSaysWhatItHas) {
             std::string::npos);
 }
 
+TEST(AnyLog, AChangeOfTheUtcOffsetIsNoStall) {
+  const RunTimes times =
+      measured_text(expanded_reports("2026-03-01T$t(20)+01:00 step $n(10) loss 3\n") +
+                    expanded_reports("2026-03-01T$t(20,3600)+02:00 step $n(10) loss 3\n", 31, 40))
+          .times;
+  for (const StepInterval& interval : times.intervals) EXPECT_EQ(interval.step_time, Seconds(2));
+  EXPECT_EQ(times.last_date, 1772323200 + 3600 + 800);
+}
+
 // samples/write_events.py wrote both files with the tensorboard package.
 TEST(AnyLog, EventFilesHaveSimpleValuesOrTensors) {
   const std::vector<std::string> files = {kLogSamples + "resumed.tfevents",

@@ -8,6 +8,7 @@
 
 #include "sim/apps/interop/timings/chinese_terms.h"
 #include "sim/apps/interop/timings/log_text.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text/time_units.h"
 
 namespace stepcast {
@@ -71,6 +72,83 @@ std::optional<LogField> take_colon_time(std::string_view& text) {
   return field;
 }
 
+/// Takes a time zone such as "+01:00" or " -0800", and returns its seconds ahead of UTC. For the
+/// name of a summer time, it returns the hour ahead of the zone's standard time.
+double take_zone(std::string_view& text) {
+  std::string_view rest = text;
+  take_prefix(rest, " ");
+  if ((char_at(rest, 2) == 'T' || char_at(rest, 3) == 'T') &&
+      is_listed(rest.substr(0, rest.find_first_of(" ]:,")),
+                "CEST EEST WEST BST EDT CDT MDT PDT AEDT NZDT"))
+    return 3600;
+  const double sign = take_prefix(rest, "+") ? 1 : take_prefix(rest, "-") ? -1 : 0;
+  const bool has_colon = digits_at(rest) == 2 && char_at(rest, 2) == ':' && digits_at(rest, 3) == 2;
+  if (sign == 0 || (!has_colon && digits_at(rest) != 4)) return 0;
+  auto zone = static_cast<int>(take_digits(rest));
+  if (has_colon && take_prefix(rest, ":")) zone = 100 * zone + static_cast<int>(take_digits(rest));
+  const int hours = zone / 100, minutes = zone % 100;
+  if (hours > 14 || minutes % 15 != 0 || (!rest.starts_with(' ') && digits_at(rest, 1) > 0))
+    return 0;
+  text = rest;
+  return sign * (3600 * hours + 60 * minutes);
+}
+
+/// Parses a time of day with its zone. Returns the seconds since 1970 if `date` is valid, and else
+/// those since midnight.
+std::optional<LogField> take_time_of_day(std::string_view& text, std::chrono::year_month_day date) {
+  constexpr double kHalfDay = 43200;
+  const bool has_seconds =
+      char_at(text, digits_at(text) + 3) == ':' && digits_at(text, digits_at(text) + 4) == 2;
+  std::optional<LogField> time = take_colon_time(text);
+  if (!time) return {};
+  if (!has_seconds) time = {.value = 60 * time->value, .resolution = 60};
+  if (!is_ascii_letter(char_at(text, 3)))
+    if (const bool is_pm = take_prefix(text, " PM"); is_pm || take_prefix(text, " AM"))
+      time->value = std::fmod(time->value, kHalfDay) + (is_pm ? kHalfDay : 0);
+  time->utc_offset = take_zone(text);
+  time->value -= time->utc_offset;
+  if (date.ok())
+    time->value +=
+        2 * kHalfDay * static_cast<double>(std::chrono::sys_days(date).time_since_epoch().count());
+  return time;
+}
+
+/// Returns the number of the month that `word` names or abbreviates, or 0.
+int month_named(std::string_view word) {
+  static constexpr std::string_view kMonths[] = {"January",   "February", "March",    "April",
+                                                 "May",       "June",     "July",     "August",
+                                                 "September", "October",  "November", "December"};
+  for (int i = 0; i < 12 && word.size() >= 3 && word[0] <= 'Z'; ++i)
+    if (kMonths[i].starts_with(word)) return i + 1;
+  return 0;
+}
+
+/// Parses a date such as "04/Mar/2026:14:10:00" or "Mar 4 14:10". `text` starts at the day, and
+/// follows `label`.
+std::optional<LogField> take_date_with_month_name(std::string_view label, std::string_view& text) {
+  static constexpr CharacterSet kGap(" ,-/:");
+  if (digits_at(text) > 2 || !kGap.has(char_at(text, digits_at(text)))) return {};
+  std::string_view rest = text;
+  const auto take_part = [&] {
+    const auto part = static_cast<int>(take_digits(rest));
+    while (kGap.has(char_at(rest, 0))) rest.remove_prefix(1);
+    return part;
+  };
+  const int day = take_part();
+  std::size_t letters = 0;
+  while (is_ascii_letter(char_at(rest, letters))) ++letters;
+  const int month =
+      month_named(letters > 0 ? rest.substr(0, letters) : label.substr(label.rfind(' ') + 1));
+  if (month == 0) return {};
+  rest.remove_prefix(letters);
+  while (kGap.has(char_at(rest, 0))) rest.remove_prefix(1);
+  const auto date = digits_at(rest) == 4 ? std::chrono::year(take_part()) / month / day
+                                         : std::chrono::year_month_day{};
+  const std::optional<LogField> time = take_time_of_day(rest, date);
+  if (time) text = rest;
+  return time;
+}
+
 /// Parses a date with a time. Only a date that starts with its year has a certain order of day and
 /// month, and gives the seconds since 1970. Any other gives the seconds since midnight.
 std::optional<LogField> take_date(std::string_view& text) {
@@ -90,13 +168,10 @@ std::optional<LogField> take_date(std::string_view& text) {
   const std::size_t gap = rest.substr(0, 4).find_first_not_of(" T,_-:|][");
   if (gap == std::string_view::npos || (count == 2 && digits_at(rest, gap) != 2)) return {};
   rest.remove_prefix(gap);
-  const bool has_seconds = char_at(rest, digits_at(rest) + 3) == ':';
-  std::optional<LogField> time = take_colon_time(rest);
-  if (!time || (count == 2 && !has_seconds)) return {};
-  if (!has_seconds) time = {.value = 60 * time->value, .resolution = 60};
-  if (const auto date = std::chrono::year(parts[0]) / parts[1] / parts[2]; first == 4 && date.ok())
-    time->value +=
-        86400.0 * static_cast<double>(std::chrono::sys_days(date).time_since_epoch().count());
+  const std::optional<LogField> time =
+      take_time_of_day(rest, first == 4 ? std::chrono::year(parts[0]) / parts[1] / parts[2]
+                                        : std::chrono::year_month_day{});
+  if (!time || (count == 2 && time->resolution > 1)) return {};
   text = rest;
   return time;
 }
@@ -285,6 +360,7 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
   if (digits_at(text, text.starts_with('.') ? 1 : 0) == 0) return {};
   const FieldMeaning& named = meaning(label);
   std::optional<LogField> date = take_date(text);
+  if (!date) date = take_date_with_month_name(label, text);
   // After other words, a date without colons is usually part of the run's name.
   if (!date && (label.empty() || label == "time" || label == "timestamp"))
     date = take_date_without_colons(text);
@@ -292,10 +368,13 @@ std::optional<LogField> FieldScanner::take_field(std::string_view label, std::st
     date->meaning = named.role == FieldRole::kRemainingTime ? &meaning("") : &meaning(kStampName);
     return date;
   }
+  const std::string_view start = text;
   if (std::optional<LogField> time = take_duration(text)) {
     const bool is_named = named.role == FieldRole::kRemainingTime ||
                           named.unit.measure == MeasuredUnit::Measure::kTime;
     time->meaning = is_named ? &meaning(label, "s") : &meaning(kStampName);
+    time->may_be_minutes = !is_named && start.size() - text.size() <= 5 &&
+                           char_at(start, digits_at(start)) == ':' && time->value < 24 * 60;
     return time;
   }
   const ParsedNumber number = numbers_.take(text, named, place);

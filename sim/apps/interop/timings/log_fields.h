@@ -19,6 +19,8 @@ struct LogField {
   double value = 0;
   double resolution = 0;  ///< the value of the last printed digit
   double total = 0;       ///< the 500 of "20/500"; 0: none
+  double utc_offset = 0;  ///< the seconds that were subtracted from a time stamp for its time zone
+  bool may_be_minutes = false;  ///< A time stamp such as "14:10" may be a time of day.
 };
 
 /// The fields of one report, and what the words around them say.

@@ -44,7 +44,8 @@ bool RecordSeries::has_step_timer() const {
 int RecordSeries::merit() const {
   const bool times_steps = has_step_timer() && !is_bar;
   bool has_time = false, has_speed = false;
-  for (const auto& [meaning, resolution] : columns) {
+  for (const SeriesColumn& column : columns) {
+    const FieldMeaning& meaning = column.meaning;
     const bool is_speed =
         meaning.role == FieldRole::kSpeed && meaning.clarity != FieldMeaning::Clarity::kDoubtful;
     has_speed |= is_speed;
@@ -79,7 +80,8 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
       ++c;
     if (c == columns.size()) {
       if (c >= (meaning.role <= FieldRole::kLoss ? kMaxOtherColumns : kMaxColumns)) continue;
-      columns.push_back({meaning, field.resolution});
+      columns.push_back(
+          {.meaning = meaning, .resolution = field.resolution, .may_be_minutes = true});
       row.cells.emplace_back();
     }
     // A program may print a field in changing units, such as "980ms" and "1.2s".
@@ -87,6 +89,8 @@ SeriesRow SeriesBuilder::row_of(const LogRecord& record, const RecordPlace& plac
     const double factor = scale > 0 && meaning.unit.scale > 0 ? meaning.unit.scale / scale : 1;
     row.cells[c] = {factor * field.value, factor * field.value};
     columns[c].resolution = std::min(columns[c].resolution, factor * field.resolution);
+    columns[c].utc_offset = field.utc_offset;
+    columns[c].may_be_minutes &= field.may_be_minutes;
     filled |= std::uint64_t{1} << c;
     if (i == place.counter) series_.counter = c;
   }

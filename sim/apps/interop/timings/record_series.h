@@ -11,7 +11,9 @@ namespace stepcast {
 
 struct SeriesColumn {
   FieldMeaning meaning = {};
-  double resolution = 0;  ///< the finest resolution of its values
+  double resolution = 0;        ///< the finest resolution of its values
+  double utc_offset = 0;        ///< the LogField::utc_offset of its last value
+  bool may_be_minutes = false;  ///< whether LogField::may_be_minutes holds for all values
 };
 
 /// One report, or several consecutive ones that were merged.

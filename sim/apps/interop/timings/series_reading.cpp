@@ -151,7 +151,7 @@ class SeriesReader {
     if (clock != nullptr)
       if (const double date = last.value(clock->column) * clock->readings.front().unit.scale;
           date > 1e9 && date < 1e10)
-        times.last_date = date;
+        times.last_date = date + series_.columns[clock->column].utc_offset;
     if (const auto data = series_.column_of(FieldRole::kDataWait)) {
       // A time without a unit has that of the step's timer.
       MeasuredUnit wait = filled_unit(series_.columns[*data].meaning.unit, unit);

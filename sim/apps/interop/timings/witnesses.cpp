@@ -53,6 +53,19 @@ void mark_as_clock(const SeriesTimeline& timeline, Witness& witness) {
     unit.scale = value > 1e12 ? 1e-3 : 1;
 }
 
+/// Returns whether stamps such as "14:10" may be times of day. They are minutes and seconds if they
+/// start near zero, or are in proportion to the counter.
+bool may_be_time_of_day(const SeriesTimeline& timeline, std::size_t column) {
+  const RecordSeries& series = timeline.series();
+  if (!series.columns[column].may_be_minutes) return false;
+  const SeriesRow &first = series.rows.front(), &middle = series.rows[series.rows.size() / 2];
+  const double start = first.value(column),
+               pace = (middle.value(column) - start) / (middle.position - first.position);
+  return start >
+             4 * std::max(timeline.median_increase(column) * timeline.steps_per_report(), 1.0) &&
+         !(pace > 0 && factor_between(start, pace * first.position) < kNearby);
+}
+
 bool has_line_per_epoch(const SeriesTimeline& timeline) {
   const auto epoch = timeline.series().column_of(FieldRole::kEpoch);
   return !timeline.series().counter && timeline.counts_steps() && epoch &&
@@ -276,9 +289,16 @@ std::vector<Witness> witnesses_of(const SeriesTimeline& timeline,
         (witness.is_clock() && !timeline.counts_steps()) || !is_regular_field(series, witness))
       continue;
     add_readings(timeline, logs_microbatches, witness);
+    if (!witness.is_selected && may_be_time_of_day(timeline, c)) {
+      meaning.unit.scale = 60;
+      add_readings(timeline, logs_microbatches, witness);
+    }
     if (witness.is_clock()) keep_physical_readings(witness.readings, timeline.job());
     if (!witness.readings.empty()) witnesses.push_back(std::move(witness));
   }
+  for (Witness& witness : witnesses)
+    if (series.columns[witness.column].may_be_minutes)
+      witness = narrowed(timeline, witnesses, witness);
   std::ranges::stable_sort(witnesses, std::greater(), directness);
   return witnesses;
 }
