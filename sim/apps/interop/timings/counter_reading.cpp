@@ -111,9 +111,12 @@ CounterReading steps_or_microbatches(const SeriesTimeline& timeline,
       (job.least_seconds > 0 && needs_microbatches(job.flops / job.peak_flops)))
     return assumed_counter(series, Counts::kMicrobatches,
                            accumulates + ", and steps that short would exceed the peak FLOP/s");
+  // A loop over an epoch's batches prints whole epochs, and one over steps prints their fractions.
+  const auto epoch = series.column_of(FieldRole::kEpoch);
   if (const SeriesRow& last = series.rows.back();
-      series.counter && series.column_of(FieldRole::kEpoch) &&
-      (role <= FieldRole::kBatchCounter || last.position > last.count))
+      series.counter && epoch &&
+      (role == FieldRole::kBatchCounter || last.position > last.count ||
+       (role < FieldRole::kBatchCounter && series.columns[*epoch].resolution >= 1)))
     return assumed_counter(series, Counts::kMicrobatches,
                            accumulates + ", and it runs through the batches of an epoch");
   // A gradient norm exists once per optimizer step, so its reports are whole steps apart.

@@ -26,7 +26,7 @@ constexpr std::string_view kNeutralWords =
 constexpr std::string_view kOtherWorkWords =
     "forward fwd fw backward bwd bw optim* opt comm* reduce allreduce gather allgather sync clip* "
     "sav* checkpoint* ckpt load* compil* init* setup warmup generat* infer* decode prefill rollout "
-    "gc std stddev max limit timeout hardware";
+    "gc std stddev minimum max limit timeout hardware";
 
 FieldRole role_of_count(NameWords words, std::string_view label) {
   if (label == "kimg") return FieldRole::kSampleCounter;
@@ -140,6 +140,23 @@ FieldRole role_of_field(const NameWords& words, FieldMeaning& meaning) {
   return unit.is_speed() ? role_of_speed(words, meaning) : role_of_count(words, meaning.name);
 }
 
+/// Returns `name` with other words in place of those that only look like units of time, as in
+/// "d_step_time". Such a word is a unit only at the end, in brackets or beside "per".
+std::string without_false_units(const std::string& name) {
+  const NameWords words = name_words(name);
+  std::string result;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
+    const bool is_kept =
+        !is_listed(word, i == 0 ? "d h m min s" : "d h m min") || i + 1 == words.size() ||
+        (words[i + 1] == "per" && word != "d") ||
+        (i > 0 && words[i - 1] == "per" && unit_named(result + word).measure > Measure::kTime) ||
+        name.find(word + ')') != std::string::npos || name.find(word + ']') != std::string::npos;
+    result += (is_kept ? word : word == "min" ? "minimum" : "other") + ' ';
+  }
+  return result;
+}
+
 }  // namespace
 
 double take_multiplier(std::string_view& suffix) {
@@ -172,6 +189,7 @@ FieldMeaning field_meaning(std::string_view label, std::string_view suffix) {
   std::string metric = meaning.name + (suffix == "%" ? "%" : "");
   if (const std::size_t dash = metric.rfind(" - "); dash != std::string::npos)
     metric.erase(0, dash);
+  metric = without_false_units(metric);
   const NameWords words = name_words(metric);
   meaning.is_of_evaluation = has_listed_word(words, "eval* val valid validat* test testing dev cv");
   meaning.unit = filled_unit(after, unit_named(metric));

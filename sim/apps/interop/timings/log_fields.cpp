@@ -202,6 +202,11 @@ bool is_unix_time(double value) { return value > 1e9 && value < 4e9; }
 std::string_view label_in(std::string_view text) {
   constexpr std::size_t kMaxLabel = 64;
   static constexpr CharacterSet kBeforeValue(" \t:=\"'[(#~-+."), kBeforeName("|,;:={}[\"'\t<>");
+  // The type in "loss: np.float32(3.1)" is no name.
+  if (text.ends_with('(') || text.ends_with("(["))
+    if (const std::size_t type = text.find_last_of(" :=") + 1; is_listed(
+            text.substr(type, text.rfind('(') - type), "np.* numpy.* tensor tf.Tensor array Array"))
+      text = text.substr(0, type);
   while (!text.empty() && kBeforeValue.has(text.back())) text.remove_suffix(1);
   std::size_t begin = text.size();
   // A unit in brackets belongs to the name: "time [ms]".
@@ -340,7 +345,9 @@ const FieldMeaning& FieldScanner::take_suffix(std::string_view label, std::strin
     const bool expects_unit =
         label.empty() || (attached == 0 && plain.unit.measure != MeasuredUnit::Measure::kNone &&
                           plain.unit.scale == 0);
-    if (next != '=' && next != '_' && char_at(text, end) != ':' &&
+    const bool is_minimum =
+        text.starts_with(" min ") && is_ascii_digit(next) && text_after(rest, " max ");
+    if (!is_minimum && next != '=' && next != '_' && char_at(text, end) != ':' &&
         (expects_unit || (!is_ascii_digit(next) && next != ':'))) {
       const FieldMeaning& spaced = meaning(label, text.substr(0, end));
       const bool is_name = spaced.unit.measure == MeasuredUnit::Measure::kNone &&

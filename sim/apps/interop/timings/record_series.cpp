@@ -240,6 +240,7 @@ RecordSeries SeriesBuilder::finish() && {
     std::swap(rows.front().begins_run, rows.back().begins_run);
   }
   remove_damaged_rows(series_.rows);
+  discard_parts_of_step(series_);
   add_sum_of_phases(series_);
   // The rows of a step's microbatches are averaged into the row that ends the step.
   std::vector<SeriesRow> steps;

@@ -151,4 +151,25 @@ void add_sum_of_phases(RecordSeries& series) {
   series.columns.push_back(std::move(sum));
 }
 
+void discard_parts_of_step(RecordSeries& series) {
+  const SeriesRow& row = series.rows[series.rows.size() / 2];
+  std::vector<FieldMeaning*> parts;
+  std::vector<double> wholes;
+  double sum = 0;
+  for (std::size_t c = 0; c < series.columns.size(); ++c) {
+    FieldMeaning& meaning = series.columns[c].meaning;
+    if (meaning.role != FieldRole::kSpeed || meaning.unit.measure != MeasuredUnit::Measure::kTime)
+      continue;
+    if (meaning.has_plain_name) {
+      wholes.push_back(row.value(c));
+    } else if (meaning.clarity == FieldMeaning::Clarity::kPerStep) {
+      parts.push_back(&meaning);
+      sum += row.value(c);
+    }
+  }
+  const auto is_sum = [&](double whole) { return std::abs(whole - sum) < 0.2 * whole; };
+  if (parts.size() > 1 && std::ranges::any_of(wholes, is_sum))
+    for (FieldMeaning* part : parts) part->role = FieldRole::kOther;
+}
+
 }  // namespace stepcast

@@ -19,4 +19,8 @@ void remove_damaged_rows(std::vector<SeriesRow>& rows);
 /// Adds a column for the sum of the phases of a step, if the records time only those.
 void add_sum_of_phases(RecordSeries& series);
 
+/// Takes the role of a speed from timers such as "d_step_time" and "g_step_time", if a time with a
+/// plain name is their sum.
+void discard_parts_of_step(RecordSeries& series);
+
 }  // namespace stepcast

@@ -77,6 +77,17 @@ std::size_t end_of_array_element(std::string_view text) {
   return text.size();
 }
 
+/// Discards a time whose name ends in "min" if the log also has its maximum or its mean.
+void discard_if_minimum(FieldMeaning& meaning, const LoggedTimes& log) {
+  if (meaning.role != FieldRole::kSpeed || !is_listed(meaning.key, "min *_min")) return;
+  for (const char* other : {"max", "avg", "mean", "median"})
+    if (log.has_field(meaning.key.substr(0, meaning.key.size() - 3) + other) ||
+        log.has_field(other)) {
+      meaning = {.name = meaning.name, .key = meaning.key, .id = meaning.id};
+      return;
+    }
+}
+
 }  // namespace
 
 bool LoggedTimes::has_steps() const {
@@ -389,6 +400,8 @@ LoggedTimes TimesRecorder::finish() && {
   close_record();
   for (auto& [key, builder] : builders_)
     if (!builder.series().is_of_earlier_run) times_.series.push_back(std::move(builder).finish());
+  for (RecordSeries& series : times_.series)
+    for (SeriesColumn& column : series.columns) discard_if_minimum(column.meaning, times_);
   std::ranges::stable_sort(times_.series, std::greater(), [](const RecordSeries& series) {
     // Of two bars that both show training, the one with more steps is not that of the epochs.
     const SeriesRow& last = series.rows.back();
