@@ -11,6 +11,45 @@ namespace {
 
 constexpr std::string_view kDecimalDigits = "0123456789";
 
+/// Returns whether `line` resets the color without an escape. "[0m 20s]" is a duration instead.
+bool has_bare_color_reset(std::string_view line) {
+  for (const std::string_view reset : {"[0m", "[39m"})
+    if (const std::size_t at = line.rfind(reset); at != std::string_view::npos) {
+      const std::size_t next = line.find_first_not_of(" :.0123456789", at + reset.size());
+      if (next == std::string_view::npos ||
+          (line[next] != ']' && !(line[next] == 's' && is_ascii_digit(line[next - 1]))))
+        return true;
+    }
+  return false;
+}
+
+/// Restores the escape of each terminal code, if a logger has spelled it out or dropped it.
+void restore_escapes(std::string& line) {
+  static constexpr std::string_view kSpellings[] = {"#033",    "^[",  "\\033", "\\x1b",
+                                                    "\\u001b", "\\e", "ESC",   "␛"};
+  std::string restored;
+  std::size_t copied = 0;
+  std::optional<bool> has_colors;
+  for (std::size_t at = line.find('['); at != std::string::npos; at = line.find('[', at + 1)) {
+    const std::size_t end = line.find_first_not_of("0123456789;", at + 1);
+    const std::string_view before = std::string_view(line).substr(copied, at - copied);
+    if (end == std::string::npos || before.ends_with('\x1b') ||
+        (line[end] != 'm' && line[end] != 'A' && line[end] != 'K'))
+      continue;
+    std::size_t spelled = 0;
+    for (const std::string_view spelling : kSpellings)
+      if (before.ends_with(spelling)) spelled = spelling.size();
+    if (spelled == 0 && !(line[end] == 'A' && at + 2 == line.size())) {
+      if (line[end] != 'm' || end == at + 1) continue;
+      if (!has_colors) has_colors = has_bare_color_reset(line);
+      if (!*has_colors) continue;
+    }
+    restored.append(before.substr(0, before.size() - spelled)) += '\x1b';
+    copied = at;
+  }
+  line.replace(0, copied, restored);
+}
+
 class LineSplitter {
  public:
   explicit LineSplitter(const std::function<void(const PlainLine&)>& take) : take_(take) {}
@@ -33,7 +72,25 @@ class LineSplitter {
   }
 
   void end_line(bool is_complete) {
+    // A logger may spell out the carriage returns between the drawings of a bar.
+    if (line_.find("%|") != std::string::npos) {
+      const std::string whole = std::move(line_);
+      const std::string_view mark = whole.find("^M") != std::string::npos ? "^M" : "#015";
+      std::size_t at = 0;
+      for (std::size_t end = 0; (end = whole.find(mark, at)) != std::string::npos;
+           at = end + mark.size()) {
+        line_ = whole.substr(at, end - at);
+        pass_line(/*is_complete=*/true);
+      }
+      line_ = whole.substr(at);
+    }
+    pass_line(is_complete);
+  }
+
+ private:
+  void pass_line(bool is_complete) {
     if (line_.empty()) return;
+    restore_escapes(line_);
     const bool is_nested_bar = line_.ends_with("\x1b[A");
     if (line_.find('\x1b') != std::string::npos) line_ = without_terminal_codes(line_);
     if (is_complete) line_ += ' ';
@@ -41,15 +98,16 @@ class LineSplitter {
     line_.clear();
   }
 
- private:
-  /// Appends `text` up to the maximum length. A longer line of JSON is divided between two objects.
+  /// Appends `text` up to the maximum length. A longer line of JSON is divided between two
+  /// elements.
   void extend_line(std::string_view text) {
     while (line_.size() < kMaxLineBytes) {
       const std::size_t count = std::min(text.size(), kMaxLineBytes - line_.size());
       line_.append(text.substr(0, count));
       text.remove_prefix(count);
       if (line_.size() < kMaxLineBytes) return;
-      const std::size_t comma = std::max(line_.rfind("},{") + 1, line_.rfind("}, {") + 1);
+      std::size_t comma = std::max(line_.rfind("},{") + 1, line_.rfind("}, {") + 1);
+      if (comma == 0) comma = std::max(line_.rfind("],[") + 1, line_.rfind("], [") + 1);
       if (comma == 0) return;
       take_({.text = std::string_view(line_).substr(0, comma + 1), .number = number_});
       line_.erase(0, comma + 1);

@@ -66,17 +66,25 @@ bool read_bar_times(std::string_view text, BarDrawing& drawing) {
 
 }  // namespace
 
+bool BarDrawing::counts_epochs() const {
+  return unit.starts_with("epoch") || is_listed(name_key(label), "epoch *epochs");
+}
+
 bool BarDrawing::is_of_other_work() const {
   if (label.empty() && unit == "it") return false;
   // Other output may precede a bar on its line, but only a label ends with a colon.
   std::vector<std::string> words = name_words(label.ends_with(':') ? label : "");
   words.erase(std::ranges::find(words, "loss"), words.end());
   if (name_key(label) == "epoch" ||
-      has_listed_word(
+      has_listed_word(words,
+                      "sanity sampling eval* val valid* test testing predict* infer* epochs"))
+    return true;
+  // The preparation of data or of a model has no loss.
+  if (has_listed_word(
           words,
           "load loading download* upload* fetch* map filter* tokeniz* generat* extract* "
-          "convert* pack* pars* preprocess* scan* cach* sav* writ* resolv* sanity sampling "
-          "eval* val valid* test testing predict* infer* class dataset epochs"))
+          "convert* pack* pars* preprocess* scan* cach* sav* writ* resolv* class dataset") &&
+      !has_listed_word(name_words(postfix), "*loss"))
     return true;
   return !unit.empty() && !is_listed(name_key(unit), "it iter* step* batch* update*") &&
          (unit.starts_with("epoch") || !has_listed_word(words, "train* epoch"));

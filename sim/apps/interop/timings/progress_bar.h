@@ -19,6 +19,7 @@ struct BarDrawing {
 
   /// Returns whether the label or the unit shows other work than training, such as loading.
   bool is_of_other_work() const;
+  bool counts_epochs() const;
 };
 
 /// Parses one update of a tqdm bar. The result refers to `line`.

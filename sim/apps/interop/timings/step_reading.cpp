@@ -147,6 +147,11 @@ StepReading read_steps(const LoggedTimes& log, const std::string& file, const Ti
 std::string missing_times_text(const LoggedTimes& log) {
   constexpr std::size_t kMaxNames = 8;
   const std::string needed = "a time per step, a throughput, or a step counter with time stamps";
+  if (log.series.empty() && log.skipped_bar_line > 0)
+    return "has no lines with " + needed + ". The progress bar in line " +
+           std::to_string(log.skipped_bar_line) +
+           " is skipped, since its label, unit or nesting suggests other work than training steps; "
+           "if it counts them, give its speed, as in --measured 1.25s/it";
   if (log.series.empty()) return "has no lines with " + needed;
   const RecordSeries& series = log.series.front();
   std::string names;

@@ -6,6 +6,7 @@
 #include "sim/apps/interop/timings/progress_bar.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -170,6 +171,7 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   if (text.size() < 2 || text.find("%|") != std::string_view::npos) return;
   reset_scanned(text);
   const bool is_row = table_.read_row(text, scanner_, scanned_);
+  if (!is_row && add_bare_scalars(text)) return;
   if (!is_row) scanner_.scan(text, scanned_);
   if (!scanned_.has_loss) times_.ending.add(text, line_);
   if (is_row && table_.has_nonfinite_loss()) note_nonfinite_loss();
@@ -237,10 +239,21 @@ void TimesRecorder::add_bar(const BarDrawing& bar, bool is_nested) {
   const Kind labeled = scanned_.mentions;
   scanner_.scan(bar.postfix, scanned_);
   scanned_.mentions = Kind::kTraining;
-  if (bar.is_of_other_work()) return note_pause(labeled);
-  // The inner one of two bars counts the batches of an epoch, or those of an evaluation.
+  if (bar.is_of_other_work()) {
+    if (bar.counts_epochs()) epoch_of_bar_ = static_cast<double>(bar.step);
+    times_.skipped_bar_line = line_;
+    return note_pause(labeled);
+  }
   if (bar.step == 0) return;
-  if (is_nested && !scanned_.has_loss) return note_pause(Kind::kEvaluation);
+  // The inner one of two bars counts the batches of an epoch, or those of an evaluation.
+  if (is_nested && !scanned_.has_loss) {
+    SeriesBuilder* const latest = builder_of(latest_bar_);
+    if (!epoch_of_bar_ || (latest != nullptr && latest->series().shows_training)) {
+      times_.skipped_bar_line = line_;
+      return note_pause(Kind::kEvaluation);
+    }
+    place.epoch = *epoch_of_bar_;
+  }
   note_peaks();
   open_record(place, mixed_key(scanned_.fields[kBarCounter].meaning->id,
                                static_cast<std::uint64_t>(bar.total)));
@@ -259,6 +272,33 @@ void TimesRecorder::add_scalar(std::string_view tag, double value, double step, 
   scanned_.add({&meaning, value});
   note_peaks();
   open_record({.counter = 0}, meaning.id);
+}
+
+/// Adds a line that has only triples of a Unix time, a step and a value. Returns false for any
+/// other.
+bool TimesRecorder::add_bare_scalars(std::string_view text) {
+  constexpr std::string_view kGaps = "[], \t";
+  const std::size_t begin = text.find_first_not_of(kGaps);
+  if (begin == std::string_view::npos || leading_number(text.substr(begin)).size() < 10)
+    return false;
+  std::vector<double> numbers;
+  for (const std::string& word : split_at(text, kGaps)) {
+    const std::optional<double> number = number_of<double>(word);
+    if (!number) return false;
+    numbers.push_back(*number);
+  }
+  if (numbers.size() % 3 != 0) return false;
+  // TensorBoard writes seconds and then the step. MLflow writes milliseconds, and the step last.
+  const bool ends_with_step = numbers[0] > 1e12;
+  for (std::size_t i = 0; i < numbers.size(); i += 3) {
+    const double date = numbers[i] / (ends_with_step ? 1000 : 1),
+                 step = numbers[i + (ends_with_step ? 2 : 1)];
+    if (!(date > 1e9 && date < 4e9 && step >= 0 && step < kMaxLoggedNumber) ||
+        step != std::floor(step))
+      return i > 0;
+    add_scalar("value", numbers[i + (ends_with_step ? 1 : 2)], step, date);
+  }
+  return true;
 }
 
 /// Reads "Batch 3/200" as batch 200 of epoch 3, once the second number has proved to be the

@@ -23,6 +23,7 @@ struct LoggedTimes {
   double steps_per_epoch = 0, samples_per_epoch = 0;  ///< as the log announces them; 0: unknown
   LogEnding ending = {};
   std::string unread = {};  ///< describes a part of the input that could not be read, if any
+  std::int64_t skipped_bar_line = 0;  ///< the line of the last bar of other work; 0: none
 
   /// Returns whether any series may be of training steps, and has a time, a rate or time stamps.
   bool has_steps() const;
@@ -55,6 +56,7 @@ class TimesRecorder {
   bool add_to_object(std::string_view text);
   void add_text(std::string_view text, bool is_nested_bar = false);
   void add_bar(const BarDrawing& bar, bool is_nested);
+  bool add_bare_scalars(std::string_view text);
   bool continues_record() const;
   void open_record(RecordPlace place, std::uint64_t key);
   void close_record();
@@ -79,6 +81,7 @@ class TimesRecorder {
 
   /// The epoch in the latest heading such as "Epoch 3/10", and the number of different headings.
   double heading_epoch_ = -1, headings_ = 0;
+  std::optional<double> epoch_of_bar_;  ///< the counter of the latest bar of epochs
   /// The latest counter that was written A/B, and how often in a row B has risen while A has not.
   struct Fraction {
     std::uint64_t id = 0;
