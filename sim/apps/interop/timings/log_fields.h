@@ -32,6 +32,7 @@ struct LogRecord {
   bool is_bar = false;         ///< The record begins with tqdm's counter, elapsed time and speed.
   std::string_view text = {};  ///< the line, or empty in a binary file
   std::int64_t line = 0;
+  std::string run = {};  ///< the name_key() of the run that a row of a table names, or empty
 
   bool is_evaluation() const { return mentions == StepInterval::Kind::kEvaluation && !has_loss; }
   const LogField* find(FieldRole role) const;

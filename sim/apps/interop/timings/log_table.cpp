@@ -29,6 +29,18 @@ void split_row(std::string_view line, std::string_view separator,
 
 bool starts_with_number(std::string_view cell) { return !leading_number(cell).empty(); }
 
+/// Returns a key such as "run_7f3a" from the `columns` of a row, or "". A decimal number is no
+/// name.
+std::string run_named_by(std::span<const std::string_view> cells,
+                         std::span<const std::size_t> columns) {
+  std::string run;
+  for (const std::size_t i : columns)
+    if (!cells[i].empty() &&
+        cells[i].find_first_not_of("0123456789.,") <= cells[i].find_first_of(".,"))
+      run += '_' + name_key(cells[i]);
+  return run.empty() ? run : run.starts_with("_run_") ? run.substr(1) : "run" + run;
+}
+
 }  // namespace
 
 void LogTable::offer_header(std::string_view line) {
@@ -59,6 +71,7 @@ bool LogTable::read_row(std::string_view line, FieldScanner& scanner, LogRecord&
     for (std::size_t i = 0; i < cells_.size(); ++i) {
       if (is_listed(cells_[i], "key tag metric name")) header.metric = i;
       if (cells_[i] == "value") header.value = i;
+      if (is_listed(name_key(cells_[i]), "run run_id run_uuid run_name")) header.run.push_back(i);
     }
     if (!read_cells(header, line, scanner, record)) continue;
     header_ = std::move(header);
@@ -101,6 +114,9 @@ bool LogTable::read_cells(const Header& header, std::string_view line, FieldScan
     return false;
   if (is_evaluation) row.mentions = StepInterval::Kind::kEvaluation;
   row.has_loss = !is_evaluation && row.find(FieldRole::kLoss) != nullptr;
+  // A column of times shows by itself that runs differ, but time stamps do not.
+  if (header.value || row.find(FieldRole::kSpeed) == nullptr)
+    row.run = run_named_by(cells_, header.run);
   record = std::move(row);
   return true;
 }

@@ -23,6 +23,7 @@ class LogTable {
     std::string_view separator = {};
     std::vector<std::string> names = {};
     std::optional<std::size_t> metric = {}, value = {};
+    std::vector<std::size_t> run = {};  ///< the columns that identify a run
   };
 
   bool read_cells(const Header& header, std::string_view line, FieldScanner& scanner,

@@ -56,6 +56,7 @@ struct RecordSeries {
   bool is_bar = false, is_evaluation = false;
   bool shows_training = false;     ///< A loss or a label shows that the records are of training.
   bool is_of_earlier_run = false;  ///< The program has started again since the last record.
+  std::string run = {};            ///< the LogRecord::run of its records
   std::string example = {};
   std::int64_t example_line = 0;
   /// The number of dropped records that repeat a step with another time, and the line of the last.

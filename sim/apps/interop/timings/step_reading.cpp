@@ -1,6 +1,7 @@
 #include "sim/apps/interop/timings/step_reading.h"
 
 #include <algorithm>
+#include <set>
 
 #include "sim/apps/interop/timings/line_spacing.h"
 #include "sim/apps/interop/timings/series_reading.h"
@@ -100,6 +101,23 @@ SeriesReading read_main_run(const SeriesCandidate& candidate, const TimedJob& jo
   return used;
 }
 
+/// Returns the run that `stated` selects among those of a table, or "" if there are not several.
+std::string selected_run(const LoggedTimes& log, const std::string& file,
+                         std::span<const StatedReading> stated) {
+  std::set<std::string> runs;
+  for (const RecordSeries& series : log.series)
+    if (!series.run.empty() && series.rows.size() > 1) runs.insert(series.run);
+  if (runs.size() < 2) return "";
+  for (const StatedReading& reading : stated)
+    if (runs.contains(reading.field)) return reading.field;
+  Problem problem{.file = file, .message = "the table has several runs; choose one:"};
+  for (const std::string& run : runs) {
+    problem.message += "\n  --measured-as " + run;
+    problem.fields.push_back({"reading_" + std::to_string(problem.fields.size() + 1), run});
+  }
+  ask_for_reading(std::move(problem), {});
+}
+
 }  // namespace
 
 StepReading read_steps(const LoggedTimes& log, const std::string& file, const TimedJob& job,
@@ -108,7 +126,9 @@ StepReading read_steps(const LoggedTimes& log, const std::string& file, const Ti
   // both.
   SeriesReading best;
   SeriesCandidate source;
+  const std::string run = selected_run(log, file, stated);
   for (const SeriesCandidate& candidate : series_candidates(log, job, hints, stated)) {
+    if (!run.empty() && candidate.series->run != run) continue;
     SeriesReading reading = read_main_run(candidate, job, stated);
     if (!reading.statistics && reading.choices.empty()) continue;
     const double seconds =

@@ -105,7 +105,7 @@ bool LoggedTimes::has_field(std::string_view key) const {
   const auto has_key = [&](const auto& field) { return !key.empty() && field.meaning.key == key; };
   return std::ranges::any_of(peaks, has_key) ||
          std::ranges::any_of(series, [&](const RecordSeries& one) {
-           return std::ranges::any_of(one.columns, has_key);
+           return (!key.empty() && one.run == key) || std::ranges::any_of(one.columns, has_key);
          });
 }
 
@@ -186,7 +186,9 @@ void TimesRecorder::add_text(std::string_view text, bool is_nested_bar) {
   RecordPlace place = place_of_scanned();
   if (is_row) {
     place.shape = 0;
-    return open_record(place, table_.has_metric_column() ? fields.back().meaning->id : 0);
+    return open_record(place,
+                       mixed_key(std::hash<std::string>()(scanned_.run),
+                                 table_.has_metric_column() ? fields.back().meaning->id : 0));
   }
   if (continues_record()) return open_.fields.push_back(fields.back());
   close_record();
@@ -376,6 +378,7 @@ void TimesRecorder::close_record() {
         return is_useful && series.counter ? series.merit() : 0;
       }));
     builder = &builders_.emplace_back(open_key_, SeriesBuilder()).second;
+    builder->series().run = open_.run;
     builder->series().is_evaluation = open_.mentions != Kind::kTraining && !open_.has_loss;
   }
   open_.has_loss |= open_.mentions == Kind::kTraining && open_.find(FieldRole::kLoss) != nullptr;

@@ -27,7 +27,7 @@ struct LoggedTimes {
 
   /// Returns whether any series may be of training steps, and has a time, a rate or time stamps.
   bool has_steps() const;
-  /// Returns whether the log has a field with the name_key() `key`.
+  /// Returns whether the log has a field or a run with the name_key() `key`.
   bool has_field(std::string_view key) const;
 };
 

@@ -67,12 +67,25 @@ struct TrainerRun {
   std::int64_t latest_step = 0;  ///< the counter of the latest progress bar
   std::array<std::optional<double>, kMemoryTerms.size()> memory_terms = {};
   double runtime = 0, steps_per_second = 0;
-  double loss_reports = 0;
-  double flops = 0;               ///< the Trainer's total_flos: the FLOPs of the whole run
+  double loss_reports = 0, loss_sum = 0, train_loss = 0;
+  double first_epoch = 0, last_epoch = 0;  ///< the epochs of the first and the last loss
+  double flops = 0;                        ///< the Trainer's total_flos: the FLOPs of the whole run
   double adapted_parameters = 0;  ///< trainable parameters, as printed by PEFT or LLaMA-Factory
   bool has_trained = false, is_resumed = false, has_final_dictionary = false;
 
   std::int64_t total_steps() const { return header[kSteps].value; }
+
+  /// Returns the share of the steps that followed a resumption, or nothing. Its losses start late.
+  /// So do those of an excerpt, but only a resumed run has a train_loss that lacks the earlier
+  /// ones.
+  std::optional<double> resumed_share() const {
+    if (loss_reports < 2 || loss_sum <= 0 || last_epoch <= first_epoch) return {};
+    const double by_epochs = (1 - first_epoch / last_epoch) * loss_reports / (loss_reports - 1);
+    const double by_losses = train_loss * loss_reports / loss_sum;
+    if (std::max(by_epochs, by_losses) > 0.97 || std::abs(by_losses / by_epochs - 1) > 0.2)
+      return {};
+    return by_losses;
+  }
 
   /// Returns 0 if the time is unknown. The logged steps per second have three decimals, so a slow
   /// run needs its number of steps. Failing that, a rounding error of 2.5 % is accepted.
@@ -142,9 +155,16 @@ class TrainerLogReader final : public LogReader {
     if (run_.total_steps() > 0)
       log.work.flops = run_.flops / static_cast<double>(run_.total_steps());
     log.announced_steps = run_.total_steps();
-    // Derive no step time for a resumed run, because the Trainer wrongly includes the steps before
-    // the checkpoint in its throughput.
-    if (!run_.is_resumed) log.whole_run_seconds_per_step = run_.mean_step_seconds();
+    // The Trainer wrongly includes the steps before a checkpoint in the throughput of a resumed
+    // run.
+    const double seconds = run_.mean_step_seconds();
+    if (const auto share = run_.resumed_share(); share && seconds > 0) {
+      log.whole_run_seconds_per_step = seconds / *share;
+      log.resumed_at =
+          std::llround(std::min((1 - *share) * run_.runtime / seconds, kMaxLoggedNumber));
+    } else if (!run_.is_resumed) {
+      log.whole_run_seconds_per_step = seconds;
+    }
     if (std::ranges::all_of(run_.memory_terms, [](const auto& term) { return term.has_value(); })) {
       double bytes = 0;
       for (const std::optional<double>& term : run_.memory_terms) bytes += *term;
@@ -235,7 +255,12 @@ class TrainerLogReader final : public LogReader {
   void read_metrics(const PlainLine& line) {
     if (line.has("{'loss': ") || line.has("{'train_runtime': ") || line.has("'step_seconds': "))
       is_trainer_ = run_.has_trained = true;
-    if (line.has("{'loss': ")) ++run_.loss_reports;
+    if (line.has("{'loss': ")) {
+      run_.loss_sum += dictionary_number(line.text, "{'loss").value_or(0);
+      run_.last_epoch = dictionary_number(line.text, "'epoch").value_or(run_.last_epoch);
+      if (++run_.loss_reports == 1) run_.first_epoch = run_.last_epoch;
+    }
+    if (const auto loss = dictionary_number(line.text, "'train_loss")) run_.train_loss = *loss;
     // The Trainer prints its final metrics both as a Python dictionary and as a table. Read the
     // runtime only from the dictionary, because the table has h:mm:ss, whose hours would be parsed
     // as seconds.
