@@ -22,6 +22,7 @@
 #include "sim/scenario/changes/stated_run.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/written_out.h"
 
 namespace stepcast {
@@ -194,6 +195,17 @@ std::int64_t typed_response_length(const Question& question) {
   return number_set(question.sets, path, number_set(question.flags, path, 0));
 }
 
+/// Returns the warnings of the scenario's `left_out`, or none if the loader will reject that field.
+std::vector<Note> stored_omissions(const ScenarioSource& source, const Library& library) {
+  const bool is_changed = std::ranges::any_of(
+      source.changes, [](const std::string& change) { return change.starts_with("left_out"); });
+  const auto document = open_own_or_named(
+      is_changed ? source.as_argument(library) : source.scenario, library, &Library::scenario_file);
+  Problems problems;
+  const std::vector<Note> warnings = read_left_out(document.root().member("left_out"), problems);
+  return problems.all().empty() ? warnings : std::vector<Note>();
+}
+
 }  // namespace
 
 ScenarioSource changed_source(const std::string& scenario, const Library& library,
@@ -253,6 +265,9 @@ ScenarioSource resolve(const Question& question, const Library& library) {
   Notes notes(question.on_note);
   ScenarioSource source = source_without_runs(question, library, notes);
   source.has_usual_plan = leaves_plan_open(question) && !source.is_rl(library);
+  const std::vector<Note> omissions =
+      question.scenario.empty() ? std::vector<Note>() : stored_omissions(source, library);
+  for (const Note& omission : omissions) notes.add(omission);
   AskedJob job(source, question, library, notes);
   if (!question.measured.empty() || ((question.learns_from_scenario || question.shows_verdicts) &&
                                      states_own_run(question, library))) {
@@ -276,6 +291,10 @@ ScenarioSource resolve(const Question& question, const Library& library) {
     MeasuredRuns judged = source.is_rl(library) ? add_rl_runs(source, question.measured, context,
                                                               typed_response_length(question))
                                                 : add_training_runs(source, question, context);
+    // A log that describes its own run lacks the environment that the job's script sets.
+    for (MeasuredRun& run : judged.runs)
+      for (const Note& omission : omissions)
+        if (run.is_of_job) run.scenario.add_input_warning(omission);
     if (!question.shows_verdicts) note_verdicts(judged, notes);
     if (!judged.runs.empty()) source.measured = std::make_shared<MeasuredRuns>(std::move(judged));
   }

@@ -2,6 +2,7 @@
 // files: by name from the shipped folders, or by path beside the scenario.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -125,8 +126,9 @@ struct Scenario {
   std::vector<std::string> input_warnings;
   std::vector<Note> coded_input_warnings = {};  ///< `input_warnings` with their codes
 
-  /// Appends to `input_warnings` and `coded_input_warnings`.
+  /// Appends to `input_warnings` and `coded_input_warnings`, unless they have the note.
   void add_input_warning(const Note& note) {
+    if (std::ranges::count(coded_input_warnings, note) > 0) return;
     input_warnings.push_back(note.text);
     coded_input_warnings.push_back(note);
   }

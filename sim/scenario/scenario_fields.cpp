@@ -82,6 +82,10 @@ constexpr FieldRow<Scenario> kScenarioFields[] = {
         "imported_from",
         "The framework in whose keys advice is worded; an [import](import-and-export.md) writes it")
         .affects(kBesideTheRun),
+    section("left_out",
+            "What an import [left out](import-and-export.md#omissions): a list of objects with a "
+            "text `what` and an optional `cause`",
+            kBesideTheRun),
     section("other_releases",
             "How the run would differ under [other releases](import-and-export.md#versions) of its "
             "software: a list of objects with a `release` and the `set` of its overrides",
@@ -92,5 +96,20 @@ constexpr FieldRow<Scenario> kScenarioFields[] = {
 }  // namespace
 
 FieldTable<Scenario> scenario_fields() { return kScenarioFields; }
+
+std::vector<Note> read_left_out(const std::optional<JsonValue>& list, Problems& problems) {
+  if (!list) return {};
+  if (!list->is_array())
+    problems.add(list->problem(R"(: must be a list such as [{"what": "a custom loss"}])"));
+  std::vector<Note> warnings;
+  for (const JsonValue& entry : list->elements()) {
+    Fields fields(entry, problems);
+    const std::string what = fields.text("what"), cause = fields.text("cause", "");
+    fields.finish();
+    warnings.push_back(warning_note(kLeftOutByImport, "the import left out " + what,
+                                    {{"what", what}, {"cause", cause}}));
+  }
+  return warnings;
+}
 
 }  // namespace stepcast

@@ -18,4 +18,10 @@ enum ScenarioEffect : std::uint8_t {
 
 FieldTable<Scenario> scenario_fields();
 
+/// The Note::code of an entry of a scenario's `left_out`. Its fields are "what" and "cause".
+inline constexpr std::string_view kLeftOutByImport = "left_out_by_import";
+
+/// Returns a warning for each entry of `list`, a scenario's optional `left_out`.
+std::vector<Note> read_left_out(const std::optional<JsonValue>& list, Problems& problems);
+
 }  // namespace stepcast

@@ -110,6 +110,8 @@ class ScenarioReader {
         read_measurements(fields_, open_gpus_ ? kMaxGpus : scenario_.num_gpus, problems_);
     // A plan that is still to be chosen, or a job that shares a cluster, is not the measured run.
     if (scenario_.published.is_own && (open_gpus_ || placement_)) scenario_.published = {};
+    for (const Note& warning : read_left_out(fields_.child("left_out"), problems_))
+      scenario_.add_input_warning(warning);
     fields_.child("quote");           // what was predicted when it was frozen: report/quote.h
     fields_.child("other_releases");  // predict/load/other_releases.h reads it
     fields_.finish();

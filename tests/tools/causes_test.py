@@ -20,6 +20,8 @@ def gpt2(gpus: int) -> Json:
 JOB = gpt2(16)
 CPU_PROFILE = pathlib.Path(__file__).resolve().parents[2] / "topologies/calibrations/cpu-core.json"
 SLOW_NICS = settings("topology.node.nic_bandwidth=20 Gb/s")
+TRAINER = ("src/train_bash.py --model_name_or_path Qwen/Qwen2.5-1.5B --stage sft --do_train --bf16 --cutoff_len 2048 "
+           "--finetuning_type full --per_device_train_batch_size 2")
 
 
 def figure(key: str, scenario: Json, *options: str) -> float:
@@ -157,6 +159,24 @@ class Causes(unittest.TestCase):
         self.file("probes/run.sh", "")
         self.file("probes/nccl-all_reduce.log", nccl_tests_log(16, 2e9, "Socket"))
         self.assertEqual(self.first(JOB, step(JOB, times=3), "probes")["code"], "tcp")
+
+    def test_what_an_import_left_out_is_a_warning_and_the_first_cause(self) -> None:
+        for start, name, measured, code in (
+            ("NCCL_IB_DISABLE=1 torchrun --nnodes 2 --nproc_per_node 8", "NCCL_IB_DISABLE=1", "2s", "tcp"),
+            ("CUDA_VISIBLE_DEVICES=0,1 python3", "DataParallel", "oom", "left_out"),
+        ):
+            run("import", "auto", self.file("run.sh", f"{start} {TRAINER}"), "--topology", "h100", "-o", f"{code}.json",
+                folder=self.folder)
+            self.assertIn(name, run("memory", f"{code}.json", folder=self.folder).stderr)
+            cleared = run("memory", f"{code}.json", "--set", "left_out=null", folder=self.folder)
+            self.assertEqual((cleared.returncode, name in cleared.stderr), (0, False))
+            result = run("predict", f"{code}.json", "--measured", measured, "--json", folder=self.folder)
+            answer = json.loads(result.stdout)
+            self.assertEqual(sum("left out" in warning for warning in answer["warnings"]), 1)
+            cause = likeliest(answer["verdicts"][0])
+            self.assertEqual((cause["code"], name in cause["fix"]), (code, True))
+        for wrong in "text", ["text"], [{"cause": "tcp"}]:
+            self.assertEqual(run("memory", json.dumps({**JOB, "left_out": wrong})).returncode, 3)
 
     def test_a_finding_that_cannot_be_used_is_rejected(self) -> None:
         measured = self.file("run.json", json.dumps({**gpt2(1), "measured": step(gpt2(1), times=2)}))

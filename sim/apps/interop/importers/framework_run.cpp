@@ -50,6 +50,21 @@ std::string degree_settings(const FrameworkRun& run) {
   return text;
 }
 
+/// Writes the omissions that may change a step.
+void write_omissions(JsonWriter& json, std::vector<Note> notes) {
+  std::erase_if(notes, [](const Note& note) { return field_value(note.fields, "what").empty(); });
+  if (notes.empty()) return;
+  json.key("left_out");
+  json.begin_array();
+  for (const Note& note : notes) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    for (const auto& [name, value] : note.fields)
+      if (!value.empty()) json.member(name, value);
+    json.end_object();
+  }
+  json.end_array();
+}
+
 /// Writes how `run` would differ under each of its other releases, except where that repeats an
 /// earlier entry.
 void write_other_releases(JsonWriter& json, FrameworkRun run, const FrameworkOptions& options) {
@@ -58,6 +73,7 @@ void write_other_releases(JsonWriter& json, FrameworkRun run, const FrameworkOpt
   const auto parsed = [&](FrameworkRun described) {
     described.measured = {};
     described.unknown.clear();
+    described.left_out.clear();
     described.imported_from.clear();
     return parse_json(scenario_text(std::move(described), options), "scenario").root();
   };
@@ -166,6 +182,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   }
   if (!run.imported_from.empty()) json.member("imported_from", run.imported_from);
   if (!run.unknown.empty()) json.member("ignored_settings", listed_names(run.unknown));
+  write_omissions(json, run.left_out);
   write_other_releases(json, run, options);
   if (!run.measured.source.empty()) write_measurements(json, run.measured);
   json.end_object();

@@ -283,6 +283,9 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
     for (FrameworkRun& other : run.other_releases)
       other.integer_traits.emplace_back("omp_num_threads", described.threads);
   }
+  for (const Note& note : described.assumed)
+    if (note.is_omission) run.left_out.push_back(note);
+  std::erase_if(described.assumed, [](const Note& note) { return note.is_omission; });
   run.assumed.insert(run.assumed.begin(), described.assumed.begin(), described.assumed.end());
   run.guessed.insert(run.guessed.begin(), guessed.begin(), guessed.end());
   if (guesses_sharding)
@@ -585,8 +588,8 @@ ImportedRun import_run(RunInput input, const Library& library, const std::string
   run.assumed.insert(run.assumed.begin(), input.assumed.begin(), input.assumed.end());
   if (input.own_log)
     if (const auto beside = take_settings_beside_step(run.unknown); !beside.empty())
-      leave_out(run.left_out,
-                listed_names(beside) + ": unknown, but by name without effect on a step");
+      leave_out_beside_step(
+          run.left_out, listed_names(beside) + ": unknown, but by name without effect on a step");
   const Scenario scenario = parsed_scenario(run, input, scenario_file);
   // The scenario keeps the dropout only where a prediction warns of it.
   if (run.has_fused_attention_dropout && scenario.stack.attention_implementation == "AITER")

@@ -19,9 +19,21 @@ namespace stepcast {
 inline constexpr std::string_view kGpuCountCode = "gpu_count";
 
 /// Appends to `notes` the warning that the prediction ignores the setting that `what` describes.
-inline void leave_out(std::vector<Note>& notes, const std::string& what) {
+/// The scenario stores it. `cause` is the code of the cause (tools/manual/causes.md) that the
+/// setting is known to produce, or empty.
+inline void leave_out(std::vector<Note>& notes, const std::string& what,
+                      const std::string& cause = "") {
+  notes.push_back(omission_note("setting_not_modeled", what, {{"what", what}, {"cause", cause}}));
+}
+
+/// Appends an omission that cannot change a step, and that the scenario therefore does not store.
+inline void leave_out_beside_step(std::vector<Note>& notes, const std::string& what) {
   notes.push_back(omission_note("setting_not_modeled", what));
 }
+
+/// Appends an omission for each variable of a script's `environment` that slows a step down.
+void leave_out_variables(std::vector<Note>& notes,
+                         const std::map<std::string, std::string>& environment);
 
 /// Name of the pseudo-flag whose value is the Python file that the training command starts.
 inline constexpr const char* kProgramFlag = "program";

@@ -346,7 +346,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     const ScriptReading without = read_script(text, file, rules, others);
     if (without.problems.empty() &&
         run_identity(without.command, rules) == run_identity(command, rules))
-      leave_out(flags.left_out, "--set " + entry.first + ": the run is the same without it");
+      leave_out_beside_step(flags.left_out,
+                            "--set " + entry.first + ": the run is the same without it");
   }
   return flags;
 }

@@ -196,7 +196,7 @@ std::optional<DataSet> data_set_of(Config& config, std::vector<std::int64_t> cou
     return read_data_set(paths, counting);
   } catch (const Error& error) {
     if (!options.tokenizer.empty()) throw;
-    tune.leave_out("the data set: " + error.problems().front().text());
+    leave_out_beside_step(tune.run.left_out, "the data set: " + error.problems().front().text());
     return std::nullopt;
   }
 }
@@ -320,7 +320,8 @@ void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
                 {{"samples", std::to_string(std::llround(limit))}}, "--samples");
   }
   if (run.samples == 0)
-    tune.leave_out(
+    leave_out_beside_step(
+        run.left_out,
         "the length of the run, because the size of the data set is not known; add "
         "--lengths or --samples for hours and dollars");
 }

@@ -101,6 +101,7 @@ constexpr std::string_view kCommonVariables =
 /// precision of `run`. Other variables that may affect the training step are not modeled, and are
 /// reported to the user.
 void read_environment(const FlagList& flags, FrameworkRun& run) {
+  leave_out_variables(run.left_out, flags.environment);
   std::string unknown;
   for (const auto& [name, value] : flags.environment) {
     const std::string entry = name + "=" + value;
@@ -108,10 +109,6 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
       run.training.precision = Dtype::kBf16;
       run.assumed.push_back(assumption_note("precision", entry + " stands for --bf16",
                                             {{"precision", "bf16"}, {"setting", entry}}));
-    } else if (is_one_of(entry, {"CUDA_LAUNCH_BLOCKING=1", "TORCH_DISTRIBUTED_DEBUG=DETAIL"})) {
-      leave_out(run.left_out, entry + ": the host does not wait for kernels and collectives");
-    } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
-      leave_out(run.left_out, entry + ": collectives use all links of the topology");
     } else if (flags.exported_for_programs.contains(name) && !is_listed(name, kCommonVariables)) {
       unknown += (unknown.empty() ? "" : ", ") + name;
     }

@@ -22,8 +22,8 @@ struct GuessedSetting {
 
 struct DescribedRun {
   std::vector<RunFile> files = {};
-  std::int64_t num_gpus = 0;  ///< 0 means that the count is read from `files`
-  std::vector<Note> assumed = {};
+  std::int64_t num_gpus = 0;       ///< 0 means that the count is read from `files`
+  std::vector<Note> assumed = {};  ///< the assumptions and omissions
   std::vector<GuessedSetting> guessed = {};
   /// Whether the Trainer's arguments are missing, so that the run's sharding (FSDP or DeepSpeed) is
   /// unknown.

@@ -151,6 +151,15 @@ std::int64_t gpus_of_command(const TrainingCommand& command, std::int64_t gpus_p
           "the run has one GPU, because no launcher starts further processes; DataParallel and "
           "device_map, with which one process uses several, are not modeled",
           {{"num_gpus", "1"}}, "--gpus"));
+    if (command.visible_gpus > 1) {
+      leave_out(assumed,
+                "DataParallel or device_map: one process sees " +
+                    std::to_string(command.visible_gpus) +
+                    " GPUs, which can need much more memory and time; start it with torchrun",
+                "left_out");
+      // With --gpus, the user states the number of processes.
+      assumed.back().code = kGpuCountCode;
+    }
     return 1;
   }
   const std::int64_t per_node =

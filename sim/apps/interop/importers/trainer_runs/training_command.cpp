@@ -292,6 +292,7 @@ class TrainingCallReader {
                                         .values = {variable(name)},
                                         .line = call_.line,
                                         .written_as = name});
+    leave_out_variables(command_.assumed, call_.environment);
     FlagList slurm(file_, {});
     slurm.environment = call_.environment;
     shell::add_slurm_gpus(command_.is_one_process, slurm);

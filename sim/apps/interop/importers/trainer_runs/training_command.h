@@ -26,8 +26,8 @@ struct TrainingCommand {
   bool is_one_process = false;  ///< true if no launcher such as torchrun starts more processes
   /// The process and node counts passed to the launcher. Each is 0 if the command does not give it.
   std::int64_t processes = 0, nodes = 0, processes_per_node = 0;
-  std::int64_t visible_gpus = 0;  ///< number of GPUs in CUDA_VISIBLE_DEVICES; 0: all
-  std::vector<Note> assumed = {};
+  std::int64_t visible_gpus = 0;   ///< number of GPUs in CUDA_VISIBLE_DEVICES; 0: all
+  std::vector<Note> assumed = {};  ///< the assumptions and omissions
   /// Why the number of GPUs of a multi-node run could not be determined.
   std::vector<Problem> gpu_problems = {};
   std::int64_t threads = 0;  ///< Traits::omp_num_threads

@@ -5,6 +5,7 @@
 
 #include "sim/apps/judge/verdict/causes/cause_groups.h"
 #include "sim/apps/judge/verdict/causes/fault_changes.h"
+#include "sim/scenario/scenario_fields.h"
 
 namespace stepcast {
 namespace faults {
@@ -75,18 +76,50 @@ CauseKind with_divided_prior(CauseKind cause) {
   return cause;
 }
 
+/// Makes the causes likely that the scenario's `left_out` names. Its other entries become one
+/// further cause, whose effect is unknown.
+void add_omitted_settings(const Scenario& scenario, std::vector<CauseKind>& table) {
+  // A cause that the run's own files state is about as likely as all other faults together.
+  constexpr double kStatedWeight = 20;
+  const Severities unknown = factors_between(1.05, 1.3, 8);
+  table.push_back(
+      {.code = "left_out",
+       .name = "what the import left out",
+       .scope = kSettings,
+       .weight = 0,
+       .fix = "Run the job without that, or predict the real command with stepcast capture.",
+       .forms = {{1, "what the import left out: {} of the speed", {}, unknown, kRate, stretch_step},
+                 {1,
+                  "what the import left out: {} times the memory",
+                  {},
+                  unknown,
+                  kFactor,
+                  scale_tensors}}});
+  for (const Note& note : scenario.coded_input_warnings) {
+    if (note.code != kLeftOutByImport) continue;
+    const std::string code = field_value(note.fields, "cause");
+    const auto named = std::ranges::find(table, std::string_view(code), &CauseKind::code);
+    CauseKind& cause = named == table.end() ? table.back() : *named;
+    cause.weight = std::max(cause.weight, named == table.end() ? 2 : kStatedWeight);
+    cause.fix = "The import left out " + field_value(note.fields, "what") + ". " + cause.fix;
+  }
+}
+
 }  // namespace
 }  // namespace faults
 
 std::vector<CauseKind> cause_table(const MeasuredRun& run, const Library& library,
                                    bool is_outside) {
   const Scenario& scenario = run.scenario;
-  std::vector<CauseKind> table = faults::prediction_causes(scenario, run.report, is_outside);
+  std::vector<CauseKind> kinds;
   for (const auto& group :
        {faults::link_causes(scenario, library), faults::device_causes(scenario),
         faults::host_causes(scenario, run.report), faults::kernel_causes(scenario, run.report),
         faults::plan_causes(scenario, run.report, run.is_imported)})
-    std::ranges::transform(group, std::back_inserter(table), faults::with_divided_prior);
+    kinds.insert(kinds.end(), group.begin(), group.end());
+  faults::add_omitted_settings(scenario, kinds);
+  std::vector<CauseKind> table = faults::prediction_causes(scenario, run.report, is_outside);
+  std::ranges::transform(kinds, std::back_inserter(table), faults::with_divided_prior);
   // stepcast's own runtime executes the scenario, so its settings cannot differ.
   if (!scenario.stack.kernel_library.empty())
     std::erase_if(table, [](const CauseKind& kind) { return kind.scope == CauseScope::kSettings; });
