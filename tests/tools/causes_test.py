@@ -178,6 +178,21 @@ class Causes(unittest.TestCase):
         for wrong in "text", ["text"], [{"cause": "tcp"}]:
             self.assertEqual(run("memory", json.dumps({**JOB, "left_out": wrong})).returncode, 3)
 
+    def test_the_figures_of_an_out_of_memory_message_decide_its_cause(self) -> None:
+        job = self.file("job.json", json.dumps(gpt2(1)))
+        new = (". GPU 0 has a total capacity of 79.00 GiB of which 0 bytes is free. Of the allocated memory 18.00 GiB "
+               "is allocated by PyTorch, and {} GiB is reserved by PyTorch but unallocated.")
+        old = (" (GPU 0; 79.00 GiB total capacity; 18.00 GiB already allocated; 0 bytes free; 19.00 GiB reserved in "
+               "total by PyTorch)")
+        for figures, foreign, code in ((new.format(1), 60, "shared_gpu"), (old, 60, "shared_gpu"),
+                                       (new.format(60), 1, "memory_pressure")):
+            log = self.file("oom.log", f"RuntimeError: CUDA out of memory. Tried to allocate 2.00 GiB{figures}\n")
+            result = run("predict", job, "--measured", log, "--json", folder=self.folder)
+            answer = json.loads(result.stdout)["verdicts"][0]
+            self.assertEqual({one["code"]: one["measured"] / 2**30 for one in answer["findings"]},
+                             {"foreign_memory": foreign, "peak_tensors": 18, "capacity": 79})
+            self.assertEqual(answer["causes"][0]["code"], code)
+
     def test_a_finding_that_cannot_be_used_is_rejected(self) -> None:
         measured = self.file("run.json", json.dumps({**gpt2(1), "measured": step(gpt2(1), times=2)}))
         for finding, reason in {

@@ -63,6 +63,10 @@ double power_share(const StepState& state) {
 
 double memory_in_use(const StepState& state) { return std::min(state.device, state.capacity); }
 
+double memory_outside_allocator(const StepState& state) {
+  return std::clamp(state.device - state.reserved, 0.0, state.capacity);
+}
+
 /// A job that runs out of memory stops before its tensors reach their peak.
 double tensors_reached(const StepState& state) {
   return state.allocated * quotient(memory_in_use(state), state.device);
@@ -147,6 +151,14 @@ const Symptom kPeakTensors{"peak_tensors", "{} of tensors at the peak", kBytes, 
                            0.07};
 const Symptom kResidentTensors{"resident_tensors", "{} of tensors between steps", kBytes,
                                field_of<&StepState::resident>, 0.08};
+// The offset allows for the CUDA context and NCCL's buffers, which vary by gigabytes.
+const Symptom kForeignMemory{"foreign_memory",
+                             "{} used outside the run's allocator",
+                             kBytes,
+                             memory_outside_allocator,
+                             0.2,
+                             4e9};
+const Symptom kCapacity{"capacity", "a GPU of {}", kBytes, field_of<&StepState::capacity>, 0.04};
 
 }  // namespace symptoms
 
