@@ -56,9 +56,9 @@ class Causes(unittest.TestCase):
         self.assertAlmostEqual(loader["severity"], 5, delta=0.2)
         settled = verdict(self.folder, images, slow, "synthetic-data=" + step(images)["step_time"])
         self.assertIsNone(settled["next_measurement"])
-        self.assertFalse({"slow_nics", "slow_rank"} & set(codes(settled["causes"] + settled["ruled_out"])))
+        self.assertFalse({"slow_nics", "slow_rank"} & set(codes(settled["causes"] + settled["unlikely"])))
         cleared = verdict(self.folder, images, slow, "synthetic-data=" + slow["step_time"])
-        self.assertIn("data_loader", codes(cleared["ruled_out"]))
+        self.assertIn("data_loader", codes(cleared["unlikely"]))
 
     def test_a_slow_link_slows_the_collectives_that_a_cpu_profile_has_timed(self) -> None:
         header = {"rank": 0, "ranks": 2, "gpu": "CPU-core", "generation": "cpu", "torch": "2.10.0", "command": "a.py",
@@ -98,7 +98,8 @@ class Causes(unittest.TestCase):
     def test_a_cause_that_is_too_small_is_ruled_out_with_its_reach(self) -> None:
         excluded = {cause["code"]: cause for cause in verdict(self.folder, JOB, step(JOB, times=4))["ruled_out"]}
         reach = figure("step_time_s", JOB, *settings("plan.overlap_grad_reduce=false")) / figure("step_time_s", JOB)
-        self.assertTrue(excluded["lost_overlap"]["too_small"])
+        self.assertTrue(all(cause["too_small"] for cause in excluded.values()))
+        self.assertFalse({"slow_nics", "attention_kernel", "cpu"} & set(excluded))
         self.assertAlmostEqual(excluded["lost_overlap"]["reach"], reach, places=3)
 
     def test_nvidia_smi_tells_one_slow_gpu_from_a_limit_on_all(self) -> None:

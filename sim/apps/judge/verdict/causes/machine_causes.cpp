@@ -42,7 +42,8 @@ std::vector<CauseKind> link_causes(const Scenario& scenario, const Library& libr
        .jitter = {0.3, 0.15},
        .fix = "Check each node's link rates (ibstat), and with NCCL_DEBUG=INFO that NCCL uses all "
               "NICs and GPUDirect RDMA. One slow node is enough.",
-       .forms = {{1, "NICs at {} of their rate", slow_network, factors_between(1.3, 2.5, 20),
+       // At worst, one slow NIC carries all traffic of a node.
+       .forms = {{1, "NICs at {} of their rate", slow_network, factors_between(1.3, 3, 20 * nics),
                   kRate}}},
       {.code = "tcp",
        .name = "NCCL on TCP",

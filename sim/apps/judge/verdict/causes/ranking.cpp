@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <set>
 
 #include "sim/apps/judge/verdict/causes/discrepancy.h"
 #include "sim/apps/judge/verdict/causes/findings.h"
@@ -15,7 +16,7 @@ namespace stepcast {
 namespace {
 
 /// These chances are conventions.
-constexpr double kNearlyCertain = 0.9, kLikelyHealthy = 0.5, kRuledOutBelow = 0.005;
+constexpr double kNearlyCertain = 0.9, kLikelyHealthy = 0.5, kUnlikelyBelow = 0.005;
 
 constexpr double kUnusualScore = 2, kConflictingScore = 4;
 
@@ -66,7 +67,9 @@ class CauseInference {
     // For an expensive job, the rare forms of a cause are not simulated.
     constexpr double kRarePrior = 1.1;
     const bool is_spared = simulator_.is_expensive() && form.change && form.prior < kRarePrior;
-    if (relevance * form.prior == 0 || is_spared) return;
+    if (relevance * form.prior == 0) return;
+    if (is_spared || form.severities.points.size() > 1) unbounded_.insert(&cause);
+    if (is_spared) return;
     const double time_ratio = discrepancy_.is_about_memory() ? 1 : discrepancy_.ratio();
     for (Hypothesis& hypothesis : hypotheses_of(cause, form, simulator_, time_ratio)) {
       hypothesis.prior *= relevance;
@@ -260,12 +263,14 @@ class CauseInference {
           std::ranges::upper_bound(hypotheses_, cause, {}, &Hypothesis::cause));
       if (cause->scope == CauseScope::kPrediction) {
         faultless.insert(faultless.end(), own.begin(), own.end());
-      } else if (total_chance(own) >= kRuledOutBelow) {
+      } else if (total_chance(own) >= kUnlikelyBelow) {
         ranking.causes.push_back(candidate_of(own, next));
       } else {
-        const bool is_too_small = own.empty() || is_beyond(discrepancy_.least_ratio(), reach);
-        ranking.ruled_out.push_back({std::string(cause->code), cause->name, reach,
-                                     is_too_small ? "" : contradiction_of(own)});
+        const bool falls_short = is_beyond(discrepancy_.least_ratio(), reach);
+        auto& list =
+            falls_short && !unbounded_.contains(cause) ? ranking.ruled_out : ranking.unlikely;
+        list.push_back({std::string(cause->code), cause->name, reach,
+                        falls_short || own.empty() ? "" : contradiction_of(own)});
       }
     }
     if (!faultless.empty()) ranking.no_fault = candidate_of(faultless, next);
@@ -286,6 +291,8 @@ class CauseInference {
   /// The CauseRanking::Excluded::reach of each cause that the job can have, in the order of
   /// `table_`.
   std::map<const CauseKind*, double> reach_;
+  /// The causes that can exceed their reach: they have degrees, or a form was not simulated.
+  std::set<const CauseKind*> unbounded_;
 };
 
 }  // namespace

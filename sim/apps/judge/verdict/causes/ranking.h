@@ -25,7 +25,7 @@ struct CauseRanking {
   struct Excluded {
     std::string code, name;
     double reach = 1;  ///< the farthest plausible `ratio` in the run's direction
-    /// The evidence against it; empty if it cannot be large enough.
+    /// The evidence against it; empty if `reach` is too small.
     std::string contradiction = {};
   };
   struct Clue {
@@ -43,8 +43,9 @@ struct CauseRanking {
   std::vector<Candidate> causes;  ///< the faults of the run, the likeliest first
   /// The alternative that the prediction is off. It is unset for a slowdown that begins midway.
   std::optional<Candidate> no_fault;
-  std::vector<Excluded> ruled_out;
-  std::vector<Clue> findings;  ///< the evidence besides the run's time and memory
+  std::vector<Excluded> ruled_out;  ///< the causes whose `reach` is a bound, and too small
+  std::vector<Excluded> unlikely;   ///< the other causes with a negligible chance
+  std::vector<Clue> findings;       ///< the evidence besides the run's time and memory
   /// It is unset if the first cause is nearly certain, or if no measurement would help.
   std::optional<Suggestion> next_measurement;
 };

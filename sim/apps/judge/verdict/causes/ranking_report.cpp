@@ -27,8 +27,9 @@ const CauseRanking::Candidate* likeliest_of(const CauseRanking& ranking) {
              : fault;
 }
 
-std::string exclusion_text(const CauseRanking::Excluded& cause) {
+std::string exclusion_text(const CauseRanking::Excluded& cause, bool is_bound) {
   if (!cause.contradiction.empty()) return cause.contradiction;
+  if (!is_bound) return printed("%+.0f %% in a severe case", 100 * (cause.reach - 1));
   if (std::abs(cause.reach - 1) < 0.005) return "it would change nothing";
   return printed("at most %+.0f %%", 100 * (cause.reach - 1));
 }
@@ -73,8 +74,7 @@ void add_brief_evidence(Document& document, const CauseRanking& ranking) {
   std::vector<std::string> clues, excluded;
   for (const CauseRanking::Clue& clue : ranking.findings) clues.push_back(clue.text);
   for (const CauseRanking::Excluded& cause : ranking.ruled_out)
-    excluded.push_back(cause.contradiction.empty() ? cause.name + " (" + exclusion_text(cause) + ")"
-                                                   : cause.name);
+    excluded.push_back(cause.name + " (" + exclusion_text(cause, true) + ")");
   add_abridged_line(document, "evidence", clues);
   add_abridged_line(document, "ruled out", excluded);
 }
@@ -85,7 +85,10 @@ void add_full_evidence(Document& document, const CauseRanking& ranking) {
     document.line(std::exchange(label, ""), clue.source + ": " + clue.text);
   label = "ruled out";
   for (const CauseRanking::Excluded& cause : ranking.ruled_out)
-    document.line(std::exchange(label, ""), cause.name + ": " + exclusion_text(cause));
+    document.line(std::exchange(label, ""), cause.name + ": " + exclusion_text(cause, true));
+  label = "unlikely";
+  for (const CauseRanking::Excluded& cause : ranking.unlikely)
+    document.line(std::exchange(label, ""), cause.name + ": " + exclusion_text(cause, false));
   document.line("chances",
                 "They rest on assumptions: that there is one cause, and how common each is.");
 }
@@ -154,11 +157,14 @@ void write_causes(JsonWriter& json, const CauseRanking& ranking) {
   } else {
     json.null();
   }
-  write_object_list(json, "ruled_out", ranking.ruled_out, [&](const CauseRanking::Excluded& cause) {
-    json.member("text", cause.name + ": " + exclusion_text(cause));
-    json.member("too_small", cause.contradiction.empty());
-    json.member("reach", cause.reach);
-  });
+  for (const bool is_bound : {true, false})
+    write_object_list(json, is_bound ? "ruled_out" : "unlikely",
+                      is_bound ? ranking.ruled_out : ranking.unlikely,
+                      [&](const CauseRanking::Excluded& cause) {
+                        json.member("text", cause.name + ": " + exclusion_text(cause, is_bound));
+                        json.member("too_small", cause.contradiction.empty());
+                        json.member("reach", cause.reach);
+                      });
   write_object_list(json, "findings", ranking.findings, [&](const CauseRanking::Clue& clue) {
     json.member("source", clue.source);
     json.member("text", clue.text);
